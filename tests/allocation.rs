@@ -10,6 +10,9 @@
 mod cluster;
 #[path = "allocation/events.rs"]
 mod events;
+#[cfg(feature = "net")]
+#[path = "allocation/node.rs"]
+mod node;
 #[path = "allocation/slots.rs"]
 mod slots;
 

@@ -2,20 +2,20 @@
 
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use quinn::{Endpoint, EndpointConfig, IdleTimeout, TokioRuntime, TransportConfig, VarInt};
-use socket2::SockRef;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::access::{
     CertificateFiles, Credentials, CredentialsError, Home, HomeError, Secret, default_folder,
 };
+use super::connect::socket::{bind, check_address, default_address, reachable_address, resolve};
 use super::connect::{accept, dial_members, keep_joined};
 use super::core::{Core, Limits};
 use super::event::Feed;
@@ -30,8 +30,6 @@ use crate::cluster::{Config, Membership};
 pub(super) const STREAM_WINDOW: u32 = 256 << 10;
 /// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
 const OTHER_STREAMS: u32 = 64;
-/// How much the system may keep for the node before the node reads or sends it.
-const SOCKET_BUFFER: usize = 4 << 20;
 
 /// The settings of a new node. Created by [`Node::builder`](super::Node::builder).
 ///
@@ -41,7 +39,7 @@ const SOCKET_BUFFER: usize = 4 << 20;
 pub struct Builder {
     name: Option<String>,
     cluster: String,
-    listen: String,
+    listen: Option<String>,
     advertise: Option<String>,
     join: Vec<String>,
     identity: Option<Identity>,
@@ -150,7 +148,7 @@ impl Builder {
         Self {
             name: None,
             cluster: "default".to_owned(),
-            listen: "127.0.0.1:0".to_owned(),
+            listen: None,
             advertise: None,
             join: Vec::new(),
             identity: None,
@@ -177,11 +175,14 @@ impl Builder {
         self
     }
 
-    /// Sets the address at which the node listens, such as `0.0.0.0:7001`: a free port of `127.0.0.1` by default.
+    /// Sets the address at which the node listens, such as `0.0.0.0:7001`.
+    ///
+    /// By default it is a free port of the loopback interface, or of all interfaces if the node [joins](Self::join) one
+    /// on another machine.
     ///
     /// Beyond the loopback interface, the node needs a [secret](Self::secret) or [certificates](Self::certificates).
     pub fn listen(mut self, address: impl Into<String>) -> Self {
-        self.listen = address.into();
+        self.listen = Some(address.into());
         self
     }
 
@@ -286,6 +287,7 @@ impl Builder {
         for address in &join {
             check_address(address).map_err(invalid_address(address))?;
         }
+        let listen = listen.unwrap_or_else(|| default_address(&join).to_owned());
         let (socket, listens_at) = bind(&listen).map_err(invalid_address(&listen))?;
         let (credentials, home) = find_credentials(identity, home, listens_at)?;
         let (mut server, mut client) = credentials.into_configs()?;
@@ -362,50 +364,6 @@ fn random_name() -> String {
 fn invalid_address(address: &str) -> impl FnOnce(io::Error) -> StartError {
     let address = address.to_owned();
     move |error| StartError::Address { address, error }
-}
-
-/// Checks that an address is a host and a port. The host may be unknown for now.
-fn check_address(address: &str) -> io::Result<()> {
-    let is_valid = match address.rsplit_once(':') {
-        Some((host, port)) => !host.is_empty() && port.parse::<u16>().is_ok(),
-        None => false,
-    };
-    let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "it is not a host and a port");
-    if is_valid { Ok(()) } else { Err(invalid()) }
-}
-
-fn resolve(address: &str) -> io::Result<SocketAddr> {
-    let none = || io::Error::new(io::ErrorKind::NotFound, "the host has no address");
-    address.to_socket_addrs()?.next().ok_or_else(none)
-}
-
-fn bind(address: &str) -> io::Result<(UdpSocket, SocketAddr)> {
-    let socket = UdpSocket::bind(resolve(address)?)?;
-    // As much as the system allows. A burst that finds no room is lost, and slows the connection down.
-    let options = SockRef::from(&socket);
-    drop(options.set_recv_buffer_size(SOCKET_BUFFER));
-    drop(options.set_send_buffer_size(SOCKET_BUFFER));
-    let address = socket.local_addr()?;
-    Ok((socket, address))
-}
-
-/// The address at which other nodes reach a socket.
-fn reachable_address(listens_at: SocketAddr, join: &[String]) -> SocketAddr {
-    if !listens_at.ip().is_unspecified() {
-        return listens_at;
-    }
-    // Connecting a datagram socket sends nothing. It only asks the system which way it would send. The last address is
-    // set aside for documentation.
-    let route_to = |other: SocketAddr| {
-        let socket = UdpSocket::bind((listens_at.ip(), 0)).ok()?;
-        socket.connect(other).ok()?;
-        socket.local_addr().ok().filter(|found| !found.ip().is_unspecified())
-    };
-    let others = join.iter().filter_map(|address| resolve(address).ok());
-    let anywhere = SocketAddr::from(([192, 0, 2, 1], 9));
-    let found = others.chain([anywhere]).find_map(route_to);
-    let ip = found.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |found| found.ip());
-    SocketAddr::new(ip, listens_at.port())
 }
 
 /// The credentials, and the folder with other nodes if they are only this user's.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quinn::Endpoint;
+use quinn::{Endpoint, SendStream};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -14,7 +14,7 @@ use super::identity::NodeId;
 use super::peers::{Peer, Peers};
 use super::registry::Registry;
 use super::stats::{NodeStats, PeerStats, TopicStats};
-use super::wire::Close;
+use super::wire::{Close, Subscribed, write_frame};
 use crate::Engine;
 
 /// How long the end of a node may take, besides what its user allows.
@@ -72,6 +72,18 @@ impl Core {
         });
     }
 
+    /// Answers a subscriber that gets no messages. A refusal is an event at this node, too.
+    pub(super) fn refuse(&self, peer: &Peer, mut stream: SendStream, answer: Subscribed) {
+        if let Subscribed::Refused(reason) = &answer {
+            let (address, reason) = (peer.address, reason.clone());
+            self.events.send(&Event::Refused { address, has_asked: false, reason });
+        }
+        self.spawn(async move {
+            drop(write_frame(&mut stream, &answer).await);
+            stream.finish().ok();
+        });
+    }
+
     /// Waits until no link is left. Returns false if time is up.
     pub(super) async fn links_ended(&self, within: Duration) -> bool {
         let mut links = self.links.subscribe();
@@ -92,7 +104,7 @@ impl Core {
         self.topics.clear();
         self.events.end();
         self.endpoint.close(Close::Left.into(), b"the node has left");
-        // The last packets have to go out. Nobody needs to wait for the answers.
+        // The last packets have to go out. The node does not wait for the answers.
         drop(tokio::time::timeout(GRACE / 20, self.endpoint.wait_idle()).await);
         self.ended.send_replace(true);
     }

@@ -128,7 +128,7 @@ pub(super) struct Feed<T: Clone + Send + 'static> {
     engine: Engine,
     /// None after the end.
     senders: Mutex<Option<Vec<Arc<SharedSender<T>>>>>,
-    /// The first receiver, until somebody takes it. It has what came before.
+    /// The first receiver, until a caller of `subscribe` takes it. It has what came before.
     first: Mutex<Option<Receiver<T>>>,
 }
 

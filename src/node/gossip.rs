@@ -219,7 +219,7 @@ impl Gossip {
     }
 
     fn want(&self, node: &Contact) {
-        // The node ends if nobody takes its wishes.
+        // The dialling task takes these wishes, and ends with the node.
         drop(self.wanted.send(node.clone()));
     }
 

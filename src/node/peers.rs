@@ -32,8 +32,8 @@ pub(super) struct Peer {
     seen: Mutex<Option<u64>>,
     /// How many subscriptions of the peer this node serves.
     subscriptions: AtomicUsize,
-    /// Its subscriptions that were removed here.
-    removed: Mutex<Vec<u64>>,
+    /// Its subscriptions that were removed here, the latest last.
+    removed: Mutex<VecDeque<u64>>,
 }
 
 #[derive(Clone, Debug)]
@@ -160,6 +160,13 @@ impl Peer {
         }
     }
 
+    /// Closes the connection, because the peer has sent what is not of this protocol.
+    pub(super) fn reject(&self) {
+        if let Some(connection) = self.connection() {
+            connection.close(Close::Malformed.into(), b"malformed");
+        }
+    }
+
     /// Takes one of the peer's places for subscriptions, if there are fewer than `max`.
     pub(super) fn take_place(self: &Arc<Self>, max: usize) -> Option<Place> {
         // Relaxed, here and below: a count.
@@ -172,7 +179,7 @@ impl Peer {
 
     /// Notes that a subscription of the peer was removed, so that it does not come back.
     pub(super) fn note_removed(&self, subscription: u64) {
-        self.removed.lock().push(subscription);
+        remember(&mut self.removed.lock(), subscription);
     }
 
     pub(super) fn is_removed(&self, subscription: u64) -> bool {
@@ -203,8 +210,13 @@ pub(super) struct Peers {
     departed: Mutex<VecDeque<NodeId>>,
 }
 
-/// How many runs of nodes are remembered after they have left: others may still speak of them for a while.
-const DEPARTED: usize = 1024;
+/// Remembers the last 1,024 things that have ended: other nodes may still speak of them for a while.
+fn remember<T>(list: &mut VecDeque<T>, ended: T) {
+    if list.len() == 1024 {
+        list.pop_front();
+    }
+    list.push_back(ended);
+}
 
 /// A node is being dialled, until this is dropped.
 #[derive(Debug)]
@@ -278,11 +290,7 @@ impl Peers {
     /// Ends what is known of a run of a node, and of earlier ones.
     pub(super) fn end(&self, name: &str, life: u64, reason: Ended) {
         if reason == Ended::Left {
-            let mut departed = self.departed.lock();
-            if departed.len() == DEPARTED {
-                departed.pop_front();
-            }
-            departed.push_back(NodeId { name: name.into(), life });
+            remember(&mut self.departed.lock(), NodeId { name: name.into(), life });
         }
         self.take_datagram(name);
         let mut table = self.table.lock();
@@ -344,22 +352,15 @@ mod tests {
     /// Two nodes dial each other at once. Whatever they learn first, they keep the same connection.
     #[test]
     fn two_nodes_that_dial_each_other_keep_the_same_connection() {
-        // The smaller node has dialled `a`, the other one `b`.
-        for smaller_hears_first in [true, false] {
-            // Both use their own connection before they hear of the other one.
-            let smaller = choose((true, 0), false, None, true);
-            let larger = choose((true, 0), false, None, false);
-            assert_eq!((smaller, larger), (Choice::KeepOld, Choice::UseNew)); // both have `a`
-
-            // One of them has accepted the other's connection before its own dial has succeeded.
-            let choice = choose((false, 0), true, None, smaller_hears_first);
-            let told = match choice {
-                // The other side is told that its connection was known, and follows.
-                Choice::UseNew => choose((true, 0), false, Some(0), !smaller_hears_first),
-                Choice::KeepOld => continue,
-            };
-            assert_eq!(told, Choice::UseNew);
-        }
+        let (smaller, larger) = (true, false);
+        // Both use their own connection before they hear of the other one. The smaller node's stays.
+        assert_eq!(choose((true, 0), false, None, smaller), Choice::KeepOld);
+        assert_eq!(choose((true, 0), false, None, larger), Choice::UseNew);
+        // The larger node has accepted before its own dial succeeds. It gives its own up.
+        assert_eq!(choose((false, 0), true, None, larger), Choice::KeepOld);
+        // The smaller node has accepted first. It changes to its own, and the larger node follows.
+        assert_eq!(choose((false, 0), true, None, smaller), Choice::UseNew);
+        assert_eq!(choose((true, 0), false, Some(0), larger), Choice::UseNew);
     }
 
     #[test]

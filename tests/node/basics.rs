@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use mainspring::Engine;
 use mainspring::node::{Node, Topic};
-use mainspring::{Engine, Seq};
 
 #[test]
 fn two_nodes_of_one_user_find_each_other() {
@@ -22,5 +22,4 @@ fn two_nodes_of_one_user_find_each_other() {
     }
     assert!(prices.try_recv().is_err()); // so the last one is handled, too
     assert!(here.leave(Duration::from_secs(5)).wait());
-    let _ = Seq::ZERO;
 }

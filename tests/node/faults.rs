@@ -159,8 +159,8 @@ fn a_publisher_that_starts_again_is_another_one() {
 }
 
 #[test]
-fn a_hundred_stuck_subscriptions_hold_up_only_themselves() {
-    const STUCK: usize = 100;
+fn as_many_stuck_subscriptions_as_are_allowed_hold_up_only_themselves() {
+    const STUCK: usize = 127;
     let nodes = Nodes::new();
     let there = nodes.start("there", &[]);
     let here = nodes.start("here", &[there.address()]);
@@ -200,5 +200,4 @@ fn a_node_has_a_limited_number_of_subscriptions() {
     publisher.broadcaster().send(7).unwrap();
     let got = receivers.iter_mut().filter_map(|it| it.recv_timeout(Duration::from_secs(1)).ok());
     assert_eq!(got.count(), 3);
-    drop(Relay::new(here.address()));
 }

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 
 use fastrand::Rng;
 use mainspring::Seq;
-use mainspring::node::link::{Incoming, Malformed, Outgoing, Record, Request};
+use mainspring::node::link::{Incoming, Malformed, Outgoing, Record, Request, Unreadable};
 
 /// A publisher, a subscriber, and what is on its way between them.
 struct Link {
@@ -77,7 +77,6 @@ impl Link {
                         let earlier = self.pushed.iter().filter(|&&seq| seq <= clock).count();
                         assert!(self.got >= earlier, "the clock is ahead of {earlier} messages");
                     }
-                    Record::End(_) => unreachable!("the link has not ended"),
                 }
             }
         }
@@ -230,11 +229,14 @@ fn nonsense_is_refused_and_takes_no_memory() {
         incoming.next_record().map(|record| record.is_some())
     };
     // A length of 2^62, a message above the limit, a number that overflows, a clock that goes back, an unknown kind.
-    assert_eq!(read(&[1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x40]), Err(Malformed));
-    assert_eq!(read(&[1, 0xe9, 0x07]), Err(Malformed));
-    assert_eq!(read(&[[0xff; 9].as_slice(), &[1, 0]].concat()), Err(Malformed));
-    assert_eq!(read(&[0, 1, 4]), Err(Malformed));
-    assert_eq!(read(&[0, 7]), Err(Malformed));
+    assert_eq!(
+        read(&[1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x40]),
+        Err(Unreadable::Malformed)
+    );
+    assert_eq!(read(&[1, 0xe9, 0x07]), Err(Unreadable::TooLong));
+    assert_eq!(read(&[[0xff; 9].as_slice(), &[1, 0]].concat()), Err(Unreadable::Malformed));
+    assert_eq!(read(&[0, 1, 4]), Err(Unreadable::Malformed));
+    assert_eq!(read(&[0, 7]), Err(Unreadable::Malformed));
     // What is not whole yet is no error.
     assert_eq!(read(&[1, 0xe8, 0x07]), Ok(false));
 }

@@ -63,7 +63,7 @@ fn a_subscriber_that_pauses_keeps_its_subscription_over_a_new_connection() {
     let (topic, mut receiver) = connect::<u32>(&here, &there);
     let mut events = here.events();
     topic.broadcaster().send_batch(0..1000).unwrap();
-    std::thread::sleep(Duration::from_millis(200));
+    assert_eq!(receiver.recv_timeout(SOON).unwrap().1, 0);
     for loss in [100, 0] {
         relay.lose(loss);
         way_back.lose(loss);
@@ -75,10 +75,9 @@ fn a_subscriber_that_pauses_keeps_its_subscription_over_a_new_connection() {
         });
     }
     // The subscriber is busy with its first message.
-    std::thread::sleep(Duration::from_secs(12));
-    let ended = std::iter::from_fn(|| events.try_recv().ok())
+    let ended = std::iter::from_fn(|| events.recv_timeout(Duration::from_secs(12)).ok())
         .find(|(_, event)| matches!(event, Event::Unsubscribed { .. }));
-    for number in 0..1000 {
+    for number in 1..1000 {
         assert_eq!(receiver.recv_timeout(SOON).unwrap().1, number);
     }
     assert_eq!(ended, None); // the receiver was there all the time
@@ -112,11 +111,12 @@ fn a_subscriber_that_was_held_for_down_knows_that_it_has_missed_messages() {
     let patient = nodes.builder("there", &[]).membership(Config::lan());
     let (there, relay) = behind_relay(patient, &Engine::new());
     let (here, way_back) = behind_relay(nodes.builder("here", &[relay.address]), &Engine::new());
-    let (topic, receiver) = connect::<u32>(&here, &there);
+    let (topic, mut receiver) = connect::<u32>(&here, &there);
     let remote = there.topic::<u32>("messages").unwrap();
     let (mut events, mut undelivered) = (here.events(), topic.undelivered());
     let mut sender = topic.broadcaster();
-    std::thread::sleep(Duration::from_millis(300)); // the subscriber has its answer
+    // The subscriber has its answer.
+    assert!(remote.reached(&receiver, here.id(), Seq::new(1)).wait_timeout(SOON).is_some());
     relay.lose(100);
     way_back.lose(100);
     let lost = sender.send_stamped(1).unwrap();
@@ -125,8 +125,8 @@ fn a_subscriber_that_was_held_for_down_knows_that_it_has_missed_messages() {
     way_back.lose(0);
     while events.try_recv().is_ok() {}
     wait_for(&mut events, |event| matches!(event, Event::Subscribed { .. }));
-    std::thread::sleep(Duration::from_millis(300));
-    sender.send_stamped(2).unwrap();
+    sender.send(2).unwrap();
+    assert_eq!(receiver.recv_timeout(SOON).unwrap().1, 2);
     let reached = remote.reached(&receiver, here.id(), lost).wait_timeout(SOON);
     assert_eq!(reached, Some(Err(ReachedError::Interrupted)));
 }
@@ -347,5 +347,19 @@ fn a_subscription_follows_a_node_that_was_held_for_down() {
             let is_deaf = is_connected() && topic.subscribers().is_empty();
             assert!(!is_deaf, "deaf in round {round}, after {downs} times down");
         }
+    }
+}
+
+#[test]
+fn a_subscriber_with_origins_has_what_its_own_node_has_reached() {
+    let node = Nodes::new().start("here", &[]);
+    let topic = node.topic::<u32>("messages").unwrap();
+    let (mut receiver, mut sender) = (topic.subscribe_with_origin().unwrap(), topic.broadcaster());
+    for number in 0..200 {
+        let written = sender.send_stamped(number).unwrap();
+        let local =
+            topic.reached(&receiver, node.id(), written).wait_timeout(SOON).unwrap().unwrap();
+        let (seq, received) = receiver.try_recv().unwrap();
+        assert!(seq <= local && received.message == number);
     }
 }

@@ -7,7 +7,9 @@ use std::time::{Duration, SystemTime};
 use mainspring::Engine;
 use mainspring::node::{Builder, Event, Node};
 use quinn::crypto::rustls::QuicClientConfig;
-use quinn::{Connection, Endpoint, RecvStream, SendStream, TransportConfig, VarInt};
+use quinn::{
+    Connection, ConnectionError, Endpoint, RecvStream, SendStream, TransportConfig, VarInt,
+};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::Serialize;
@@ -112,6 +114,16 @@ impl Stranger {
         Self { runtime, connection, _greeting: greeting, _endpoint: endpoint }
     }
 
+    /// Sends bytes, and checks that the node closes the connection with the code for malformed input.
+    fn assert_rejected(&self, stream: &mut SendStream, bytes: &[u8]) {
+        let closed = self.runtime.block_on(async {
+            stream.write_all(bytes).await.unwrap();
+            tokio::time::timeout(SOON, self.connection.closed()).await.unwrap()
+        });
+        let ConnectionError::ApplicationClosed(close) = closed else { panic!("{closed}") };
+        assert_eq!(close.error_code, VarInt::from_u32(4));
+    }
+
     fn subscribe(&self, topic: &str, number: u64) -> (SendStream, RecvStream) {
         self.runtime.block_on(async {
             let (mut send, recv) = self.connection.open_bi().await.unwrap();
@@ -203,4 +215,26 @@ fn a_peer_that_gives_a_stream_no_room_can_be_removed() {
     assert!(topic.remove(&stuck.address));
     wait_for(&mut here.events(), |event| matches!(event, Event::Unsubscribed { .. }));
     assert!(topic.subscribers().is_empty());
+}
+
+#[test]
+fn a_malformed_request_closes_the_connection_with_a_code() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let _topic = here.topic::<u32>("messages").unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let (mut send, _recv) = stranger.subscribe("messages", 1);
+    stranger.assert_rejected(&mut send, &[99]);
+}
+
+#[test]
+fn a_message_of_an_impossible_length_closes_the_connection_with_a_code() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let _receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
+    let accepted = frame(&(0_u8, 0_u64));
+    let record = postcard::to_stdvec(&(1_u64, 1_u64 << 62)).unwrap();
+    stranger.assert_rejected(&mut send, &[accepted, record].concat());
 }

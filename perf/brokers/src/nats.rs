@@ -22,7 +22,9 @@ impl Drop for Server {
 async fn connect(address: &str) -> Client {
     loop {
         // The server takes a moment to listen.
-        if let Ok(client) = async_nats::connect(address).await {
+        // A full subscription would drop messages, and the last one among them.
+        let options = async_nats::ConnectOptions::new().subscription_capacity(1 << 24);
+        if let Ok(client) = options.connect(address).await {
             return client;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -19,7 +19,7 @@ fn open(endpoints: &str, address: &str) -> Session {
     ] {
         config.insert_json5(key, &value).expect("a valid setting");
     }
-    zenoh::open(config).wait().expect("the address is free, or somebody listens")
+    zenoh::open(config).wait().expect("the address is free, or the other session listens")
 }
 
 pub(crate) fn measure(_: &Ends, time: Duration) -> Figures {

@@ -55,7 +55,7 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "C", requires = "key", value_parser = parse_delimiter)]
     delimiter: Option<String>,
 
-    /// Number of subscribers to wait for; with 0, lines may go to nobody
+    /// Number of subscribers to wait for; with 0, lines are sent even without a subscriber
     #[arg(short, long, value_name = "N", default_value = "1")]
     wait_for: usize,
 

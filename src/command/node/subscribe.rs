@@ -12,7 +12,7 @@ use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
 
-/// How many lines are written before those that have sent them are told.
+/// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
 
 /// Print the lines that are sent to a topic, on this machine and others.
@@ -103,7 +103,7 @@ fn print_lines<T: Send + 'static>(
         match received {
             Ok(count) => left -= count,
             Err(RecvError::Closed) => break,
-            // Nobody sends notices here.
+            // No node sends notices to a topic.
             Err(_) => drop(lines.recv_event()),
         }
         write_batch(&mut out, &mut batch).map_err(Error::Output)?;

@@ -1,7 +1,7 @@
 //! The folder in which the nodes of one user find each other, so that the first example needs no configuration.
 //!
 //! ```text
-//!   secret        the secret of this user's clusters on this machine; nobody else may read it
+//!   secret        the secret of this user's clusters on this machine; only this user can read it
 //!   nodes/NAME.…  the cluster and the address of a node; locked by the node as long as it runs
 //! ```
 //!

@@ -29,7 +29,7 @@ use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 /// The protocol, with its major version. A node that speaks another one is refused by TLS.
 const PROTOCOL: &[u8] = b"mainspring/1";
 
-/// What all nodes of a cluster know, and nobody else: 256 random bits.
+/// What all nodes of a cluster know, and no other program: 256 random bits.
 ///
 /// As text it is 64 hexadecimal digits, which `mainspring secret` prints, too. A text of your own choice is refused:
 /// every caller is shown a certificate, from which a short secret could be guessed.

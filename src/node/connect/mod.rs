@@ -2,9 +2,10 @@
 //!
 //! A node dials the addresses that it was given, for ever, and each member of the cluster to which it has no
 //! connection. It dials again when a connection breaks. [`peers`](super::peers) has the rule for two nodes that dial
-//! each other at once. `serve` answers what comes over a connection.
+//! each other at once. `socket` finds the addresses of the node, and `serve` answers what comes over a connection.
 
 mod serve;
+pub(super) mod socket;
 
 pub(super) use serve::ask_for_stats;
 
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, Incoming};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use crate::node::core::Core;
@@ -30,6 +31,8 @@ const GREETING: Duration = Duration::from_secs(3);
 /// The pauses between two attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// How many connections may be in their handshake or greeting: all nodes of the largest cluster may dial at once.
+const GREETINGS_MAX: usize = 512;
 
 /// The name in the certificates, which is not checked.
 const SERVER_NAME: &str = "node.mainspring";
@@ -220,13 +223,24 @@ async fn greet(core: &Arc<Core>, connection: &Connection, dial: u64) -> Result<N
 
 /// Accepts connections for as long as the node runs.
 pub(super) async fn accept(core: Arc<Core>) {
+    let greetings = Arc::new(Semaphore::new(GREETINGS_MAX));
     while let Some(incoming) = core.endpoint.accept().await {
+        // Under load, a dialler first proves its address. So forged addresses cannot take all places.
+        if greetings.available_permits() < GREETINGS_MAX / 2 && incoming.may_retry() {
+            incoming.retry().ok();
+            continue;
+        }
+        let Ok(greeting) = greetings.clone().try_acquire_owned() else {
+            incoming.refuse(); // the dialler tries again
+            continue;
+        };
         let accepting = core.clone();
         core.spawn(async move {
             let address = incoming.remote_address();
             if let Err(reason) = welcome(&accepting, incoming).await {
                 accepting.events.send(&Event::Refused { address, has_asked: false, reason });
             }
+            drop(greeting);
         });
     }
 }

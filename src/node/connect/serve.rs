@@ -7,14 +7,13 @@ use quinn::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::time::timeout;
 
 use crate::node::core::Core;
-use crate::node::event::Event;
 use crate::node::peers::Peer;
 use crate::node::reason::Refusal;
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
     Close, FrameError, PING, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
-    read_frame, write_frame,
+    read_frame,
 };
 
 /// How long a node has to answer a ping.
@@ -95,7 +94,7 @@ async fn answer(
 async fn subscribe(
     core: &Arc<Core>,
     peer: &Arc<Peer>,
-    mut send: SendStream,
+    send: SendStream,
     mut recv: RecvStream,
 ) -> Result<(), FrameError> {
     let Ok(request) = timeout(REQUEST_TIMEOUT, read_frame::<Subscribe>(&mut recv)).await else {
@@ -110,10 +109,7 @@ async fn subscribe(
         // It would wait for the topic in a place that it has not. It asks again.
         () = std::future::ready(()), if place.is_none() => {
             let reason = Refusal::TooManySubscriptions { max: core.limits.subscriptions };
-            write_frame(&mut send, &Subscribed::Refused(reason.clone())).await?;
-            send.finish().ok();
-            let address = peer.address;
-            core.events.send(&Event::Refused { address, has_asked: false, reason });
+            core.refuse(peer, send, Subscribed::Refused(reason));
             return Ok(());
         }
         _ = recv.read(&mut byte) => return Ok(()), // the subscriber has ended, or the connection

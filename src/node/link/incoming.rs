@@ -1,8 +1,6 @@
 //! The subscriber's half of a link.
 
-use super::{
-    ACKNOWLEDGED, CLOCK, END, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint,
-};
+use super::{ACKNOWLEDGED, CLOCK, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint};
 use crate::Seq;
 
 /// The buffer is at least so large, and grows to the second size while the streams fill it.
@@ -29,8 +27,21 @@ pub enum Record<'a> {
     Message(Seq, &'a [u8]),
     /// Every message for this link up to this number came before.
     Clock(Seq),
-    /// The link has ended, for this reason.
-    End(u8),
+}
+
+/// Why a stream cannot be read any further.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unreadable {
+    /// A message is longer than this side allows. The publisher may have another limit.
+    TooLong,
+    /// The stream is not of this format.
+    Malformed,
+}
+
+impl From<Malformed> for Unreadable {
+    fn from(_: Malformed) -> Self {
+        Self::Malformed
+    }
 }
 
 impl Incoming {
@@ -72,15 +83,16 @@ impl Incoming {
 
     /// Returns the next record that has arrived as a whole.
     #[inline]
-    pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Malformed> {
+    pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Unreadable> {
         if self.buffer[self.start..self.end].first() == Some(&0) {
-            return self.next_other();
+            return self.next_clock();
         }
         let mut rest = &self.buffer[self.start..self.end];
         let Some(step) = take_varint(&mut rest)? else { return Ok(None) };
         let Some(len) = take_varint(&mut rest)? else { return Ok(None) };
         if len > self.message_max as u64 {
-            return Err(Malformed);
+            let is_possible = u32::try_from(len).is_ok();
+            return Err(if is_possible { Unreadable::TooLong } else { Unreadable::Malformed });
         }
         let Some(message) = rest.split_off(..len as usize) else { return Ok(None) };
         self.last_seq = self.last_seq.checked_add(step).ok_or(Malformed)?;
@@ -91,26 +103,18 @@ impl Incoming {
     }
 
     #[cold]
-    fn next_other(&mut self) -> Result<Option<Record<'_>>, Malformed> {
+    fn next_clock(&mut self) -> Result<Option<Record<'_>>, Unreadable> {
         let mut rest = &self.buffer[self.start + 1..self.end];
         let Some(&kind) = rest.split_off_first() else { return Ok(None) };
-        let record = match kind {
-            CLOCK => {
-                let Some(seq) = take_varint(&mut rest)? else { return Ok(None) };
-                if seq < self.clock {
-                    return Err(Malformed);
-                }
-                self.clock = seq;
-                Record::Clock(Seq::new(seq))
-            }
-            END => match rest.split_off_first() {
-                Some(&reason) => Record::End(reason),
-                None => return Ok(None),
-            },
-            _ => return Err(Malformed),
-        };
-        self.start = self.end - rest.len();
-        Ok(Some(record))
+        if kind != CLOCK {
+            return Err(Unreadable::Malformed);
+        }
+        let Some(seq) = take_varint(&mut rest)? else { return Ok(None) };
+        if seq < self.clock {
+            return Err(Unreadable::Malformed);
+        }
+        (self.clock, self.start) = (seq, self.end - rest.len());
+        Ok(Some(Record::Clock(Seq::new(seq))))
     }
 
     /// How many messages have arrived.

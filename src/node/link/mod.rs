@@ -20,12 +20,9 @@
 //! | 1 to 10 | the length of the message |
 //! | – | the message |
 //!
-//! The first message counts from the number at which the link has joined. Another record is a 0, and one of these:
-//!
-//! | bytes | content |
-//! |---|---|
-//! | 1, varint | the clock: every message for the link up to this number came before |
-//! | 2, 1 byte | the end of the link, and why |
+//! The first message counts from the number at which the link has joined. The bytes 0, 1 and a varint are the clock:
+//! every message for the link up to this number came before. The publisher ends the link by a reset of the stream, with
+//! the reason as its code.
 //!
 //! # Requests, from the subscriber to the publisher
 //!
@@ -41,16 +38,15 @@
 mod incoming;
 mod outgoing;
 
-pub use incoming::{Incoming, Record};
+pub use incoming::{Incoming, Record, Unreadable};
 pub use outgoing::{Outgoing, Request};
 
 /// What has arrived is not of this format, or contradicts what came before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// The kinds of records that are no messages.
+/// The kind of record that is no message.
 const CLOCK: u8 = 1;
-const END: u8 = 2;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;

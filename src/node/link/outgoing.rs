@@ -4,9 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
-use super::{
-    ACKNOWLEDGED, CLOCK, END, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint,
-};
+use super::{ACKNOWLEDGED, CLOCK, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint};
 use crate::Seq;
 
 /// How much of the buffer is allocated at once.
@@ -23,6 +21,8 @@ pub struct Outgoing {
     kept_bytes: usize,
     /// How many messages there were before those in `kept`.
     released: u64,
+    /// How many messages were flushed.
+    sent: u64,
     /// What the stream has yet to take.
     to_write: VecDeque<Bytes>,
     acknowledged: u64,
@@ -59,6 +59,7 @@ impl Outgoing {
             kept: VecDeque::new(),
             kept_bytes: 0,
             released: 0,
+            sent: 0,
             to_write: VecDeque::new(),
             acknowledged: 0,
             last_seq: joined_at.get(),
@@ -113,6 +114,7 @@ impl Outgoing {
     pub fn flush(&mut self) {
         if self.buffered > 0 {
             let bytes = self.buffer.split().freeze();
+            self.sent += self.buffered;
             self.kept_bytes += bytes.len();
             self.to_write.push_back(bytes.clone());
             self.kept.push_back(Chunk { messages: std::mem::take(&mut self.buffered), bytes });
@@ -125,12 +127,6 @@ impl Outgoing {
         let mut record = vec![0, CLOCK];
         put_varint(&mut record, seq.get());
         self.to_write.push_back(record.into());
-    }
-
-    /// Ends the link, after the messages that were pushed.
-    pub fn push_end(&mut self, reason: u8) {
-        self.flush();
-        self.to_write.push_back(vec![0, END, reason].into());
     }
 
     /// Returns what the stream has to take next, in whole records.
@@ -155,7 +151,7 @@ impl Outgoing {
 
     /// How many messages were flushed.
     pub fn sent(&self) -> u64 {
-        self.released + self.kept.iter().map(|chunk| chunk.messages).sum::<u64>()
+        self.sent
     }
 
     /// How many messages the subscriber has handled.

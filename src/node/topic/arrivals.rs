@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::state::Frontier;
 use crate::node::codec::{self, Message};
 use crate::node::identity::NodeId;
-use crate::node::link::{Incoming, Record};
+use crate::node::link::{Incoming, Record, Unreadable};
 use crate::{Progress, Sender, Seq};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
@@ -29,7 +29,7 @@ pub(super) struct Arrivals<U: Send + 'static> {
     handled: u64,
     /// How many messages have a number that is known.
     numbered: u64,
-    /// How many bytes have arrived since somebody last looked what is handled.
+    /// How many bytes have arrived since the link last looked what is handled.
     new_bytes: usize,
     /// The number of the last message here.
     last: Seq,
@@ -47,8 +47,8 @@ struct Batch {
 pub(super) enum Failure {
     /// Its receiver was dropped.
     Closed,
-    /// The stream is not of this protocol.
-    Malformed,
+    /// The stream cannot be read any further.
+    Unreadable(Unreadable),
     /// A message is not of the topic's type.
     Undecodable(String),
 }
@@ -95,14 +95,13 @@ impl<U: Send + 'static> Arrivals<U> {
                         None
                     }
                 },
-                // What follows from the end comes with the end of the stream.
-                Ok(Some(Record::Clock(_) | Record::End(_))) => {
+                Ok(Some(Record::Clock(_))) => {
                     has_more = true;
                     None
                 }
                 Ok(None) => None,
-                Err(_) => {
-                    failure = Some(Failure::Malformed);
+                Err(error) => {
+                    failure = Some(Failure::Unreadable(error));
                     None
                 }
             });
@@ -153,7 +152,7 @@ impl<U: Send + 'static> Arrivals<U> {
         }
     }
 
-    /// Tells those that wait how far the subscriber has come with the publisher's numbers.
+    /// Tells the waiters how far the subscriber has come with the publisher's numbers.
     pub(super) async fn publish(&mut self, frontier: &Frontier) {
         self.find_numbers().await;
         let (remote, local) = (self.incoming.clock(), self.last);
@@ -175,7 +174,7 @@ impl<U: Send + 'static> Arrivals<U> {
         self.batches.front().map(|batch| batch.last)
     }
 
-    /// Whether much has arrived since somebody last looked what is handled.
+    /// Whether much has arrived since the link last looked what is handled.
     pub(super) fn is_much(&self) -> bool {
         self.new_bytes >= MUCH
     }

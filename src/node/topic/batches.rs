@@ -70,7 +70,7 @@ impl<T: Message> Batches<T> {
         self.encoder.taken
     }
 
-    /// The same, and those that wait there.
+    /// How many messages were taken out of the group, or wait there.
     pub(super) fn taken_and_waiting(&self) -> u64 {
         self.encoder.taken + self.receiver.as_ref().map_or(0, |receiver| receiver.len() as u64)
     }

@@ -137,7 +137,8 @@ impl<T: Message> Topic<T> {
     ///
     /// The receiver stays open until this node leaves. A message is handled when the receiver is asked for the next
     /// one, or as the receiver, a [stage](Receiver::stage), says. What it has not handled when it is dropped is
-    /// undelivered.
+    /// undelivered. So a program that ends after a certain message calls [`try_recv`](Receiver::try_recv) once more, or
+    /// makes the receiver a stage and calls [`handled`](Receiver::handled).
     ///
     /// # Errors
     ///
@@ -147,7 +148,9 @@ impl<T: Message> Topic<T> {
         let share = share(&state.core.id, id);
         let mut receiver = state.group.subscribe_as(state.name.clone(), share);
         let (address, progress) = (receiver.address(), receiver.progress());
-        subscribe(state, id, (address.clone(), address), progress, |_, _, message| message)?;
+        subscribe(state, id, (address.clone(), address), (progress, None), |_, _, message| {
+            message
+        })?;
         Ok(receiver)
     }
 
@@ -167,12 +170,15 @@ impl<T: Message> Topic<T> {
         let mut sender = state.core.engine.sender(&address).map_err(|_| TopicError::Left)?;
         let node = state.core.id.clone();
         let wrap = |node: &NodeId, seq, message| Received { node: node.clone(), seq, message };
-        subscribe(state, id, (address, local.address()), progress, wrap)?;
+        subscribe(state, id, (address, local.address()), (progress, Some(local.progress())), wrap)?;
         // Ends with the subscription, which removes `local` from the group, or with the receiver.
         state.core.runtime.spawn(async move {
             while let Ok((seq, message)) = local.recv_async().await {
                 let received = Received { node: node.clone(), seq, message };
-                if sender.send_async(received).await.is_err() {
+                // The message has its new number before it counts as handled: `reached` relies on that.
+                if sender.send_async(received).await.is_err()
+                    || sender.stamped_async().await.is_err()
+                {
                     break;
                 }
             }
@@ -285,7 +291,11 @@ impl<T: Message> Topic<T> {
             let subscription = subscription.ok_or(ReachedError::NoSubscription)?;
             if node == state.core.id {
                 let clock = state.core.engine.clock();
-                return clock.reached(seq).await.map_err(|_| ReachedError::NoSubscription);
+                clock.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
+                if let Some(forwarded) = subscription.forwarded() {
+                    forwarded.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
+                }
+                return Ok(clock.now());
             }
             let frontier = subscription.frontier(&node).ok_or(ReachedError::NoNode)?;
             drop(subscriptions);

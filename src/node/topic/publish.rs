@@ -46,7 +46,7 @@ pub(super) struct Publishing<T: Message> {
     _place: Place,
 }
 
-/// Somebody waits until the first messages of the link are handled.
+/// A flush that waits until the first messages of the link are handled.
 struct Settling {
     /// So many were taken out of the group.
     taken: u64,
@@ -73,8 +73,6 @@ enum Step {
     Read(Option<usize>),
     /// False if the stream has broken.
     Written(bool),
-    /// The subscriber has had no stream for a long time.
-    Detached,
 }
 
 impl<T: Message> Publishing<T> {
@@ -120,9 +118,6 @@ impl<T: Message> Publishing<T> {
                     streams = Streams::default(); // until the subscriber connects again
                     ControlFlow::Continue(())
                 }
-                // Its goodbye may have been lost. Or it is busy with what it has received.
-                Step::Detached if self.is_gone().await => ControlFlow::Break(Ended::Dropped),
-                Step::Detached => ControlFlow::Continue(()),
             };
             self.settle();
             match flow {
@@ -160,7 +155,7 @@ impl<T: Message> Publishing<T> {
             read = read_some(recv.as_mut(), requests), if recv.is_some() => Step::Read(read),
             written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
             taken = self.batches.take(), if can_take => Step::Taken(taken),
-            () = tokio::time::sleep(DETACHED_MAX), if recv.is_none() => Step::Detached,
+            () = gone(&self.topic.name, &self.remote), if recv.is_none() => Step::Over(Ended::Dropped),
         }
     }
 
@@ -170,9 +165,6 @@ impl<T: Message> Publishing<T> {
                 if self.batches.resume(received).is_err() {
                     // It contradicts itself. It asks again, and has to begin anew.
                     return ControlFlow::Break(Ended::Down);
-                }
-                if self.is_leaving {
-                    self.batches.outgoing().push_end(Ended::Left as u8);
                 }
                 let answer = encode_frame(&self.accepted).unwrap_or_default();
                 *streams = Streams { send: Some(send), recv: Some(recv), writing: [answer.into()] };
@@ -187,20 +179,6 @@ impl<T: Message> Publishing<T> {
         ControlFlow::Continue(())
     }
 
-    /// Whether the subscriber's node says that there is no such subscription.
-    async fn is_gone(&self) -> bool {
-        match self.remote.peer.connection() {
-            Some(connection) => {
-                let question = Question {
-                    topic: self.topic.name.clone(),
-                    subscription: self.remote.subscription,
-                };
-                ask_for_subscription(&connection, &question).await == Some(false)
-            }
-            None => false,
-        }
-    }
-
     /// Takes no more messages than those that were sent by now.
     fn leave(&mut self) -> ControlFlow<Ended> {
         if !std::mem::replace(&mut self.is_leaving, true) {
@@ -208,7 +186,6 @@ impl<T: Message> Publishing<T> {
                 let reason = Undeliverable::Ended(Ended::Left);
                 self.topic.refuse(late, &self.remote.peer.id, reason);
             }
-            self.batches.outgoing().push_end(Ended::Left as u8);
         }
         ControlFlow::Continue(())
     }
@@ -216,6 +193,7 @@ impl<T: Message> Publishing<T> {
     /// Follows the requests of the subscriber.
     fn hear(&mut self, data: &[u8], streams: &mut Streams) -> ControlFlow<Ended> {
         let Ok(requests) = self.batches.outgoing().handle_data(data) else {
+            self.remote.peer.reject();
             // The subscriber connects again, and says where it is.
             *streams = Streams::default();
             return ControlFlow::Continue(());
@@ -231,7 +209,7 @@ impl<T: Message> Publishing<T> {
         ControlFlow::Continue(())
     }
 
-    /// Tells those that wait for messages to be handled.
+    /// Ends the flushes whose messages are handled.
     fn settle(&mut self) {
         let (taken, sent) = (self.batches.taken(), self.batches.outgoing().sent());
         let handled = self.batches.outgoing().acknowledged();
@@ -261,10 +239,26 @@ impl<T: Message> Publishing<T> {
         let (rest, node, name) = (batches.end(), remote.peer.id.clone(), topic.name.clone());
         topic.count_subscribers();
         let undelivered = rest.len() as u64;
-        // Those that wait for the end of the link need not wait for those that read what is undelivered.
+        // A flush need not wait for the readers of what is undelivered.
         drop((settling, commands));
         topic.report(rest, &node, reason).await;
         topic.core.events.send(&Event::Unsubscribed { node, topic: name, reason, undelivered });
+    }
+}
+
+/// Waits until the node of a subscriber without a stream says that there is no such subscription.
+///
+/// The subscriber's goodbye may have been lost. Or the subscriber is only busy with what it has received.
+async fn gone(topic: &str, remote: &Remote) {
+    let question = Question { topic: topic.to_owned(), subscription: remote.subscription };
+    loop {
+        tokio::time::sleep(DETACHED_MAX).await;
+        if let Some(connection) = remote.peer.connection()
+            // Boxed: each step of the link makes this future, and few poll it.
+            && Box::pin(ask_for_subscription(&connection, &question)).await == Some(false)
+        {
+            return;
+        }
     }
 }
 

@@ -48,7 +48,7 @@ impl Remote {
     }
 
     pub(super) fn tell(&self, command: Command) {
-        // If nobody listens, the link has ended.
+        // An error means that the link has ended.
         drop(self.commands.send(command));
     }
 

@@ -14,7 +14,7 @@ use crate::node::event::Feed;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
-use crate::{Broadcaster, Group, Receiver, Seq};
+use crate::{Broadcaster, Group, Progress, Receiver, Seq};
 
 pub(super) struct TopicState<T: Message> {
     pub(super) core: Arc<Core>,
@@ -55,13 +55,13 @@ impl<T: Message> TopicState<T> {
         self.undelivered_count.fetch_add(messages, Relaxed);
     }
 
-    /// Counts a message that could not be sent, and tells those that want to know, if they are not too slow.
+    /// Counts a message that could not be sent, and passes it to the receivers of `undelivered` that are not full.
     pub(super) fn refuse(&self, message: T, node: &NodeId, reason: Undeliverable) {
         self.count_undelivered(1);
         self.undelivered.send(&Undelivered { message, node: node.clone(), reason });
     }
 
-    /// The same for the messages that are left at the end of a link. Waits for those that want to know.
+    /// Counts the messages that are left at the end of a link, and passes them on. Waits for full receivers.
     pub(super) async fn report(&self, messages: Vec<T>, node: &NodeId, reason: Ended) {
         self.count_undelivered(messages.len() as u64);
         let mut has_ended = self.core.ended.subscribe();
@@ -106,6 +106,9 @@ pub(super) trait AnySubscription: Send + Sync {
     /// The ids of its receiver, and of the member of the topic's group: usually the same one.
     fn ids(&self) -> [u64; 2];
 
+    /// How far the messages of this node are forwarded, if the receiver is not the member itself.
+    fn forwarded(&self) -> Option<Progress>;
+
     /// Subscribes at another node, once.
     fn follow(self: Arc<Self>, peer: &Arc<Peer>);
 
@@ -120,13 +123,13 @@ pub(super) trait AnySubscription: Send + Sync {
 #[derive(Debug, Default)]
 pub(super) struct Frontier {
     pub(super) reached: watch::Sender<Reached>,
-    /// The highest number that somebody waits for, or 0.
+    /// The highest number that is awaited, or 0.
     pub(super) wanted: watch::Sender<Seq>,
-    /// All numbers that somebody waits for.
+    /// All numbers that are awaited.
     waiters: Mutex<Vec<Seq>>,
 }
 
-/// Somebody waits for a number of a frontier, until this is dropped.
+/// A caller waits for a number of a frontier, until this is dropped.
 pub(super) struct Waiter {
     frontier: Arc<Frontier>,
     seq: Seq,
@@ -146,7 +149,7 @@ impl Frontier {
         self.wanted.send_if_modified(|wanted| std::mem::replace(wanted, highest) != highest);
     }
 
-    /// Whether somebody waits, and this number is news.
+    /// Whether a caller waits, and this number is news.
     pub(super) fn is_awaited(&self, clock: Seq) -> bool {
         *self.wanted.borrow() > Seq::ZERO && clock > self.reached.borrow().remote
     }

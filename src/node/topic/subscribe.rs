@@ -23,7 +23,7 @@ use super::state::{AnySubscription, Frontier, TopicState};
 use crate::node::codec::Message;
 use crate::node::event::Event;
 use crate::node::identity::NodeId;
-use crate::node::link::Incoming;
+use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::waiting::now;
@@ -48,6 +48,8 @@ pub(super) struct Subscription<T: Message, U: Send + 'static> {
     /// Where those of this node go: a member of the topic's group.
     member: Address<T>,
     progress: Progress,
+    /// The progress of `member`, if a task forwards its messages to `address`.
+    forwarded: Option<Progress>,
     wrap: Wrap<T, U>,
     ended: watch::Sender<Option<Ended>>,
     /// How far it has come with the messages of each node. A node that was held for down comes back as another peer.
@@ -61,12 +63,12 @@ impl<T: Message, U: Send + 'static> Subscription<T, U> {
         topic: &Arc<TopicState<T>>,
         id: u64,
         (address, member): (Address<U>, Address<T>),
-        progress: Progress,
+        (progress, forwarded): (Progress, Option<Progress>),
         wrap: Wrap<T, U>,
     ) -> Arc<Self> {
         let (topic, ended, frontiers) =
             (Arc::downgrade(topic), watch::Sender::new(None), Mutex::default());
-        Arc::new(Self { topic, id, address, member, progress, wrap, ended, frontiers })
+        Arc::new(Self { topic, id, address, member, progress, forwarded, wrap, ended, frontiers })
     }
 }
 
@@ -77,6 +79,10 @@ impl<T: Message, U: Send + 'static> AnySubscription for Subscription<T, U> {
 
     fn ids(&self) -> [u64; 2] {
         [self.address.id(), self.member.id()]
+    }
+
+    fn forwarded(&self) -> Option<Progress> {
+        self.forwarded.clone()
     }
 
     fn follow(self: Arc<Self>, peer: &Arc<Peer>) {
@@ -271,8 +277,6 @@ impl<T: Message, U: Send + 'static> Subscribing<T, U> {
             }
             (Subscribed::Ended(_), _) => return Err(Outcome::Anew),
         }
-        // Somebody may wait since before the stream.
-        self.frontier.wanted.send_modify(|_| ());
         Ok((send, recv))
     }
 
@@ -282,7 +286,7 @@ impl<T: Message, U: Send + 'static> Subscribing<T, U> {
         };
         let progress = &subscription.progress;
         let mut wanted = frontier.wanted.subscribe();
-        wanted.mark_changed();
+        wanted.mark_changed(); // a wait may have begun before this stream
         // At first the task looks now and then how far the subscriber has come. If it has not moved, the task waits for
         // the first unhandled message, `awaited`.
         let mut timer = pin!(tokio::time::sleep(LOOK));
@@ -310,7 +314,7 @@ impl<T: Message, U: Send + 'static> Subscribing<T, U> {
                     if wanted > Seq::ZERO {
                         link.publish(frontier).await;
                     }
-                    // The publisher is also told that nobody waits any more.
+                    // The publisher is also told that the last wait has ended.
                     if std::mem::replace(&mut has_wanted, wanted > Seq::ZERO) || has_wanted {
                         let request = Incoming::want(wanted);
                         if send.write_all(&request).await.is_err() {
@@ -351,7 +355,12 @@ impl<T: Message, U: Send + 'static> Subscribing<T, U> {
                             end_of(ended).await;
                             break;
                         }
-                        Err(Failure::Malformed) => return Outcome::Broken,
+                        Err(Failure::Unreadable(error)) => {
+                            if error == Unreadable::Malformed {
+                                peer.reject();
+                            }
+                            return Outcome::Broken;
+                        }
                         Err(Failure::Undecodable(error)) => {
                             link.find_handled(progress).await;
                             let handled = Incoming::acknowledge(link.handled());

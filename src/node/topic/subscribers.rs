@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quinn::SendStream;
-
 use super::arrivals::Wrap;
 use super::options::TopicError;
 use super::publish::Publishing;
@@ -12,14 +10,13 @@ use super::remote::{Command, Remote};
 use super::state::{AnySubscription, TopicState};
 use super::subscribe::Subscription;
 use crate::node::codec::Message;
-use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::{AnyTopic, Arrived};
 use crate::node::stats::{SubscriberStats, TopicStats};
-use crate::node::wire::{Subscribed, write_frame};
+use crate::node::wire::Subscribed;
 use crate::{Address, Progress, Seq};
 
 /// Adds a subscription of this node: to its own group, and at all other nodes.
@@ -27,12 +24,12 @@ pub(super) fn subscribe<T: Message, U: Send + 'static>(
     topic: &Arc<TopicState<T>>,
     id: u64,
     (address, member): (Address<U>, Address<T>),
-    progress: Progress,
+    (progress, forwarded): (Progress, Option<Progress>),
     wrap: Wrap<T, U>,
 ) -> Result<(), TopicError> {
     let core = &topic.core;
     let (receiver, dropped) = (address.id(), progress.reached(Seq::MAX));
-    let subscription = Subscription::new(topic, id, (address, member), progress, wrap);
+    let subscription = Subscription::new(topic, id, (address, member), (progress, forwarded), wrap);
     // Under the lock, so that the end of the node finds it.
     let mut subscriptions = topic.subscriptions.lock();
     if topic.source.lock().is_none() {
@@ -64,14 +61,6 @@ pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
     })
 }
 
-/// Answers a subscriber that gets no messages.
-fn refuse(core: &Core, mut stream: SendStream, answer: Subscribed) {
-    core.spawn(async move {
-        drop(write_frame(&mut stream, &answer).await);
-        stream.finish().ok();
-    });
-}
-
 impl<T: Message> AnyTopic for TopicState<T> {
     fn serve(self: Arc<Self>, arrived: Arrived) {
         let Arrived { peer, request, send, recv, place } = arrived;
@@ -80,16 +69,10 @@ impl<T: Message> AnyTopic for TopicState<T> {
         {
             let (topic, expected, found) = (self.name.clone(), expected.clone(), found.clone());
             let reason = Refusal::OtherSchema { topic, expected, found };
-            let address = peer.address;
-            self.core.events.send(&Event::Refused {
-                address,
-                has_asked: false,
-                reason: reason.clone(),
-            });
-            return refuse(&self.core, send, Subscribed::Refused(reason));
+            return self.core.refuse(&peer, send, Subscribed::Refused(reason));
         }
         if peer.is_removed(request.subscription) {
-            return refuse(&self.core, send, Subscribed::Ended(Ended::Removed));
+            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Removed));
         }
         let received = request.received;
         let mut remotes = self.remotes.lock();
@@ -98,17 +81,14 @@ impl<T: Message> AnyTopic for TopicState<T> {
             return known.tell(Command::Attach { received, send, recv });
         }
         if self.source.lock().is_none() || self.core.engine.is_closed() {
-            return refuse(&self.core, send, Subscribed::Ended(Ended::Left));
+            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Left));
         }
         if received > 0 {
-            return refuse(&self.core, send, Subscribed::Ended(Ended::Down));
+            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Down));
         }
         let Some(place) = place else {
             let reason = Refusal::TooManySubscriptions { max: self.core.limits.subscriptions };
-            let event =
-                Event::Refused { address: peer.address, has_asked: false, reason: reason.clone() };
-            self.core.events.send(&event);
-            return refuse(&self.core, send, Subscribed::Refused(reason));
+            return self.core.refuse(&peer, send, Subscribed::Refused(reason));
         };
         // The subscriber has given up an earlier link.
         let earlier = remotes.iter().filter(is_of_peer);

@@ -10,7 +10,7 @@ mod link;
 // What the link imports.
 use mainspring::Seq;
 
-use link::{Incoming, Malformed, Outgoing, Record};
+use link::{Incoming, Malformed, Outgoing, Record, Unreadable};
 
 /// The largest message.
 const MESSAGE_MAX: usize = 200;
@@ -39,7 +39,7 @@ fn read(bytes: &[u8], piece: usize) -> (Vec<String>, bool) {
                         records.push(format!("{record:?}"));
                     }
                     Ok(None) => break,
-                    Err(Malformed) => return (records, true),
+                    Err(Unreadable::Malformed | Unreadable::TooLong) => return (records, true),
                 }
             }
         }

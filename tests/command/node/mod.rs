@@ -1,5 +1,8 @@
 //! `mainspring publish`, `subscribe`, `members` and `secret`: real processes on the loopback interface.
 
+#[cfg(target_os = "linux")]
+mod namespaces;
+
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -52,6 +55,15 @@ impl User {
     }
 }
 
+/// Kills a process when the test ends, also if the test fails.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).ok();
+    }
+}
+
 fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap()
 }
@@ -85,6 +97,24 @@ fn two_shells_find_each_other_in_either_order() {
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
         assert_eq!(line["text"], expected);
         assert!(line["node"].is_string() && line["seq"].is_u64() && line["clock"].is_u64());
+    }
+}
+
+#[test]
+fn three_processes_may_start_in_any_order() {
+    let commands = ["publish t in --wait-for 2", "subscribe t --count 1", "subscribe t --count 1"];
+    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let user = User::new();
+        fs::write(user.path("in"), "hello\n").unwrap();
+        let started = order.map(|index: usize| {
+            let name = index.to_string();
+            let args: Vec<_> = commands[index].split(' ').chain(["--name", &name]).collect();
+            Running(user.start(&args, &name))
+        });
+        for mut process in started {
+            assert!(process.0.wait().unwrap().success(), "{order:?}");
+        }
+        assert_eq!([user.lines("1"), user.lines("2")], [["hello"], ["hello"]]);
     }
 }
 
