@@ -11,6 +11,7 @@ pub(crate) fn drop_catching<T>(value: T, panic: &mut Option<Box<dyn Any + Send>>
 }
 
 /// Resumes a destructor's panic, unless this thread is panicking already.
+#[inline]
 pub(crate) fn resume_panic(panic: Option<Box<dyn Any + Send>>) {
     if let Some(payload) = panic
         && !std::thread::panicking()

@@ -131,13 +131,22 @@ impl ReadPoints {
     /// Returns the sequence numbers of all read points. The caller has read the clock before, and prunes only versions
     /// that have a successor up to that clock.
     pub fn view(&self, clock: &ClockCell) -> ReadPointsView {
-        let mut view = ReadPointsView { seqs: [0; READ_POINTS_MAX], len: 0 };
+        if self.any() { self.scan(clock) } else { ReadPointsView::EMPTY }
+    }
+
+    /// The first half of [`view`](Self::view): whether there may be a read point.
+    #[inline]
+    pub(crate) fn any(&self) -> bool {
         // Pairs with the heavy barrier in `acquire`.
         light!("pins.look.light");
         // Relaxed: as below.
-        if self.used.load(Relaxed) == 0 {
-            return view;
-        }
+        self.used.load(Relaxed) != 0
+    }
+
+    /// The second half of [`view`](Self::view). Its result is large, and most publishers do not need it.
+    #[cold]
+    pub(crate) fn scan(&self, clock: &ClockCell) -> ReadPointsView {
+        let mut view = ReadPointsView::EMPTY;
         for cell in &self.cells {
             // Relaxed: ordered by the barriers. Before `seen` is read there is one more barrier. Its fence makes this
             // load pair with the store of a pending read point.
@@ -179,6 +188,8 @@ pub struct ReadPointsView {
 }
 
 impl ReadPointsView {
+    const EMPTY: Self = Self { seqs: [0; READ_POINTS_MAX], len: 0 };
+
     /// Whether a read point needs a version: the one numbered `from`, whose successor is numbered `to`.
     pub fn contains_any(&self, from: Seq, to: Seq) -> bool {
         self.seqs[..self.len].iter().any(|seq| (from.get()..to.get()).contains(seq))

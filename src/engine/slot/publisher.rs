@@ -67,7 +67,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// If the destructor of an old state panics. The new state is published all the same.
     #[inline]
     pub fn publish(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, false)
+        self.publish_with(state, false, |_| ())
     }
 
     /// Publishes a state, and replaces the previous one if that has no number yet.
@@ -92,11 +92,17 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     ///
     /// If the destructor of an old state panics. The new state is published all the same.
     pub fn conflate(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, true)
+        self.publish_with(state, true, |_| ())
     }
 
-    #[inline]
-    fn publish_with(&mut self, state: T, conflates: bool) -> Result<Publication, PublishError<T>> {
+    /// `if_pending` sees a state that has to wait for its number. It runs under the lock of the slot.
+    #[inline(always)]
+    pub(crate) fn publish_with(
+        &mut self,
+        state: T,
+        conflates: bool,
+        if_pending: impl FnOnce(&T),
+    ) -> Result<Publication, PublishError<T>> {
         let slot = &self.slot;
         let shared = &slot.shared;
         let mut versions = slot.versions.lock();
@@ -113,7 +119,10 @@ impl<T: Send + Sync + 'static> Publisher<T> {
             true
         });
         let mut mark = None;
-        if let Some(version) = version {
+        if let Some(mut version) = version {
+            if let Some(state) = version.own_value() {
+                if_pending(state);
+            }
             let new = Mark::for_states(vec![slot.changed.clone()]);
             versions.insert(version, SeqOrMark::Mark(new.clone()));
             mark = Some((shared.enqueue_mark(&new), new));

@@ -81,13 +81,29 @@ impl<T> Retired<T> {
     }
 
     /// Releases the versions that no reader can reach any more. Called under the list's lock.
+    #[inline(always)]
     pub(super) fn reclaim(&mut self, readers: &Readers) -> Garbage<T> {
-        let mut garbage = Garbage::default();
         // Pairs with the fence in `Readers::enter`.
         fence!("latest.leave.fence", SeqCst);
         // Acquire: pairs with the end of a `ReadGuard`.
         let is_zero = |count: &AtomicUsize| count.load(ord!("latest.inside.read", Acquire)) == 0;
         let zero = [is_zero(&readers.counts[0]), is_zero(&readers.counts[1])];
+        // The usual case: one state has replaced another, and no reader walks the list.
+        if zero == [true; 2]
+            && self.waiting.is_empty()
+            && let [place] = self.next[..]
+        {
+            self.next.clear();
+            // SAFETY: this has the list's ownership, and no reader that could reach the version is left.
+            return Garbage { first: unsafe { release(place) }, others: Vec::new() };
+        }
+        self.reclaim_in_turns(readers, zero)
+    }
+
+    /// `zero` says which counts were zero after the fence.
+    #[cold]
+    fn reclaim_in_turns(&mut self, readers: &Readers, zero: [bool; 2]) -> Garbage<T> {
+        let mut garbage = Garbage::default();
         if !self.waiting.is_empty() {
             self.seen_zero = [self.seen_zero[0] | zero[0], self.seen_zero[1] | zero[1]];
             if self.seen_zero == [true; 2] {
@@ -165,6 +181,7 @@ impl<T> Garbage<T> {
     }
 
     /// Drops all states, and keeps the memory of one version as `spare`, unless there is some.
+    #[inline(always)]
     pub(super) fn recycle(mut self, spare: &mut Option<Box<Version<T>>>, panic: &mut PanicPayload) {
         if spare.is_none()
             && let Some(mut version) = self.first.take()
@@ -183,14 +200,22 @@ impl<T> Garbage<T> {
             drop_catching(self, panic);
         }
     }
-}
 
-impl<T> Drop for Garbage<T> {
-    fn drop(&mut self) {
+    #[cold]
+    fn drop_all(&mut self) {
         let mut panic = None;
         for version in self.first.take().into_iter().chain(self.others.drain(..)) {
             drop_catching(version, &mut panic);
         }
         resume_panic(panic);
+    }
+}
+
+impl<T> Drop for Garbage<T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        if self.first.is_some() || !self.others.is_empty() {
+            self.drop_all();
+        }
     }
 }

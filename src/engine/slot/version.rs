@@ -121,6 +121,17 @@ impl<T> Version<T> {
         });
     }
 
+    #[expect(
+        clippy::needless_pass_by_ref_mut,
+        reason = "the only owner may read before the number"
+    )]
+    pub(super) fn own_value(self: &mut Box<Self>) -> Option<&T> {
+        self.value.with(|place| {
+            // SAFETY: the box is the only owner, as the exclusive borrow says.
+            unsafe { &*place }.as_ref()
+        })
+    }
+
     /// Takes the value out, if it has a destructor.
     #[expect(clippy::needless_pass_by_ref_mut, reason = "the only owner may write")]
     pub(super) fn take_value(self: &mut Box<Self>) -> Option<T> {

@@ -97,6 +97,7 @@ impl<T> VersionListGuard<'_, T> {
     /// the first version that stays, however many wait for their numbers.
     ///
     /// Returns the versions that have no owner any more. The caller drops them when it has released the lock.
+    #[inline(always)]
     pub(super) fn prune(
         &mut self,
         now: Seq,
