@@ -47,6 +47,7 @@
 //! | [Events](own_events) | marks, gates, fences, notices, replies |
 //! | [States](states) | latest values, and cuts through many of them |
 //! | `node`, with the feature `net` | topics that span processes and machines |
+//! | `object`, with the feature `object` | shared variables with one elected writer |
 //! | [Clusters](cluster) | which processes of a cluster are there |
 //! | [Embedding](embedding) | threads, tasks, blocking, capacities, closing, statistics |
 //! | [Performance](performance) | figures beside other channels |
@@ -64,6 +65,7 @@
 //! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
 //! | `openmetrics` | statistics as text for Prometheus |
 //! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn |
+//! | `object` | shared objects; with `net` also across nodes |
 //! | `cli` | the `mainspring` command; not for libraries |
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -82,6 +84,9 @@ pub mod cluster;
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod node;
+#[cfg(feature = "object")]
+#[cfg_attr(docsrs, doc(cfg(feature = "object")))]
+pub mod object;
 
 #[doc(hidden)]
 pub use engine::parts;

@@ -13,6 +13,9 @@ mod events;
 #[cfg(feature = "net")]
 #[path = "allocation/node.rs"]
 mod node;
+#[cfg(feature = "object")]
+#[path = "allocation/object.rs"]
+mod object;
 #[path = "allocation/slots.rs"]
 mod slots;
 

@@ -29,13 +29,13 @@ pub(super) struct Limits {
     pub(super) unhandled_bytes: usize,
 }
 
-pub(super) struct Core {
-    pub(super) id: NodeId,
+pub(crate) struct Core {
+    pub(crate) id: NodeId,
     pub(super) cluster: String,
     /// Where the other nodes reach this one.
     pub(super) address: SocketAddr,
     pub(super) engine: Engine,
-    pub(super) runtime: Handle,
+    pub(crate) runtime: Handle,
     pub(super) endpoint: Endpoint,
     pub(super) limits: Limits,
     pub(super) peers: Arc<Peers>,
@@ -52,7 +52,7 @@ pub(super) struct Core {
 
 impl Core {
     /// Runs a task until it is done, or the node ends.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut ended = self.ended.subscribe();
         self.runtime.spawn(async move {
             tokio::select! {
@@ -64,7 +64,7 @@ impl Core {
     }
 
     /// Runs the task of a link. It ends by itself, after the connections.
-    pub(super) fn spawn_link(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn_link(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         let running = Running::new(self.clone());
         self.runtime.spawn(async move {
             task.await;
@@ -72,11 +72,15 @@ impl Core {
         });
     }
 
+    pub(crate) fn tell(&self, event: &Event) {
+        self.events.send(event);
+    }
+
     /// Answers a subscriber that gets no messages. A refusal is an event at this node, too.
     pub(super) fn refuse(&self, peer: &Peer, mut stream: SendStream, answer: Subscribed) {
         if let Subscribed::Refused(reason) = &answer {
             let (address, reason) = (peer.address, reason.clone());
-            self.events.send(&Event::Refused { address, has_asked: false, reason });
+            self.tell(&Event::Refused { address, has_asked: false, reason });
         }
         self.spawn(async move {
             drop(write_frame(&mut stream, &answer).await);
@@ -95,6 +99,7 @@ impl Core {
         for topic in self.topics.all() {
             topic.leave();
         }
+        self.topics.end_layer();
         self.peers.end_all();
         // The links report what is undelivered.
         self.links_ended(GRACE).await;

@@ -58,7 +58,10 @@ use parking_lot::Mutex;
 use crate::{Engine, Receiver};
 use access::Entry;
 use builder::NodeThread;
-use core::{Core, GRACE};
+pub(crate) use core::Core;
+use core::GRACE;
+#[cfg(feature = "object")]
+pub(crate) use {peers::Peer, registry::Layer, wire::LAYER};
 
 /// A program that is connected to others: an engine, and topics that span it and the engines of the other nodes.
 ///
@@ -100,6 +103,25 @@ impl Node {
 
     fn new(core: Arc<Core>, thread: Option<NodeThread>) -> Self {
         Self { core, thread, entry: Mutex::default(), leaves_within: Mutex::default() }
+    }
+
+    /// Returns the layer above this node. If there is none, `make` makes it.
+    #[cfg(feature = "object")]
+    pub(crate) fn layer<L: Layer>(&self, make: impl FnOnce(&Arc<Core>) -> Arc<L>) -> Arc<L> {
+        // The lock orders this call with others, and with the beginning of `leave`.
+        let leaves = self.leaves_within.lock();
+        let known = self.core.topics.layer().map(|it| it as Arc<dyn std::any::Any + Send + Sync>);
+        if let Some(Ok(known)) = known.map(Arc::downcast) {
+            return known;
+        }
+        let layer = make(&self.core);
+        if leaves.is_some() {
+            layer.end();
+        } else {
+            self.core.topics.layer.send_replace(Some(layer.clone()));
+            self.core.peers.all().iter().for_each(|peer| layer.clone().meet(peer));
+        }
+        layer
     }
 
     /// Returns the topic of this name, with the default settings if it is new.
@@ -177,6 +199,9 @@ impl Node {
         let leaving = self.core.runtime.spawn(async move {
             for topic in core.topics.all() {
                 topic.leave();
+            }
+            if let Some(layer) = core.topics.layer() {
+                layer.leave();
             }
             let is_settled = core.links_ended(within).await;
             core.gossip.leave().await;

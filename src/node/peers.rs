@@ -23,9 +23,9 @@ use super::wire::{Close, Ready};
 
 /// One run of another node.
 #[derive(Debug)]
-pub(super) struct Peer {
-    pub(super) id: NodeId,
-    pub(super) address: SocketAddr,
+pub(crate) struct Peer {
+    pub(crate) id: NodeId,
+    pub(crate) address: SocketAddr,
     state: watch::Sender<State>,
     current: Mutex<Option<Established>>,
     /// The latest connection that the peer has dialled, and this node has used.
@@ -90,7 +90,7 @@ impl Peer {
     }
 
     /// Returns the connection, if there is one.
-    pub(super) fn connection(&self) -> Option<Connection> {
+    pub(crate) fn connection(&self) -> Option<Connection> {
         match &*self.state.borrow() {
             State::Connected(connection) => Some(connection.clone()),
             _ => None,
@@ -98,7 +98,7 @@ impl Peer {
     }
 
     /// Waits for a connection. The error is the end of this run of the node.
-    pub(super) async fn connected(&self) -> Result<Connection, Ended> {
+    pub(crate) async fn connected(&self) -> Result<Connection, Ended> {
         let mut state = self.state.subscribe();
         let found = state.wait_for(|state| !matches!(state, State::Away)).await;
         match found.as_deref() {
@@ -109,7 +109,7 @@ impl Peer {
     }
 
     /// Waits for the end of this run of the node.
-    pub(super) async fn over(&self) -> Ended {
+    pub(crate) async fn over(&self) -> Ended {
         let mut state = self.state.subscribe();
         match state.wait_for(|state| matches!(state, State::Over(_))).await.as_deref() {
             Ok(State::Over(reason)) => *reason,

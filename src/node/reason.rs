@@ -53,6 +53,8 @@ pub enum Refusal {
         /// What is wrong with it.
         error: String,
     },
+    /// The two nodes share no objects, for this reason. Their topics go on.
+    Objects(String),
 }
 
 impl fmt::Display for Refusal {
@@ -60,6 +62,7 @@ impl fmt::Display for Refusal {
         match self {
             Self::OtherSecret => f.write_str("the nodes have different secrets, or authorities"),
             Self::Certificate(error) => write!(f, "a certificate is not valid: {error}"),
+            Self::Objects(cause) => write!(f, "the nodes cannot share objects: {cause}"),
             Self::OtherProtocol => f.write_str("one of the nodes speaks another protocol"),
             Self::OtherCluster { expected, found } => {
                 write!(f, "one node is of the cluster {expected:?}, the other one of {found:?}")

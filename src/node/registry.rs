@@ -1,4 +1,4 @@
-//! The topics of a node, by name, whatever their types.
+//! The topics of a node, by name, whatever their types, and the layer above the node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,14 +43,46 @@ pub(super) trait AnyTopic: std::any::Any + Send + Sync {
     fn as_any(self: Arc<Self>) -> Arc<dyn std::any::Any + Send + Sync>;
 }
 
+/// What stands on the connections of a node, beside its topics: the shared objects.
+pub(crate) trait Layer: std::any::Any + Send + Sync {
+    /// There is a connection to this node. The layer may be told twice.
+    fn meet(self: Arc<Self>, peer: &Arc<Peer>);
+
+    /// Another node has opened a stream of the kind `LAYER`.
+    fn serve(self: Arc<Self>, peer: &Arc<Peer>, streams: (SendStream, RecvStream));
+
+    /// The node leaves. It waits for the links that the layer spawns.
+    fn leave(&self);
+
+    /// The node ends now.
+    fn end(&self);
+}
+
 #[derive(Default)]
 pub(super) struct Registry {
     topics: Mutex<BTreeMap<String, Arc<dyn AnyTopic>>>,
     /// How many topics there were so far.
     added: watch::Sender<usize>,
+    pub(super) layer: watch::Sender<Option<Arc<dyn Layer>>>,
 }
 
 impl Registry {
+    pub(super) fn layer(&self) -> Option<Arc<dyn Layer>> {
+        self.layer.borrow().clone()
+    }
+
+    /// Waits until there is a layer.
+    pub(super) async fn find_layer(&self) -> Option<Arc<dyn Layer>> {
+        self.layer.subscribe().wait_for(Option::is_some).await.ok()?.clone()
+    }
+
+    /// Ends the layer, and forgets it.
+    pub(super) fn end_layer(&self) {
+        if let Some(layer) = self.layer.send_replace(None) {
+            layer.end();
+        }
+    }
+
     /// Returns the topic of this name. If there is none, `make` makes it.
     pub(super) fn get_or_add(
         &self,

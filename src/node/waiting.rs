@@ -19,7 +19,7 @@ pub(super) fn now() -> Instant {
 pub struct Waiting<R>(Pin<Box<dyn Future<Output = R> + Send>>);
 
 impl<R> Waiting<R> {
-    pub(super) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
+    pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
         Self(Box::pin(future))
     }
 

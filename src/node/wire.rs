@@ -6,6 +6,7 @@
 //!   stream of kind PING             one byte          the same byte
 //!   stream of kind STATUS                             the statistics of the node
 //!   stream of kind QUESTION         Question          one byte: 1 if there is such a subscription
+//!   stream of kind LAYER            as the layer above the node says
 //!   unidirectional stream           one message of the membership
 //!   datagram                        one message of the membership
 //! ```
@@ -30,6 +31,7 @@ pub(super) const SUBSCRIBE: u8 = 1;
 pub(super) const PING: u8 = 2;
 pub(super) const STATUS: u8 = 3;
 pub(super) const QUESTION: u8 = 4;
+pub(crate) const LAYER: u8 = 5;
 
 /// Why a node closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -27,6 +27,8 @@ pub(crate) enum Error {
     Undelivered { lines: u64, reason: String },
     /// There is no other node.
     Alone,
+    /// No node serves objects.
+    NoHome,
     /// SIGINT or SIGTERM.
     Signal(Signal),
     /// The system refused a thread or a signal handler.
@@ -70,6 +72,7 @@ impl fmt::Display for Error {
             Self::Undelivered { lines, reason } => {
                 write!(f, "{lines} lines may not have been handled, the last one because: {reason}")
             }
+            Self::NoHome => f.write_str("no node with objects was found"),
             Self::Alone => f.write_str("no other node was found"),
             Self::Signal(signal) => write!(f, "{signal}"),
             Self::System(source) => write!(f, "the system: {source}"),

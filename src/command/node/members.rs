@@ -130,7 +130,7 @@ fn tables(stats: &[NodeStats], sent: &mut Sent, passed: Duration) -> String {
     if links.is_empty() { format!("{nodes}\n") } else { format!("{nodes}\n\n{links}\n") }
 }
 
-fn new_table(header: &[&str]) -> Table {
+pub(super) fn new_table(header: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header(header);

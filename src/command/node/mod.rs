@@ -1,4 +1,4 @@
-//! `mainspring publish`, `subscribe`, `members` and `secret`: topics for the shell.
+//! Topics and shared objects for the shell.
 //!
 //! Each command is a node of the cluster for as long as it runs. So it finds the others without any configuration, or
 //! by the options that all of them share.
@@ -13,16 +13,25 @@
 //! | `publish.rs` | sends lines |
 //! | `subscribe.rs` | prints what others send |
 //! | `members.rs` | shows the cluster |
+//! | `object.rs` | what the commands for objects share |
+//! | `observe.rs`, `expose.rs`, `objects.rs` | prints states; offers them; shows all objects |
 
 mod connection;
 mod error;
+mod expose;
 mod lines;
 mod members;
+mod object;
+mod objects;
+mod observe;
 mod publish;
 mod subscribe;
 
 pub(crate) use error::Error;
+pub(crate) use expose::{Args as ExposeArgs, run as expose};
 pub(crate) use members::{Args as MembersArgs, run as members};
+pub(crate) use objects::{Args as ObjectsArgs, run as objects};
+pub(crate) use observe::{Args as ObserveArgs, run as observe};
 pub(crate) use publish::{Args as PublishArgs, run as publish};
 pub(crate) use subscribe::{Args as SubscribeArgs, run as subscribe};
 

@@ -332,6 +332,9 @@ fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
     for topic in core.topics.all() {
         topic.meet(&peer);
     }
+    if let Some(layer) = core.topics.layer() {
+        layer.meet(&peer);
+    }
     let server = core.clone();
     core.spawn(async move {
         let reason = serve(&server, &peer, &connection).await;

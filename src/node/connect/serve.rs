@@ -12,7 +12,7 @@ use crate::node::reason::Refusal;
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
-    Close, FrameError, PING, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
+    Close, FrameError, LAYER, PING, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
     read_frame,
 };
 
@@ -79,6 +79,15 @@ async fn answer(
             send.write_all(&stats).await?;
         }
         [SUBSCRIBE] => return subscribe(core, peer, send, recv).await,
+        [LAYER] => {
+            // The stream waits for the layer, as a subscription waits for its topic.
+            tokio::select! {
+                biased;
+                Some(layer) = core.topics.find_layer() => layer.serve(peer, (send, recv)),
+                _ = send.stopped() => {}
+            }
+            return Ok(());
+        }
         [QUESTION] => {
             let Question { topic, subscription } = read_frame(&mut recv).await?;
             let topic = core.topics.get(&topic);

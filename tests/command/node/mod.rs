@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod namespaces;
+mod objects;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -1,0 +1,159 @@
+//! The trials, for either library. Their threads end with the process.
+
+use std::mem::forget;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use futures_util::{FutureExt, Sink, SinkExt, Stream, StreamExt};
+use pollster::block_on;
+use serde_json::{Value, json};
+use tokio::runtime::{Builder, Handle};
+
+use super::{Exchange, ObjectState, connect};
+use crate::{Trial, median};
+
+pub(crate) const ALL: &[Trial] = &[
+    ("million states/s, no reader polls", || publish(0)),
+    ("million states/s, four reading threads", || publish(4)),
+    ("bytes of an observed object, named `{\"id\":7}`", || memory(|id| json!({"id": id}), false)),
+    ("the same, with its exposer and a state", || memory(|id| json!({"id": id}), true)),
+    ("bytes of an observed object, named `7`", || memory(Value::from, false)),
+    ("bytes lost by each of a million objects", leak),
+    ("ns to create and drop one, among 10", || churn(10)),
+    ("ns to create and drop one, among 100,000", || churn(100_000)),
+    ("remote: states/s of the slowest of 1,000 objects", flood),
+    ("remote: µs from exposer to reader", latency),
+];
+
+type State = ObjectState<Arc<Vec<u8>>>;
+
+fn data() -> Arc<Vec<u8>> {
+    Arc::new(vec![7; 100])
+}
+
+/// The contract stays until the process ends, on the heap, where it counts as memory.
+fn first<S: Stream + Unpin + 'static>(contract: S) -> S::Item {
+    block_on(Box::leak(Box::new(contract)).next()).expect("a contract does not end")
+}
+
+fn observe<N: Into<Value>>(exchange: &Exchange, object: N) -> impl Stream<Item = State> + use<N> {
+    first(exchange.object_observe_contract((object,)).build())
+}
+
+fn expose<N: Into<Value>>(exchange: &Exchange, object: N) -> impl Sink<State> + use<N> {
+    first(exchange.object_expose_contract((object,)).build())
+}
+
+fn send(sink: &mut (impl Sink<State> + Unpin), data: Arc<Vec<u8>>) {
+    assert!(matches!(sink.send(ObjectState::new(data)).now_or_never(), Some(Ok(()))));
+}
+
+/// How often a second the work is done.
+fn rate(millis: u64, mut work: impl FnMut(u32)) -> f64 {
+    let (began, mut done) = (Instant::now(), 0);
+    while began.elapsed() < Duration::from_millis(millis) {
+        (done..done + 1000).for_each(&mut work);
+        done += 1000;
+    }
+    f64::from(done) / began.elapsed().as_secs_f64()
+}
+
+fn publish(readers: usize) -> f64 {
+    let (exchange, data) = (Exchange::new(), data());
+    let _idle = (readers == 0).then(|| observe(&exchange, 0));
+    for _ in 0..readers {
+        let stream = observe(&exchange, 0);
+        thread::spawn(move || block_on(stream.count()));
+    }
+    let mut sink = expose(&exchange, 0);
+    rate(300, |_| send(&mut sink, data.clone())) / 1e6
+}
+
+/// By how many bytes each call lets the process grow.
+fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
+    let resident = || {
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse::<f64>().ok()
+    };
+    let before = resident();
+    (0..calls).for_each(work);
+    before
+        .zip(resident())
+        .map_or(f64::NAN, |(before, after)| (after - before) * 1024.0 / f64::from(calls))
+}
+
+fn memory(name: fn(u32) -> Value, is_exposed: bool) -> f64 {
+    let exchange = Exchange::new();
+    growth(100_000, |object| {
+        let stream = Box::leak(Box::new(observe(&exchange, name(object))));
+        if is_exposed {
+            send(Box::leak(Box::new(expose(&exchange, name(object)))), data());
+        }
+        assert_eq!(stream.next().now_or_never().is_some(), is_exposed);
+    })
+}
+
+fn create_and_drop(exchange: &Exchange, object: u32) {
+    drop(exchange.object_observe_contract((u32::MAX - object,)).build());
+}
+
+fn leak() -> f64 {
+    let exchange = Exchange::new();
+    (0..20_000).for_each(|object| create_and_drop(&exchange, object));
+    growth(1_000_000, |object| create_and_drop(&exchange, object))
+}
+
+fn churn(standing: u32) -> f64 {
+    let exchange = Exchange::new();
+    (0..standing).for_each(|object| forget(observe(&exchange, object)));
+    1e9 / rate(200, |object| create_and_drop(&exchange, object))
+}
+
+/// Two exchanges with a relay between them. Each of the three has a thread.
+fn remote() -> ([Exchange; 2], [Handle; 2]) {
+    let [relay, near, far] = [(); 3].map(|()| {
+        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let handle = runtime.handle().clone();
+        thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+        handle
+    });
+    (connect(&relay, [&near, &far]), [near, far])
+}
+
+fn flood() -> f64 {
+    static READ: [AtomicU32; 1000] = [const { AtomicU32::new(0) }; 1000];
+    let ([near, far], [_, runtime]) = remote();
+    for (object, read) in (0..).zip(&READ) {
+        runtime.spawn(observe(&far, object).map(|_| read.fetch_add(1, Relaxed)).count());
+    }
+    let mut sinks: Vec<_> = (0..1000).map(|object| expose(&near, object)).collect();
+    rate(1000, |number| {
+        send(&mut sinks[number as usize % 1000], number.to_le_bytes().repeat(25).into())
+    });
+    READ.iter().map(|read| read.load(Relaxed)).min().unwrap_or(0).into()
+}
+
+/// Half of the time that a state takes there and back.
+fn latency() -> f64 {
+    let ([near, far], runtimes) = remote();
+    let (mut questions, mut answers) = (observe(&far, 0), observe(&near, 1));
+    let (mut ask, mut answer) = (expose(&near, 0), expose(&far, 1));
+    runtimes[1].spawn(async move {
+        while let Some(state) = questions.next().await {
+            send(&mut answer, state.data);
+        }
+    });
+    let asking = runtimes[0].spawn(async move {
+        let mut times = Vec::new();
+        for number in 0..2000_u32 {
+            let (data, began) = (Arc::new(number.to_le_bytes().repeat(25)), Instant::now());
+            send(&mut ask, data.clone());
+            while answers.next().await.is_some_and(|state| state.data != data) {}
+            times.push(began.elapsed().as_secs_f64() * 1e6 / 2.0);
+        }
+        median(times)
+    });
+    block_on(asking).expect("the task has not failed")
+}

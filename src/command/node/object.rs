@@ -1,0 +1,81 @@
+//! What `observe`, `expose` and `objects` have in common: the exchange, and descriptors as arguments.
+
+use mainspring::Engine;
+use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor, TagDescriptor};
+
+use super::connection::{ConnectionArgs, OnEarlyEnd};
+use super::error::Error;
+
+/// Which objects a command is about.
+#[derive(Debug, clap::Args)]
+pub(super) struct SubjectArgs {
+    /// Name of the object, as JSON: '"temperature"', '{"room":1}'
+    #[arg(required_unless_present = "tag", allow_negative_numbers = true)]
+    object: Option<String>,
+
+    /// A tag of the object, as JSON; can be given several times. Without OBJECT: all objects with this tag
+    #[arg(short, long, value_name = "JSON")]
+    tag: Vec<String>,
+}
+
+pub(super) enum Subject {
+    Object(ObjectDescriptor),
+    Tag(TagDescriptor),
+}
+
+impl SubjectArgs {
+    pub(super) fn parse(&self) -> Result<Subject, Error> {
+        let tags: Vec<_> = self.tag.iter().map(|tag| parse(tag)).collect::<Result<_, _>>()?;
+        match (&self.object, &tags[..]) {
+            (None, [tag]) => Ok(Subject::Tag(tag.clone())),
+            (None, _) => Err(Error::Usage("without an object, give one --tag".to_owned())),
+            (Some(object), _) => {
+                let object = ObjectDescriptor::new(tags, parse(object)?);
+                object.map(Subject::Object).map_err(|error| Error::Usage(error.to_string()))
+            }
+        }
+    }
+}
+
+fn parse(json: &str) -> Result<TagDescriptor, Error> {
+    TagDescriptor::from_json_string(json).map_err(|error| {
+        Error::Usage(match error {
+            DescriptorError::NotJson(_) if json.starts_with(char::is_alphabetic) => {
+                format!("{json} is no JSON; a text needs its quotes: '{json:?}'")
+            }
+            error => error.to_string(),
+        })
+    })
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ExchangeArgs {
+    #[command(flatten)]
+    connection: ConnectionArgs,
+
+    /// Most bytes of a state; the same on all nodes
+    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, help_heading = "Cluster")]
+    pub(super) state_max: usize,
+
+    /// Most contracts of a node; the same on all nodes
+    #[arg(long, value_name = "N", default_value = "250000", help_heading = "Cluster")]
+    contracts_max: std::num::NonZeroUsize,
+}
+
+impl ExchangeArgs {
+    /// Runs a command with the exchange of a new node, and lets the node leave after it.
+    pub(super) fn run(
+        &self,
+        offer: HomeOffer,
+        command: impl AsyncFnOnce(&Exchange) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().build().map_err(Error::System)?;
+        let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
+        let builder =
+            Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max.get());
+        let done = runtime.block_on(command(&builder.home(offer).of(&connection.node)));
+        // The last state may be large.
+        connection.end(std::time::Duration::from_secs(10)).and(done)
+    }
+}

@@ -1,0 +1,117 @@
+//! `mainspring observe`: prints the states of an object, or of all objects with a tag.
+
+use std::io::{self, Write};
+use std::num::NonZeroUsize;
+
+use futures_util::StreamExt;
+use mainspring::object::{Exchange, HomeOffer, ObjectDescriptor, ObjectState, ObjectStateStream};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::error::Error;
+use super::object::{ExchangeArgs, Subject, SubjectArgs};
+use crate::command::json::write_text;
+
+/// Print the states of a shared object, from this machine or others.
+///
+/// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
+/// printed are passed over.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    subject: SubjectArgs,
+
+    /// Print one JSON object a line: with the version, and again when a state becomes stale
+    #[arg(long)]
+    json: bool,
+
+    /// End after this many states
+    #[arg(short, long, value_name = "N")]
+    count: Option<NonZeroUsize>,
+
+    #[command(flatten)]
+    exchange: ExchangeArgs,
+}
+
+const AFTER_HELP: &str = r#"With --json:
+  {"object":"temperature","tags":[],"term":1,"home":"9b…","number":7,"stale":null,"value":21.5}
+  A state that is no JSON has "text" or "base64" instead of "value".
+
+Examples:
+  mainspring observe '"temperature"'
+  mainspring observe '{"room":1}' --tag '"sensor"' --count 1
+  mainspring observe --tag '"sensor"'           each line has the object, a tab, and the state
+
+Exit codes:
+  0    it has printed --count states
+  1    standard output cannot be written
+  2    wrong usage
+  3    the other nodes refuse this one
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)
+  141  the reader of standard output has closed it, as `head` does"#;
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let subject = args.subject.parse()?;
+    args.exchange.run(HomeOffer::IfAlone, async |exchange| observe(args, subject, exchange).await)
+}
+
+async fn observe(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(), Error> {
+    let (streams, names_objects) = match subject {
+        Subject::Object(object) => {
+            (exchange.object_observe_contract(object).build().boxed(), false)
+        }
+        Subject::Tag(tag) => (exchange.tag_observe_contract(tag).build().boxed(), true),
+    };
+    let mut states = streams.flat_map_unordered(None, |stream: ObjectStateStream| {
+        let (object, mut last) = (stream.descriptor().clone(), None);
+        stream.map(move |state| {
+            (object.clone(), last.replace(state.version) != Some(state.version), state)
+        })
+    });
+    let mut left = args.count.map_or(usize::MAX, NonZeroUsize::get);
+    while left > 0
+        && let Some((object, is_new, state)) = states.next().await
+    {
+        left -= usize::from(is_new);
+        let line = match (args.json, is_new) {
+            (true, _) => json_line(&object, &state),
+            (false, true) if names_objects => {
+                [object.json_to_string().as_bytes(), b"\t", &state.data, b"\n"].concat()
+            }
+            (false, true) => [&state.data[..], b"\n"].concat(),
+            (false, false) => Vec::new(),
+        };
+        io::stdout().write_all(&line).map_err(Error::Output)?;
+        if let Some(reason) = state.freshness.reason().filter(|_| !args.json) {
+            writeln!(io::stderr(), "note: {object} is stale: {reason}").ok();
+        }
+    }
+    Ok(())
+}
+
+fn json_line(object: &ObjectDescriptor, state: &ObjectState) -> Vec<u8> {
+    let mut line = format!(
+        r#"{{"object":{},"tags":[{}],"term":{},"home":"{:016x}","number":{},"stale":{},"#,
+        object.json_to_string(),
+        object.tags_to_strings().join(","),
+        state.version.term,
+        state.version.home,
+        state.version.number.get(),
+        json!(state.freshness.reason()),
+    )
+    .into_bytes();
+    if state.format.last().is_some_and(|name| name == "JSON") && is_json(&state.data) {
+        // Not parsed and written again, which would round numbers. In JSON, a line end is only space.
+        line.extend(br#""value":"#);
+        line.extend(state.data.iter().filter(|byte| !b"\r\n".contains(byte)));
+    } else {
+        write_text(&state.data, &mut |bytes| line.extend(bytes));
+    }
+    line.extend(b"}\n");
+    line
+}
+
+pub(super) fn is_json(data: &[u8]) -> bool {
+    str::from_utf8(data).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}

@@ -1,0 +1,247 @@
+//! `Uplink`: a member's side of the link to its home, for one attachment.
+//!
+//! The uplink declares the contracts of this node, opens the sinks that the home grants, and writes the home's states
+//! into the cells. A sink's last state is sent before its end, and its end before that of its contract.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+use super::transfer::Transfer;
+use super::wire::{BATCH, Channel, Frame, Violation};
+use crate::object::cell::Cell;
+use crate::object::descriptor::ObjectDescriptor;
+use crate::object::handle::contract::Contract;
+use crate::object::lease::{ContractId, Lease, WakeUps};
+use crate::object::shared::Shared;
+use crate::object::state::{DataVersion, StaleReason};
+use crate::object::table::{LOCAL, Table, Target, Terms};
+
+/// Keeps an object and its state alive on this node.
+pub(super) struct Hold {
+    cell: Arc<Cell>,
+    _contract: Contract,
+}
+
+impl Hold {
+    fn new(shared: &Arc<Shared>, object: &ObjectDescriptor) -> Self {
+        let _contract = Contract::new(shared, LOCAL, Target::Object(object.clone()), Terms::Hold);
+        Self {
+            cell: shared.registry.get(object).expect("the contract keeps the object"),
+            _contract,
+        }
+    }
+
+    pub(super) fn all(shared: &Arc<Shared>) -> Vec<Self> {
+        let cells = shared.with(|table| table.cells());
+        cells.iter().map(|cell| Self::new(shared, &cell.descriptor)).collect()
+    }
+}
+
+pub(super) struct Uplink {
+    shared: Arc<Shared>,
+    /// The home has answered this attachment. Frames before that belong to an earlier one.
+    is_attached: bool,
+    /// The home has named all objects and sinks that go on.
+    pub(super) is_ready: bool,
+    /// The last ping that was sent, and the last that is answered.
+    pinged: u64,
+    pub(super) answered: u64,
+    /// Sinks from before, until the home grants them again.
+    claimed: BTreeMap<(ContractId, ObjectDescriptor), Arc<Lease>>,
+    replicas: BTreeMap<Channel, Replica>,
+    outlets: BTreeMap<Channel, Outlet>,
+    outlets_of: BTreeSet<(ContractId, Channel)>,
+    /// Contracts that have ended, and wait for their outlets.
+    withdrawn: BTreeSet<ContractId>,
+    pub(super) transfer: Transfer,
+}
+
+/// An object whose states the home sends.
+struct Replica {
+    hold: Hold,
+    /// The home has asked for this node's state.
+    is_wanted: bool,
+}
+
+/// A sink whose states go to the home.
+struct Outlet {
+    lease: Arc<Lease>,
+    sent: Option<DataVersion>,
+    waker: Waker,
+}
+
+impl Uplink {
+    /// Attaches to a home, and tells it what this node has. The objects stay `held` until the home is ready.
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        attachment: u64,
+        held: &[Hold],
+        link: &Waker,
+        out: &mut Vec<u8>,
+    ) -> Self {
+        let mut uplink = Self {
+            shared: shared.clone(),
+            is_attached: false,
+            is_ready: false,
+            pinged: 0,
+            answered: 0,
+            claimed: BTreeMap::new(),
+            replicas: BTreeMap::new(),
+            outlets: BTreeMap::new(),
+            outlets_of: BTreeSet::new(),
+            withdrawn: BTreeSet::new(),
+            transfer: Transfer::new(shared, attachment, link),
+        };
+        Frame::Attach(attachment).write(out);
+        let sinks = shared.with(|table| {
+            let sinks = table.attach(link.clone());
+            uplink.write_contracts(table, usize::MAX, out);
+            sinks
+        });
+        for (object, lease) in sinks {
+            Frame::Claim(lease.contract, object.clone()).write(out);
+            if let Some(earlier) = uplink.claimed.insert((lease.contract, object), lease) {
+                shared.with(|table| table.release(&earlier));
+            }
+        }
+        for Hold { cell, .. } in held {
+            if let Some(state) = cell.last() {
+                Frame::Have(cell.descriptor.clone(), state.version).write(out);
+            }
+        }
+        Frame::Ready.write(out);
+        uplink
+    }
+
+    // ── from the home ──────────────────────────────────────────────────────────────────────────────────────
+
+    pub(super) fn handle(
+        &mut self,
+        (frame, data): (Frame, &[u8]),
+        out: &mut Vec<u8>,
+    ) -> Result<(), Violation> {
+        match frame {
+            Frame::Attached(attachment) => {
+                self.is_attached = attachment == self.transfer.attachment
+            }
+            _ if !self.is_attached => {}
+            Frame::Open { channel, .. } | Frame::Grant { channel, .. }
+                if self.transfer.is_open(channel) =>
+            {
+                return Err(Violation::Malformed);
+            }
+            Frame::Open { channel, object, wants_state } => {
+                let hold = Hold::new(&self.shared, &object);
+                self.transfer.open(channel, hold.cell.last().map(|state| state.data));
+                self.replicas.insert(channel, Replica { hold, is_wanted: wants_state });
+            }
+            Frame::Close(channel) => {
+                let Replica { hold, .. } =
+                    self.replicas.remove(&channel).ok_or(Violation::Malformed)?;
+                self.transfer.close(channel);
+                hold.cell
+                    .lock(&mut WakeUps::default())
+                    .make_stale(StaleReason::ExposerLost, self.shared.now());
+            }
+            Frame::Grant { channel, contract, object, accepted } => {
+                let claimed = self.claimed.remove(&(contract, object.clone()));
+                match claimed.or_else(|| self.shared.with(|table| table.grant(contract, object))) {
+                    Some(lease) => {
+                        let waker = self.transfer.open(channel, None);
+                        self.outlets.insert(channel, Outlet { lease, sent: accepted, waker });
+                        self.outlets_of.insert((contract, channel));
+                    }
+                    None => Frame::Resign(channel).write(out),
+                }
+            }
+            Frame::Revoke { channel, accepted } => {
+                if let Some(Outlet { lease, .. }) = self.outlets.get(&channel) {
+                    lease.confirm(accepted);
+                    self.shared.with(|table| table.release(lease));
+                    self.close_outlet(channel, out);
+                }
+            }
+            Frame::Ping(ping) => self.answered = ping,
+            Frame::Ready => {
+                self.is_ready = true;
+                let deposed = std::mem::take(&mut self.claimed);
+                self.shared.with(|table| deposed.values().for_each(|lease| table.release(lease)));
+            }
+            frame => {
+                if let Some((channel, state)) = self.transfer.handle(frame, data, out)?
+                    && let Some(Replica { hold, .. }) = self.replicas.get(&channel)
+                {
+                    hold.cell.lock(&mut WakeUps::default()).merge(
+                        &self.shared.engine,
+                        state,
+                        self.shared.now(),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    // ── to the home ────────────────────────────────────────────────────────────────────────────────────────
+
+    /// Writes the next batch.
+    pub(super) fn write(&mut self, ping: u64, out: &mut Vec<u8>) {
+        let full = out.len() + BATCH;
+        self.shared.clone().with(|table| self.write_contracts(table, full, out));
+        if out.len() < full && std::mem::replace(&mut self.pinged, ping) < ping {
+            Frame::Ping(ping).write(out);
+        }
+        let mut round = self.transfer.round(out);
+        while let Some(channel) = self.transfer.next_due(&mut round, out) {
+            if let Some(Outlet { lease, sent, waker }) = self.outlets.get_mut(&channel) {
+                match lease.poll_posted(*sent, waker) {
+                    Poll::Ready(Some(state)) => {
+                        *sent = Some(state.version);
+                        self.transfer.send(channel, state, false, out);
+                    }
+                    Poll::Ready(None) => {
+                        Frame::Resign(channel).write(out);
+                        self.close_outlet(channel, out);
+                    }
+                    Poll::Pending => {}
+                }
+            } else if let Some(Replica { hold, is_wanted }) = self.replicas.get_mut(&channel)
+                && std::mem::take(is_wanted)
+                && let Some(state) = hold.cell.last()
+            {
+                self.transfer.send(channel, state, false, out);
+            }
+        }
+    }
+
+    /// Whether the home was sent all states.
+    pub(super) fn is_idle(&self) -> bool {
+        self.claimed.is_empty() && self.transfer.is_idle()
+    }
+
+    fn write_contracts(&mut self, table: &mut Table, full: usize, out: &mut Vec<u8>) {
+        while out.len() < full
+            && let Some((id, change)) = table.next_change()
+        {
+            match change {
+                Some((target, terms)) => Frame::Declare(id, target, terms).write(out),
+                None if self.has_outlets(id) => _ = self.withdrawn.insert(id),
+                None => Frame::Withdraw(id).write(out),
+            }
+        }
+    }
+
+    fn has_outlets(&self, contract: ContractId) -> bool {
+        self.outlets_of.range((contract, 0)..=(contract, Channel::MAX)).next().is_some()
+    }
+
+    fn close_outlet(&mut self, channel: Channel, out: &mut Vec<u8>) {
+        let Some(Outlet { lease, .. }) = self.outlets.remove(&channel) else { return };
+        self.transfer.close(channel);
+        self.outlets_of.remove(&(lease.contract, channel));
+        if !self.has_outlets(lease.contract) && self.withdrawn.remove(&lease.contract) {
+            Frame::Withdraw(lease.contract).write(out);
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! What two exchanges say to each other.
+//!
+//! ```text
+//!   both      Status, again at each change; Bye
+//!   member    Attach   Declare…  Claim…  Have…  Ready        then Declare, Withdraw, Resign
+//!   home      Attached           Open…  Grant…  Ready        then Open, Close, Grant, Revoke
+//!   both      Update, Sync, Confirm, Ping
+//! ```
+//!
+//! A frame is its length in two bytes, the lower one first, a [`Frame`] in the format of postcard, and the data of an
+//! update. On a stream of its own, a large update has its data behind the frame.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::object::descriptor::ObjectDescriptor;
+use crate::object::lease::ContractId;
+use crate::object::shared::Limits;
+use crate::object::state::{DataFormat, DataVersion, Office, StaleReason};
+use crate::object::table::{Target, Terms};
+
+/// Names the flow of one object's states over a link. The home counts them.
+pub(super) type Channel = u64;
+
+/// A link writes about so many bytes of contracts at once, and as many of states.
+pub(super) const BATCH: usize = 16 << 10;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Frame {
+    Status(Status),
+    /// The node leaves, and has sent its last states.
+    Bye,
+    /// The member begins anew, under this random number. All channels end.
+    Attach(u64),
+    Attached(u64),
+    /// A contract is new, or has new terms.
+    Declare(ContractId, Target, Terms),
+    Withdraw(ContractId),
+    /// A contract has an open sink from before.
+    Claim(ContractId, ObjectDescriptor),
+    /// The member has a state from before.
+    Have(ObjectDescriptor, DataVersion),
+    /// What was not named since `Attach` has ended.
+    Ready,
+    /// States of an object follow. The home asks for the member's state if that is newer than its own.
+    Open {
+        channel: Channel,
+        object: ObjectDescriptor,
+        wants_state: bool,
+    },
+    Close(Channel),
+    /// A contract is elected. `accepted` is the last state of its sink that the home has, in the member's count.
+    Grant {
+        channel: Channel,
+        contract: ContractId,
+        object: ObjectDescriptor,
+        accepted: Option<DataVersion>,
+    },
+    Revoke {
+        channel: Channel,
+        accepted: Option<DataVersion>,
+    },
+    Resign(Channel),
+    Update(Update),
+    /// An update on a stream of its own, with `len` bytes of data. The answer is `Confirm`.
+    Large {
+        attachment: u64,
+        len: usize,
+        update: Update,
+    },
+    /// Asks for `Confirm`.
+    Sync(Channel),
+    /// Everything of this channel has arrived.
+    Confirm(Channel),
+    /// The home sends this back when it has answered the contracts before it.
+    Ping(u64),
+}
+
+/// What a node says of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Status {
+    pub(super) limits: Limits,
+    pub(super) offer: HomeOffer,
+    /// The highest office that the node has held or followed.
+    pub(super) office: Office,
+    /// Whether it still does.
+    pub(super) has_home: bool,
+}
+
+impl Status {
+    pub(super) fn check(&self, own: Limits) -> Result<(), Violation> {
+        for (name, values) in [
+            ("state_max", [own.state_max, self.limits.state_max]),
+            ("contracts_max", [own.contracts_max, self.limits.contracts_max]),
+        ] {
+            if values[0] != values[1] {
+                return Err(Violation::OtherLimit(name, values));
+            }
+        }
+        // There has to be a next term.
+        if self.office.term > u64::MAX / 2 { Err(Violation::Malformed) } else { Ok(()) }
+    }
+}
+
+/// Whether a node offers to be the home of its cluster. A home keeps its office until it leaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum HomeOffer {
+    /// The node waits for another one.
+    Never,
+    /// The node steps in if no other one offers itself: for programs that run for a short time.
+    IfAlone,
+    /// The node offers itself. The oldest such node is chosen.
+    Always,
+}
+
+/// A state without its data.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Update {
+    pub(super) channel: Channel,
+    pub(super) version: DataVersion,
+    pub(super) format: DataFormat,
+    /// Why the state is stale, and for how long it has been.
+    pub(super) stale: Option<(StaleReason, Duration)>,
+    pub(super) encoding: Encoding,
+}
+
+/// How the data of an update relates to the data before it in the channel.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum Encoding {
+    Whole,
+    Same,
+    Delta { len: usize },
+}
+
+impl Frame {
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        self.write_with(&[], out);
+    }
+
+    pub(super) fn write_with(&self, data: &[u8], out: &mut Vec<u8>) {
+        let start = out.len();
+        out.extend([0, 0]);
+        postcard::to_io(self, &mut *out).expect("a frame can be serialized");
+        out.extend_from_slice(data);
+        let len = u16::try_from(out.len() - start - 2).expect("all parts of a frame have limits");
+        out[start..start + 2].copy_from_slice(&len.to_le_bytes());
+    }
+
+    /// Takes a frame and its data from the beginning of `bytes`. None if it is not there as a whole.
+    pub(super) fn take<'a>(bytes: &mut &'a [u8]) -> Result<Option<(Self, &'a [u8])>, Violation> {
+        let Some((len, rest)) = bytes.split_first_chunk() else { return Ok(None) };
+        let Some((frame, rest)) = rest.split_at_checked(u16::from_le_bytes(*len).into()) else {
+            return Ok(None);
+        };
+        *bytes = rest;
+        postcard::take_from_bytes(frame).map(Some).map_err(|_| Violation::Malformed)
+    }
+}
+
+/// Why a node ends the link to another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Violation {
+    /// A frame is not of this protocol.
+    Malformed,
+    /// A difference does not fit its base, or its length.
+    BadDelta,
+    /// A state is beyond the limit.
+    TooLarge,
+    /// The peer has more contracts than a node may have.
+    TooManyContracts,
+    /// The peer asks without reading the answers.
+    Unread,
+    /// The nodes have different values for a setting.
+    OtherLimit(&'static str, [usize; 2]),
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Malformed => "a frame is not of this protocol",
+            Self::BadDelta => "a difference does not fit its state",
+            Self::TooLarge => "a state is beyond the limit",
+            Self::TooManyContracts => "the other node has too many contracts",
+            Self::Unread => "the other node does not read",
+            Self::OtherLimit(name, [here, there]) => {
+                return write!(f, "{name} is {here} here, and {there} at the other node");
+            }
+        })
+    }
+}

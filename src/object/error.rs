@@ -1,0 +1,131 @@
+//! The errors of descriptors, contracts and sinks, and the limits that they name.
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::fmt;
+
+use super::state::{FORMAT_MAX, ObjectState};
+
+/// The most bytes of a descriptor as canonical JSON, with its tags.
+pub(super) const DESCRIPTOR_MAX: usize = 4096;
+pub(super) const DEPTH_MAX: usize = 32;
+pub(super) const TAGS_MAX: usize = 64;
+
+/// Why a value cannot name an object or a tag.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DescriptorError {
+    /// The text is no JSON. This is the parser's message.
+    NotJson(String),
+    /// A JSON object has this key twice.
+    RepeatedKey(String),
+    /// A number is 2⁵³ or more, without its sign. A double cannot tell it from its neighbours.
+    InexactNumber,
+    /// Arrays and objects are nested more than 32 deep.
+    TooDeep,
+    /// The value and the tags have more than 4,096 bytes as JSON.
+    TooLarge,
+    /// There are more than 64 tags.
+    TooManyTags,
+}
+
+impl fmt::Display for DescriptorError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the descriptor ")?;
+        match self {
+            Self::NotJson(error) => write!(f, "is no JSON: {error}"),
+            Self::RepeatedKey(key) => write!(f, "has the key {key} twice"),
+            Self::InexactNumber => {
+                f.write_str("has a number that a double cannot hold exactly; use a string")
+            }
+            Self::TooDeep => write!(f, "is nested more than {DEPTH_MAX} deep"),
+            Self::TooLarge => write!(f, "has more than {DESCRIPTOR_MAX} bytes"),
+            Self::TooManyTags => write!(f, "has more than {TAGS_MAX} tags"),
+        }
+    }
+}
+
+impl Error for DescriptorError {}
+
+impl From<Infallible> for DescriptorError {
+    fn from(never: Infallible) -> Self {
+        match never {}
+    }
+}
+
+/// Why a contract was not made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ContractError {
+    /// The object or the tag has no valid descriptor.
+    Descriptor(DescriptorError),
+    /// The node has as many contracts as a node of its cluster may have.
+    TooMany {
+        /// How many that is.
+        max: usize,
+    },
+}
+
+impl fmt::Display for ContractError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Descriptor(error) => error.fmt(f),
+            Self::TooMany { max } => write!(f, "a node may have {max} contracts"),
+        }
+    }
+}
+
+impl Error for ContractError {}
+
+/// A state that a sink has refused, and the reason.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SinkError {
+    /// The state.
+    pub state: ObjectState,
+    /// Why the sink has refused it.
+    pub reason: SinkReason,
+}
+
+/// Why a sink refuses a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SinkReason {
+    /// The sink has ended: another exposer has taken over, the last observer has gone, or the contract was dropped.
+    Deposed,
+    /// The engine is closed, or the node has left.
+    Closed,
+    /// The data is beyond the limit of the exchange. The sink stays open.
+    TooLarge {
+        /// The limit, in bytes.
+        max: usize,
+    },
+    /// The names of the format have more than 1,024 bytes. The sink stays open.
+    FormatTooLong,
+}
+
+impl SinkReason {
+    pub(super) fn with(self, state: ObjectState) -> SinkError {
+        SinkError { state, reason: self }
+    }
+}
+
+impl fmt::Display for SinkError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.reason {
+            SinkReason::Deposed => f.write_str("this exposer is not elected any more"),
+            SinkReason::Closed => f.write_str("the engine is closed, or the node has left"),
+            SinkReason::TooLarge { max } => {
+                write!(f, "the state has {} bytes, and may have {max}", self.state.data.len())
+            }
+            SinkReason::FormatTooLong => write!(f, "the format has more than {FORMAT_MAX} bytes"),
+        }
+    }
+}
+
+impl fmt::Debug for SinkError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SinkError").field("reason", &self.reason).finish_non_exhaustive()
+    }
+}
+
+impl Error for SinkError {}

@@ -1,0 +1,199 @@
+//! The four contracts, and their builder.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_core::Stream;
+
+use super::leased::Leased;
+use super::sink::ObjectStateSink;
+use super::stream::ObjectStateStream;
+use crate::object::error::{ContractError, DescriptorError};
+use crate::object::lease::{ContractId, Key};
+use crate::object::shared::Shared;
+use crate::object::table::{LOCAL, Target, Terms};
+
+/// A contract of any kind. It stands in the table until this is dropped.
+pub(in crate::object) struct Contract {
+    shared: Arc<Shared>,
+    pub(in crate::object) id: ContractId,
+}
+
+impl Contract {
+    pub(in crate::object) fn new(
+        shared: &Arc<Shared>,
+        node: Key,
+        target: Target,
+        terms: Terms,
+    ) -> Self {
+        Self { shared: shared.clone(), id: shared.with(|table| table.add(node, target, terms)) }
+    }
+
+    pub(in crate::object) fn poll_lease(&self, cx: &Context<'_>) -> Poll<Option<Leased>> {
+        let mut waker = Some(cx.waker().clone());
+        let offer = ready!(self.shared.with(|table| table.poll_offer(self.id, &mut waker)));
+        Poll::Ready(offer.map(|(lease, cell)| Leased { shared: self.shared.clone(), cell, lease }))
+    }
+
+    /// Changes the capacity or the limit.
+    pub(in crate::object) fn amend(&self, change: impl FnOnce(&mut u32, &mut u32)) {
+        self.shared.with(|table| table.amend(self.id, change));
+    }
+}
+
+impl Drop for Contract {
+    fn drop(&mut self) {
+        self.shared.with(|table| table.remove(self.id));
+    }
+}
+
+/// The settings of a new contract of the type `C`. An [`Exchange`](crate::object::Exchange) creates it.
+#[must_use = "`build` makes the contract"]
+pub struct ContractBuilder<C> {
+    shared: Arc<Shared>,
+    target: Result<Target, DescriptorError>,
+    terms: Terms,
+    wrap: fn(Contract) -> C,
+}
+
+impl<C> ContractBuilder<C> {
+    /// Makes the contract.
+    ///
+    /// # Errors
+    ///
+    /// If the descriptor is invalid, or the node has too many contracts.
+    pub fn try_build(self) -> Result<C, ContractError> {
+        let Self { shared, target, terms, wrap } = self;
+        let (target, max) =
+            (target.map_err(ContractError::Descriptor)?, shared.limits.contracts_max);
+        let id = shared
+            .with(|table| (table.local_contracts() < max).then(|| table.add(LOCAL, target, terms)));
+        Ok(wrap(Contract { id: id.ok_or(ContractError::TooMany { max })?, shared }))
+    }
+
+    /// Makes the contract. For descriptors that come from outside the program, use [`try_build`](Self::try_build).
+    ///
+    /// # Panics
+    ///
+    /// If the descriptor is invalid, or the node has too many contracts.
+    #[track_caller]
+    pub fn build(self) -> C {
+        match self.try_build() {
+            Ok(contract) => contract,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    fn amend(mut self, change: impl FnOnce(&mut u32, &mut u32)) -> Self {
+        if let Terms::Expose { capacity, limit } = &mut self.terms {
+            change(capacity, limit);
+        }
+        self
+    }
+}
+
+impl<C> fmt::Debug for ContractBuilder<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ContractBuilder").field(&self.target).field(&self.terms).finish()
+    }
+}
+
+macro_rules! contract {
+    ($(#[$doc:meta])* $name:ident: $terms:expr => $item:ident) => {
+        $(#[$doc])*
+        ///
+        /// Dropping the contract ends all that it has yielded. The contract itself ends only with its node or its
+        /// engine.
+        #[must_use = "dropping a contract withdraws it"]
+        pub struct $name(Contract);
+
+        impl $name {
+            pub(in crate::object) fn builder(
+                shared: &Arc<Shared>,
+                target: Result<Target, DescriptorError>,
+            ) -> ContractBuilder<Self> {
+                ContractBuilder { shared: shared.clone(), target, terms: $terms, wrap: Self }
+            }
+        }
+
+        impl Stream for $name {
+            type Item = $item;
+
+            fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<$item>> {
+                self.0.poll_lease(cx).map(|leased| leased.map($item::new))
+            }
+        }
+
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($name)).finish_non_exhaustive()
+            }
+        }
+    };
+}
+
+const EXPOSE: Terms = Terms::Expose { capacity: 1, limit: u32::MAX };
+
+contract! {
+    /// Observes one object, and keeps it alive. Yields a stream at once, and another one when that is dropped.
+    ObjectObserveContract: Terms::Observe => ObjectStateStream
+}
+
+contract! {
+    /// Observes all objects with a tag, and keeps none of them alive. Yields a stream for each, and another one when
+    /// that is dropped.
+    TagObserveContract: Terms::Observe => ObjectStateStream
+}
+
+contract! {
+    /// Offers to expose one object, and keeps it alive. Yields a sink each time that it is elected.
+    ObjectExposeContract: EXPOSE => ObjectStateSink
+}
+
+contract! {
+    /// Offers to expose all objects with a tag, and keeps none of them alive. Yields a sink each time that it is
+    /// elected for one.
+    TagExposeContract: EXPOSE => ObjectStateSink
+}
+
+impl ContractBuilder<ObjectExposeContract> {
+    /// Sets the weight of the contract in elections: 1 by default. With 0 it is not elected.
+    pub fn with_capacity(self, capacity: u32) -> Self {
+        self.amend(|it, _| *it = capacity)
+    }
+}
+
+impl ContractBuilder<TagExposeContract> {
+    /// Sets the contract's share of the objects: 1 by default. Twice the capacity gets twice as many, and 0 gets none.
+    pub fn with_capacity(self, capacity: u32) -> Self {
+        self.amend(|it, _| *it = capacity)
+    }
+
+    /// Sets the most sinks that the contract has open at once. Further objects go to other contracts, or wait.
+    pub fn with_limit(self, sinks: u32) -> Self {
+        self.amend(|_, it| *it = sinks)
+    }
+}
+
+impl ObjectExposeContract {
+    /// Changes the capacity. With 0, the contract hands the object over without a gap, as soon as another one can take
+    /// it.
+    pub fn set_capacity(&self, capacity: u32) {
+        self.0.amend(|it, _| *it = capacity);
+    }
+}
+
+impl TagExposeContract {
+    /// Changes the capacity. With 0, the contract hands its objects over without a gap, as soon as others can take
+    /// them.
+    pub fn set_capacity(&self, capacity: u32) {
+        self.0.amend(|it, _| *it = capacity);
+    }
+
+    /// Changes the most sinks that the contract has open at once. A lower limit ends no sink.
+    pub fn set_limit(&self, sinks: u32) {
+        self.0.amend(|_, it| *it = sinks);
+    }
+}

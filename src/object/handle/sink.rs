@@ -1,0 +1,153 @@
+//! `ObjectStateSink`: writes the states of one object.
+
+use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures_core::Stream;
+use futures_sink::Sink;
+
+use super::leased::Leased;
+use crate::object::descriptor::ObjectDescriptor;
+use crate::object::error::{SinkError, SinkReason};
+use crate::object::lease::WakeUps;
+use crate::object::state::{DataBytes, DataFormat, ObjectState};
+use crate::object::table::Table;
+
+/// Takes the states of an object from its elected exposer.
+///
+/// As a `Sink` it is always ready. As a `Stream` it yields one [`ObjectStateSinkParams`], and ends when the exposer is
+/// to stop.
+///
+/// Dropping the sink resigns: the last state becomes stale, and another contract is elected. If there is no other one,
+/// the same contract gets a new sink after 100 ms.
+#[must_use = "dropping a sink resigns"]
+pub struct ObjectStateSink {
+    leased: Leased,
+    has_begun: bool,
+}
+
+/// Tells an exposer to begin. An [`ObjectStateSink`] yields it once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ObjectStateSinkParams {}
+
+impl ObjectStateSink {
+    pub(in crate::object) fn new(leased: Leased) -> Self {
+        Self { leased, has_begun: false }
+    }
+
+    /// Returns the name of the object.
+    pub fn descriptor(&self) -> &ObjectDescriptor {
+        &self.leased.cell.descriptor
+    }
+
+    /// Returns whether the exposer is to stop. True is final.
+    pub fn has_ended(&self) -> bool {
+        self.leased.lease.is_over()
+    }
+
+    /// Makes a state the newest one of the object. It never waits for readers, nor for the network.
+    ///
+    /// At the home, the state has a lower sequence number than any message that is sent after the call. On another node
+    /// the state goes to the home first, unless a newer one replaces it meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// If the sink has ended, or the state is too large. The error returns the state.
+    #[inline]
+    pub fn publish(&self, state: ObjectState) -> Result<(), SinkError> {
+        self.publish_parts(state.data, state.format)
+    }
+
+    /// The two parts fit into registers, which a whole state does not.
+    fn publish_parts(&self, data: DataBytes, format: DataFormat) -> Result<(), SinkError> {
+        let Leased { shared, cell, lease } = &self.leased;
+        let mut wake_ups = WakeUps::default();
+        let mut cell = cell.lock(&mut wake_ups);
+        if !cell.is_written_by(lease) || self.exceeded(&data, &format).is_some() {
+            drop(cell);
+            return self.publish_elsewhere(ObjectState { format, ..ObjectState::new(data) });
+        }
+        let Err(closed) = cell.publish(data, format, shared.rough_now()) else { return Ok(()) };
+        drop(cell);
+        shared.with(Table::close);
+        Err(closed)
+    }
+
+    fn exceeded(&self, data: &[u8], format: &DataFormat) -> Option<SinkReason> {
+        let max = self.leased.shared.limits.state_max;
+        if data.len() > max {
+            return Some(SinkReason::TooLarge { max });
+        }
+        format.is_too_long().then_some(SinkReason::FormatTooLong)
+    }
+
+    /// Refuses the state, posts it for a home on another node, or lets the table decide.
+    #[inline(never)]
+    fn publish_elsewhere(&self, state: ObjectState) -> Result<(), SinkError> {
+        let Leased { shared, lease, .. } = &self.leased;
+        if let Some(reason) = self.exceeded(&state.data, &state.format) {
+            return Err(reason.with(state));
+        }
+        if shared.engine.is_closed() {
+            shared.with(Table::close);
+        }
+        let posted = lease.post(state, &mut WakeUps::default());
+        posted.or_else(|state| shared.with(|table| table.publish(lease, state)))
+    }
+
+    /// Returns the last state of a sink that has ended, unless the home is known to have accepted it.
+    ///
+    /// An exposer on another node than the home learns late that it is deposed. [`publish`](Self::publish) succeeds
+    /// meanwhile, and the home refuses these states.
+    pub fn unconfirmed(&self) -> Option<ObjectState> {
+        self.has_ended().then(|| self.leased.lease.posted())?
+    }
+
+    pub(in crate::object) fn poll_ended(&self, cx: &Context<'_>) -> Poll<()> {
+        drop(self.leased.lease.register(Some(cx.waker().clone())));
+        if self.has_ended() { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+impl Stream for ObjectStateSink {
+    type Item = ObjectStateSinkParams;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if !std::mem::replace(&mut self.has_begun, true) && !self.has_ended() {
+            return Poll::Ready(Some(ObjectStateSinkParams {}));
+        }
+        self.poll_ended(cx).map(|()| None)
+    }
+}
+
+impl Sink<ObjectState> for ObjectStateSink {
+    type Error = SinkError;
+
+    #[inline]
+    fn poll_ready(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), SinkError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    #[inline]
+    fn start_send(self: Pin<&mut Self>, state: ObjectState) -> Result<(), SinkError> {
+        self.publish(state)
+    }
+
+    #[inline]
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), SinkError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    /// Does nothing: the state stays live until the sink is dropped.
+    fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), SinkError>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl fmt::Debug for ObjectStateSink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ObjectStateSink").field(self.descriptor()).finish()
+    }
+}

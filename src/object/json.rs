@@ -1,0 +1,91 @@
+//! JSON, the encoding of states that is built in.
+
+use std::fmt;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::state::{DataFormat, JSON, ObjectState};
+
+/// Encodes the data of a state as JSON.
+pub trait JsonSerializeState: Sized {
+    /// Encodes the data, and pushes `"JSON"` onto the format.
+    ///
+    /// # Errors
+    ///
+    /// If JSON cannot express the data, such as a map whose keys are arrays.
+    fn try_json_serialize(self) -> Result<ObjectState, serde_json::Error>;
+
+    /// Encodes the data, and pushes `"JSON"` onto the format.
+    ///
+    /// # Panics
+    ///
+    /// If JSON cannot express the data.
+    #[track_caller]
+    fn json_serialize(self) -> ObjectState {
+        self.try_json_serialize().expect("JSON cannot express the state")
+    }
+}
+
+impl<T: Serialize> JsonSerializeState for ObjectState<T> {
+    fn try_json_serialize(mut self) -> Result<ObjectState, serde_json::Error> {
+        let data = serde_json::to_vec(&self.data)?;
+        self.format.push(JSON);
+        Ok(self.with_data(data.into()))
+    }
+}
+
+/// Decodes the data of a state from JSON.
+pub trait JsonDeserializeState: Sized {
+    /// Decodes the data, and pops `"JSON"` from the format.
+    ///
+    /// # Errors
+    ///
+    /// If the last name of the format is another one, or the data is no `T`.
+    fn try_json_deserialize<T: DeserializeOwned>(
+        self,
+    ) -> Result<ObjectState<T>, JsonDeserializeError>;
+
+    /// Decodes the data, and pops `"JSON"` from the format.
+    ///
+    /// # Panics
+    ///
+    /// If the last name of the format is another one, or the data is no `T`.
+    #[track_caller]
+    fn json_deserialize<T: DeserializeOwned>(self) -> ObjectState<T> {
+        self.try_json_deserialize().expect("the state cannot be decoded")
+    }
+}
+
+impl JsonDeserializeState for ObjectState {
+    fn try_json_deserialize<T: DeserializeOwned>(
+        mut self,
+    ) -> Result<ObjectState<T>, JsonDeserializeError> {
+        if !self.format.pop(JSON) {
+            return Err(JsonDeserializeError::WrongFormat(self.format));
+        }
+        let data = serde_json::from_slice(&self.data).map_err(JsonDeserializeError::Json)?;
+        Ok(self.with_data(data))
+    }
+}
+
+/// Why a state was not decoded.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum JsonDeserializeError {
+    /// The state has this format, whose last name is not `"JSON"`.
+    WrongFormat(DataFormat),
+    /// The data is no JSON, or of another type.
+    Json(serde_json::Error),
+}
+
+impl fmt::Display for JsonDeserializeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WrongFormat(format) => write!(f, "the state has the format {format:?}, not JSON"),
+            Self::Json(error) => write!(f, "the state cannot be decoded: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for JsonDeserializeError {}

@@ -1,0 +1,400 @@
+//! `Table`: the contracts of an exchange, the objects that they keep alive, and the leases between the two.
+//!
+//! ```text
+//!   contract for an object ─────────▶ object ◀── tag ◀── contract for a tag
+//!                                       ├─ streams: a lease for each observe contract
+//!                                       └─ sinks:   the exposer's lease, and its successor's
+//! ```
+//!
+//! The table has no I/O and no clock: its owner sets [`Table::now`] before each call. Each change ends in a
+//! [review](Table::review) of the objects that it concerns. A new lease is an *offer* until its contract yields it.
+//!
+//! | file | content |
+//! |---|---|
+//! | `election` | which contract gets the sink of an object, and when |
+//! | `role` | what changes in a cluster |
+//! | `snapshot` | the table as plain data |
+
+mod election;
+mod role;
+mod snapshot;
+
+pub use snapshot::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use slab::Slab;
+use smallvec::SmallVec;
+
+use super::cell::Cell;
+use super::descriptor::{ObjectDescriptor, TagDescriptor};
+use super::lease::{ContractId, Key, Lease, WakeUps};
+use super::registry::Registry;
+use super::state::Office;
+use crate::Engine;
+use election::Waits;
+use role::Changes;
+
+/// The key of this process among the nodes.
+pub(super) const LOCAL: Key = 0;
+
+/// What a contract is for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Target<O = ObjectDescriptor> {
+    Object(O),
+    Tag(TagDescriptor),
+}
+
+/// What a contract does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Terms {
+    Observe,
+    Expose {
+        capacity: u32,
+        limit: u32,
+    },
+    /// It keeps an object and its state for a home.
+    #[serde(skip)]
+    Hold,
+}
+
+/// What the table decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    /// The table elects. Without a cluster it always does.
+    Home(Office),
+    /// The node is a new home, and waits for the contracts of the others. Exposers keep their sinks.
+    Gathering(Office),
+    /// Another node elects.
+    Member,
+    /// The node leaves. Its sinks have ended, and streams get the last states.
+    Leaving,
+    Closed,
+}
+
+pub(super) struct Table {
+    pub(super) now: Instant,
+    pub(super) wake_ups: WakeUps,
+    engine: Engine,
+    registry: Arc<Registry>,
+    linger: Duration,
+    role: Role,
+    objects: Slab<Object>,
+    tags: HashMap<TagDescriptor, Tag>,
+    contracts: Slab<Record>,
+    nodes: Slab<Party>,
+    /// The leases that their contracts have yet to yield, by contract and age.
+    offers: BTreeMap<(Key, u64), Arc<Lease>>,
+    /// When objects need a review. Each has at most one entry.
+    timers: BTreeSet<(Instant, Key)>,
+    /// Contracts that were at their limits, and can take another object.
+    freed: Vec<ContractId>,
+    /// What the home has yet to learn, if this node is attached to one.
+    changes: Option<Changes>,
+    serial: u64,
+}
+
+struct Object {
+    cell: Arc<Cell>,
+    /// The contracts that name this object.
+    contracts: SmallVec<[Key; 4]>,
+    streams: SmallVec<[Arc<Lease>; 2]>,
+    /// The exposer, then its successor.
+    sinks: SmallVec<[Arc<Lease>; 2]>,
+    waits: Option<Box<Waits>>,
+}
+
+#[derive(Default)]
+struct Tag {
+    contracts: Vec<Key>,
+    objects: BTreeSet<Key>,
+    /// The objects that are observed and have no exposer.
+    unserved: BTreeSet<Key>,
+}
+
+/// A contract.
+struct Record {
+    id: ContractId,
+    node: Key,
+    target: Target<Key>,
+    terms: Terms,
+    /// How many open sinks the contract has.
+    sinks: u32,
+    /// How many objects a contract for a tag has when the planned changes are done.
+    load: u32,
+    waker: Option<Waker>,
+}
+
+/// A node with contracts in this table.
+#[derive(Default)]
+struct Party {
+    name: String,
+    contracts: usize,
+    /// The common load of the node's contracts for single objects.
+    load: u32,
+}
+
+impl Table {
+    pub(super) fn new(
+        engine: Engine,
+        registry: Arc<Registry>,
+        linger: Duration,
+        now: Instant,
+    ) -> Self {
+        let local = Party { name: "local".to_owned(), ..Party::default() };
+        Self {
+            now,
+            wake_ups: WakeUps::default(),
+            engine,
+            registry,
+            linger,
+            role: Role::Home(Office::default()),
+            objects: Slab::new(),
+            tags: HashMap::new(),
+            contracts: Slab::new(),
+            nodes: Slab::from_iter([(LOCAL as usize, local)]),
+            offers: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            freed: Vec::new(),
+            changes: None,
+            serial: 0,
+        }
+    }
+
+    // ── contracts ──────────────────────────────────────────────────────────────────────────────────────────
+
+    pub(super) fn add(&mut self, node: Key, target: Target, terms: Terms) -> ContractId {
+        let key = self.contracts.vacant_key() as Key;
+        let id = ContractId { serial: self.next_serial() as u32, key };
+        let target = match target {
+            Target::Object(descriptor) => {
+                let object = self.find_or_create(descriptor);
+                self.object_mut(object).contracts.push(key);
+                Target::Object(object)
+            }
+            Target::Tag(tag) => {
+                self.tags.entry(tag.clone()).or_default().contracts.push(key);
+                Target::Tag(tag)
+            }
+        };
+        self.contracts.insert(Record { id, node, target, terms, sinks: 0, load: 0, waker: None });
+        self.nodes[node as usize].contracts += usize::from(terms != Terms::Hold);
+        self.note(id, Changes::add);
+        for object in self.objects_of(key) {
+            if terms == Terms::Observe {
+                self.open_stream(key, object);
+            }
+            self.review(object);
+        }
+        id
+    }
+
+    pub(super) fn remove(&mut self, id: ContractId) {
+        let objects = self.objects_of(id.key);
+        match self.contract(id.key).target.clone() {
+            Target::Object(object) => self.object_mut(object).contracts.retain(|it| *it != id.key),
+            Target::Tag(tag) => {
+                self.leave_tag(&tag, |tag| tag.contracts.retain(|it| *it != id.key))
+            }
+        }
+        for object in objects {
+            self.end_leases(object, |lease| lease.contract == id);
+            self.review(object);
+        }
+        self.note(id, Changes::remove);
+        let record = self.contracts.remove(id.key as usize);
+        self.nodes[record.node as usize].contracts -= usize::from(record.terms != Terms::Hold);
+        self.wake_ups.add(record.waker);
+    }
+
+    /// Changes the capacity or the limit of an expose contract.
+    pub(super) fn amend(&mut self, id: ContractId, change: impl FnOnce(&mut u32, &mut u32)) {
+        if let Terms::Expose { capacity, limit } = &mut self.contracts[id.key as usize].terms {
+            change(capacity, limit);
+            self.note(id, Changes::amend);
+            self.objects_of(id.key).into_iter().for_each(|object| self.review(object));
+        }
+    }
+
+    /// Yields the oldest offer of a contract. If there is none, `waker` changes places with the contract's.
+    pub(super) fn poll_offer(
+        &mut self,
+        id: ContractId,
+        waker: &mut Option<Waker>,
+    ) -> Poll<Option<(Arc<Lease>, Arc<Cell>)>> {
+        if self.role == Role::Closed {
+            return Poll::Ready(None);
+        }
+        let oldest = self.offers.extract_if((id.key, 0)..(id.key + 1, 0), |_, _| true).next();
+        let Some((_, lease)) = oldest else {
+            std::mem::swap(&mut self.contracts[id.key as usize].waker, waker);
+            return Poll::Pending;
+        };
+        let cell = self.object(lease.object).cell.clone();
+        Poll::Ready(Some((lease, cell)))
+    }
+
+    /// How many contracts this process has.
+    pub(super) fn local_contracts(&self) -> usize {
+        self.nodes[LOCAL as usize].contracts
+    }
+
+    fn contract(&self, key: Key) -> &Record {
+        &self.contracts[key as usize]
+    }
+
+    /// Returns a contract, unless it was removed.
+    fn find_contract(&self, id: ContractId) -> Option<&Record> {
+        self.contracts.get(id.key as usize).filter(|record| record.id == id)
+    }
+
+    fn objects_of(&self, contract: Key) -> SmallVec<[Key; 1]> {
+        match &self.contract(contract).target {
+            Target::Object(object) => [*object].into(),
+            Target::Tag(tag) => self.tags[tag].objects.iter().copied().collect(),
+        }
+    }
+
+    /// The contracts for an object and for its tags.
+    fn contracts_of(&self, object: Key) -> impl Iterator<Item = &Record> {
+        let Object { cell, contracts, .. } = self.object(object);
+        let of_tags = cell.descriptor.tag_texts().flat_map(|tag| &self.tags[tag].contracts);
+        contracts.iter().chain(of_tags).map(|key| self.contract(*key))
+    }
+
+    // ── objects ────────────────────────────────────────────────────────────────────────────────────────────
+
+    fn object(&self, key: Key) -> &Object {
+        &self.objects[key as usize]
+    }
+
+    fn object_mut(&mut self, key: Key) -> &mut Object {
+        &mut self.objects[key as usize]
+    }
+
+    fn all_objects(&self) -> Vec<Key> {
+        self.objects.iter().map(|(key, _)| key as Key).collect()
+    }
+
+    fn find_or_create(&mut self, descriptor: ObjectDescriptor) -> Key {
+        if let Some(cell) = self.registry.get(&descriptor) {
+            return cell.key;
+        }
+        let key = self.objects.vacant_key() as Key;
+        for tag in descriptor.tags() {
+            self.tags.entry(tag).or_default().objects.insert(key);
+        }
+        let cell = Arc::new(Cell::new(descriptor, key));
+        self.registry.insert(&cell);
+        let (contracts, streams, sinks) = Default::default();
+        self.objects.insert(Object { cell, contracts, streams, sinks, waits: None });
+        let observers = self.contracts_of(key).filter(|record| record.terms == Terms::Observe);
+        for observer in observers.map(|record| record.id.key).collect::<Vec<_>>() {
+            self.open_stream(observer, key);
+        }
+        key
+    }
+
+    /// Brings an object in line with its contracts: elects, drops a state without readers, or removes the object.
+    fn review(&mut self, key: Key) {
+        if let Role::Home(_) = self.role {
+            self.elect(key);
+        }
+        let Object { cell, contracts, streams, sinks, .. } = &self.objects[key as usize];
+        if !sinks.is_empty() {
+            return;
+        }
+        let is_hold = |contract: &Key| self.contract(*contract).terms == Terms::Hold;
+        if contracts.is_empty() {
+            self.remove_object(key);
+        } else if streams.is_empty() && !contracts.iter().any(is_hold) && self.role != Role::Closed
+        {
+            cell.lock(&mut self.wake_ups).clear();
+        }
+    }
+
+    pub(super) fn review_all(&mut self) {
+        self.all_objects().into_iter().for_each(|object| self.review(object));
+    }
+
+    fn remove_object(&mut self, key: Key) {
+        self.end_leases(key, |_| true);
+        self.take_waits(key);
+        let cell = self.objects.remove(key as usize).cell;
+        self.registry.remove(&cell);
+        for tag in cell.descriptor.tags() {
+            self.leave_tag(&tag, |tag| {
+                tag.objects.remove(&key);
+                tag.unserved.remove(&key);
+            });
+        }
+    }
+
+    /// Removes something from a tag, and the tag if that was its last use.
+    fn leave_tag(&mut self, name: &TagDescriptor, remove: impl FnOnce(&mut Tag)) {
+        let Some(tag) = self.tags.get_mut(name) else { return };
+        remove(tag);
+        if tag.objects.is_empty() && tag.contracts.is_empty() {
+            self.tags.remove(name);
+        }
+    }
+
+    // ── leases ─────────────────────────────────────────────────────────────────────────────────────────────
+
+    fn next_serial(&mut self) -> u64 {
+        self.serial += 1;
+        self.serial
+    }
+
+    fn offer(&mut self, contract: Key, object: Key) -> Arc<Lease> {
+        let serial = self.next_serial();
+        let record = &mut self.contracts[contract as usize];
+        let lease = Arc::new(Lease::new(serial, record.id, object));
+        self.offers.insert((contract, serial), lease.clone());
+        self.wake_ups.add(record.waker.take());
+        lease
+    }
+
+    fn open_stream(&mut self, contract: Key, object: Key) {
+        let lease = self.offer(contract, object);
+        self.object_mut(object).streams.push(lease);
+    }
+
+    fn end_leases(&mut self, object: Key, ends: impl Fn(&Lease) -> bool) {
+        self.end_sinks(object, &ends);
+        self.objects[object as usize].streams.retain(|lease| {
+            if ends(lease) {
+                self.offers.remove(&(lease.contract.key, lease.serial));
+                lease.end(&mut self.wake_ups);
+            }
+            !lease.is_over()
+        });
+    }
+
+    /// A stream or a sink was dropped. An observer gets another stream, and an exposer resigns.
+    pub(super) fn release(&mut self, lease: &Lease) {
+        if lease.is_over() {
+            return;
+        }
+        self.end_leases(lease.object, |it| it.serial == lease.serial);
+        if self.contract(lease.contract.key).terms == Terms::Observe {
+            self.open_stream(lease.contract.key, lease.object);
+        } else {
+            self.note_resignation(lease);
+            self.review(lease.object);
+        }
+    }
+
+    /// Ends all contracts, streams and sinks, for good.
+    pub(super) fn close(&mut self) {
+        if std::mem::replace(&mut self.role, Role::Closed) == Role::Closed {
+            return;
+        }
+        self.all_objects().into_iter().for_each(|object| self.end_leases(object, |_| true));
+        self.contracts.iter_mut().for_each(|(_, record)| self.wake_ups.add(record.waker.take()));
+    }
+}

@@ -1,0 +1,212 @@
+//! The table in a cluster: as the home, as a member that follows one, and between the two.
+//!
+//! ```text
+//!   Member ──gather──▶ Gathering ──preside──▶ Home ──follow──▶ Member          any ──leave──▶ Leaving
+//! ```
+//!
+//! Sinks stay open over these changes. A member's sinks post their states for the home, and a home's write them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
+
+use super::{LOCAL, Party, Record, Role, Table, Target, Terms};
+use crate::object::cell::Cell;
+use crate::object::descriptor::ObjectDescriptor;
+use crate::object::lease::{ContractId, Key, Lease};
+use crate::object::state::{Office, StaleReason};
+
+/// The contracts of this node that the home knows in another form, or not at all.
+pub(super) struct Changes {
+    /// True for a contract that the home has never heard of.
+    contracts: BTreeMap<ContractId, bool>,
+    uplink: Waker,
+}
+
+impl Changes {
+    pub(super) fn add(&mut self, id: ContractId) {
+        self.contracts.insert(id, true);
+    }
+
+    pub(super) fn amend(&mut self, id: ContractId) {
+        self.contracts.entry(id).or_insert(false);
+    }
+
+    /// A contract that comes and goes while the link is blocked leaves no entry.
+    pub(super) fn remove(&mut self, id: ContractId) {
+        if self.contracts.insert(id, false) == Some(true) {
+            self.contracts.remove(&id);
+        }
+    }
+}
+
+impl Record {
+    fn concerns_home(&self) -> bool {
+        self.node == LOCAL && self.terms != Terms::Hold
+    }
+}
+
+impl Table {
+    pub(in crate::object) fn set_name(&mut self, name: &str) {
+        name.clone_into(&mut self.nodes[LOCAL as usize].name);
+    }
+
+    pub(in crate::object) fn cells(&self) -> Vec<Arc<Cell>> {
+        self.objects.iter().map(|(_, object)| object.cell.clone()).collect()
+    }
+
+    /// Ends the sinks of this node, and elects no more.
+    pub(in crate::object) fn leave(&mut self) {
+        if !self.change_role(Role::Leaving) {
+            return;
+        }
+        for key in self.all_objects() {
+            let object = &self.objects[key as usize];
+            let is_local = |lease: &Arc<Lease>| self.contract(lease.contract.key).node == LOCAL;
+            // The exposers of other nodes keep their sinks for the next home.
+            let local: Vec<_> =
+                object.sinks.iter().filter(|it| is_local(it)).map(|it| it.serial).collect();
+            self.end_sinks(key, |lease| local.contains(&lease.serial));
+        }
+    }
+
+    fn change_role(&mut self, role: Role) -> bool {
+        let may = !matches!(self.role, Role::Leaving | Role::Closed);
+        if may {
+            self.role = role;
+        }
+        may
+    }
+
+    // ── as the home ────────────────────────────────────────────────────────────────────────────────────────
+
+    /// Takes an office. The states of open sinks get versions of the new term.
+    pub(in crate::object) fn gather(&mut self, office: Office) {
+        if !self.change_role(Role::Gathering(office)) {
+            return;
+        }
+        for key in self.all_objects() {
+            // Of two sinks, the later one has taken over if it has a state.
+            let sinks = &self.object(key).sinks;
+            let kept = sinks.iter().rfind(|lease| lease.posted().is_some());
+            let Some(kept) = kept.or_else(|| sinks.first()).cloned() else { continue };
+            self.end_sinks(key, |lease| lease.serial != kept.serial);
+            let mut cell = self.objects[key as usize].cell.lock(&mut self.wake_ups);
+            let live = cell.last().filter(|_| cell.is_written_by(&kept));
+            if let Some(state) = kept.end_posting().or(live) {
+                // The next state of the sink finds a closed engine, too.
+                cell.take_over(&self.engine, (&kept, office), state, self.now).ok();
+            }
+        }
+    }
+
+    /// Lets a contract keep the sink that it had from the home before, if no other one has claimed it.
+    pub(in crate::object) fn claim(&mut self, id: ContractId, descriptor: ObjectDescriptor) {
+        if matches!(self.role, Role::Gathering(_)) && self.may_expose(id, &descriptor) {
+            let object = self.find_or_create(descriptor);
+            if self.object(object).sinks.is_empty() {
+                self.open_sink(id.key, object);
+            }
+        }
+    }
+
+    /// Begins to elect.
+    pub(in crate::object) fn preside(&mut self) {
+        let Role::Gathering(office) = self.role else { return };
+        self.role = Role::Home(office);
+        for (_, object) in self.objects.iter().filter(|(_, object)| object.sinks.is_empty()) {
+            object.cell.lock(&mut self.wake_ups).make_stale(StaleReason::ExposerLost, self.now);
+        }
+        self.review_all();
+    }
+
+    pub(in crate::object) fn add_node(&mut self, name: &str) -> Key {
+        self.nodes.insert(Party { name: name.to_owned(), ..Party::default() }) as Key
+    }
+
+    /// Removes a node whose contracts are removed.
+    pub(in crate::object) fn remove_node(&mut self, node: Key) {
+        self.nodes.remove(node as usize);
+    }
+
+    // ── as a member ────────────────────────────────────────────────────────────────────────────────────────
+
+    /// Becomes a member that is attached to no home. All states are stale.
+    pub(in crate::object) fn follow(&mut self) {
+        let was_home = self.role != Role::Member;
+        self.changes = None;
+        if !self.change_role(Role::Member) {
+            return;
+        }
+        for key in self.all_objects() {
+            self.take_waits(key);
+            let object = &self.objects[key as usize];
+            let mut cell = object.cell.lock(&mut self.wake_ups);
+            for lease in object.sinks.iter().filter(|_| was_home) {
+                self.serial += 1;
+                lease.begin_posting(self.serial, cell.last().filter(|_| cell.is_written_by(lease)));
+            }
+            if cell.last().is_some_and(|state| state.freshness.is_live()) {
+                cell.make_stale(StaleReason::HomeLost, self.now);
+            }
+        }
+    }
+
+    /// Begins to note changes for a home, to which all contracts are new. Returns the open sinks.
+    pub(in crate::object) fn attach(
+        &mut self,
+        uplink: Waker,
+    ) -> Vec<(ObjectDescriptor, Arc<Lease>)> {
+        let own = self.contracts.iter().filter(|(_, record)| record.concerns_home());
+        let contracts = own.map(|(_, record)| (record.id, true)).collect();
+        self.changes = Some(Changes { contracts, uplink });
+        let sinks = self.objects.iter().flat_map(|(_, object)| {
+            object.sinks.iter().map(|lease| (object.cell.descriptor.clone(), lease.clone()))
+        });
+        sinks.collect()
+    }
+
+    pub(super) fn note(&mut self, id: ContractId, change: fn(&mut Changes, ContractId)) {
+        if self.contract(id.key).concerns_home()
+            && let Some(changes) = &mut self.changes
+        {
+            change(changes, id);
+            self.wake_ups.add(Some(changes.uplink.clone()));
+        }
+    }
+
+    /// Takes the oldest contract that has changed, with what it says now. A contract that was removed says nothing.
+    pub(in crate::object) fn next_change(
+        &mut self,
+    ) -> Option<(ContractId, Option<(Target, Terms)>)> {
+        let (id, _) = self.changes.as_mut()?.contracts.pop_first()?;
+        let describe = |record: &Record| match &record.target {
+            Target::Object(key) => Target::Object(self.object(*key).cell.descriptor.clone()),
+            Target::Tag(tag) => Target::Tag(tag.clone()),
+        };
+        Some((id, self.find_contract(id).map(|record| (describe(record), record.terms))))
+    }
+
+    /// Opens a sink that the home has granted. None if the contract is gone, or at its limit.
+    pub(in crate::object) fn grant(
+        &mut self,
+        id: ContractId,
+        descriptor: ObjectDescriptor,
+    ) -> Option<Arc<Lease>> {
+        (self.role == Role::Member && self.may_expose(id, &descriptor)).then(|| {
+            let object = self.find_or_create(descriptor);
+            let lease = self.open_sink(id.key, object);
+            lease.begin_posting(lease.serial, None);
+            lease
+        })
+    }
+
+    fn may_expose(&self, id: ContractId, descriptor: &ObjectDescriptor) -> bool {
+        self.find_contract(id).filter(|record| record.is_below_limit()).is_some_and(|record| {
+            match &record.target {
+                Target::Object(key) => self.object(*key).cell.descriptor == *descriptor,
+                Target::Tag(tag) => descriptor.tags().any(|it| it == *tag),
+            }
+        })
+    }
+}

@@ -1,0 +1,85 @@
+//! `mainspring observe`, `expose` and `objects`.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::Stdio;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use super::{Running, User, assert_ended, send_signal, text};
+
+const LONG: Duration = Duration::from_secs(60);
+
+/// Starts a command with this input. Returns its lines as they come.
+fn start(user: &User, args: &str, input: &str) -> (Running, Receiver<String>) {
+    let mut command = user.command(&args.split(' ').collect::<Vec<_>>());
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), channel());
+    std::thread::spawn(move || {
+        output.lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+    });
+    (Running(child), lines)
+}
+
+/// Waits until `mainspring objects` shows a word.
+fn wait_until_shown(user: &User, word: &str) -> String {
+    let mut tables = (0..100).map(|_| text(&user.run(&["objects"]).stdout).to_owned());
+    tables.find(|tables| tables.contains(word)).unwrap()
+}
+
+/// The first exposer is the home, too.
+#[test]
+fn a_standby_takes_over_within_ten_seconds_when_the_exposer_is_killed() {
+    let user = User::new();
+    let first = start(&user, r#"expose "temperature" --name first"#, "21.5\n");
+    wait_until_shown(&user, "The home is first.");
+    let (mut observer, lines) = start(&user, r#"observe "temperature" --name reader"#, "");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "21.5");
+    let _second = start(&user, r#"expose "temperature" --name second"#, "1\r\nvery cold\r\n");
+    let tables = wait_until_shown(&user, "second");
+    let row: Vec<_> = tables.lines().nth(1).unwrap().split_whitespace().collect();
+    assert!(
+        matches!(row[..], [r#""temperature""#, "first", "second", "reader", _, "s", "4", "live"]),
+        "{tables}"
+    );
+    drop(first);
+    assert_eq!(lines.recv_timeout(Duration::from_secs(10)).unwrap(), "very cold");
+    send_signal(&observer.0, "INT");
+    assert_eq!(observer.0.wait().unwrap().code(), Some(130));
+}
+
+#[test]
+fn an_exposer_that_exits_has_sent_its_last_line_to_the_observers_of_its_tag() {
+    let user = User::new();
+    let (mut observer, lines) = start(&user, r#"observe --tag "t" --json --count 2"#, "");
+    wait_until_shown(&user, r#""t""#);
+    for (object, input, ending) in
+        [(1, "\u{feff}[1]", r#""value":[1]}"#), (2, "a \"b\n", r#""text":"a \"b"}"#)]
+    {
+        let (mut exposer, _) = start(&user, &format!(r#"expose {object} --tag "t" --exit"#), input);
+        assert!(exposer.0.wait().unwrap().success());
+        let beginning = format!(r#"{{"object":{object},"tags":["t"],"#);
+        let mut lines = std::iter::repeat_with(|| lines.recv_timeout(LONG).unwrap());
+        assert!(lines.find(|line| line.starts_with(&beginning)).unwrap().ends_with(ending));
+    }
+    assert!(observer.0.wait().unwrap().success());
+}
+
+#[test]
+fn an_exposer_of_a_tag_serves_any_object_with_it() {
+    let user = User::new();
+    let _exposer = start(&user, "expose --tag 7", "offline\n");
+    let (_observer, lines) = start(&user, "observe [1,2] --tag 7 --tag 8", "");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "offline");
+}
+
+#[test]
+fn mistakes_with_objects_end_in_a_message() {
+    let user = User::new();
+    let hint = "error: heat is no JSON; a text needs its quotes: '\"heat\"'\n";
+    assert_ended(&user.run(&["observe", "heat"]), 2, hint);
+    assert_ended(&user.run(&["objects"]), 1, "error: no node with objects was found\n");
+    let (mut exposer, _) = start(&user, "expose 1 --state-max 3", "long\n");
+    assert_eq!(exposer.0.wait().unwrap().code(), Some(1));
+}

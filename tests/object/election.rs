@@ -1,0 +1,171 @@
+//! One exposer at a time, and which one.
+
+use std::thread;
+
+use mainspring::object::*;
+
+use super::support::*;
+
+#[test]
+fn two_expose_contracts_in_one_process() {
+    let exchange = Exchange::new();
+    let [mut small, mut large] =
+        [1, 2].map(|it| exchange.object_expose_contract(OBJECT).with_capacity(it).build());
+    let _observer = observe(&exchange);
+    let sink = ready(&mut large).unwrap();
+    assert!(ready(&mut small).is_none());
+    drop(large);
+    assert!(sink.has_ended() && ready(&mut small).is_some());
+}
+
+#[test]
+fn exposer_drops_the_sink_and_keeps_the_contract() {
+    let (exchange, mut pass) = with_time();
+    let (_observer, (mut first, sink)) = (observe(&exchange), expose(&exchange));
+    first.set_capacity(10);
+    drop(sink);
+    pass(99);
+    assert!(ready(&mut first).is_none());
+    pass(1);
+    let mut second = exchange.object_expose_contract(OBJECT).build();
+    drop(ready(&mut first).unwrap());
+    let sink = ready(&mut second).unwrap();
+    pass(1000);
+    assert!(ready(&mut first).is_none());
+    drop(sink);
+    assert!(ready(&mut first).is_some());
+}
+
+#[test]
+fn exposers_task_panics() {
+    let exchange = Exchange::new();
+    let ((_observer, mut stream), exposer) = (observe(&exchange), expose(&exchange));
+    let failing = thread::spawn(move || {
+        let (_contract, sink) = exposer;
+        sink.publish(state(1)).unwrap();
+        std::panic::resume_unwind(Box::new(()));
+    });
+    assert!(failing.join().is_err());
+    assert_eq!(ready(&mut stream).unwrap().freshness.reason(), Some(StaleReason::ExposerLost));
+    let (_contract, sink) = expose(&exchange);
+    sink.publish(state(2)).unwrap();
+    assert!(ready(&mut stream).unwrap().freshness.is_live());
+}
+
+#[test]
+fn publish_from_a_fenced_sink() {
+    let exchange = Exchange::new();
+    let ((_observer, mut stream), (first, old)) = (observe(&exchange), expose(&exchange));
+    first.set_capacity(0);
+    let (_second, new) = expose(&exchange);
+    old.publish(state(1)).unwrap();
+    assert_eq!(number(&ready(&mut stream).unwrap()), 1);
+    new.publish(state(2)).unwrap();
+    assert_eq!(
+        old.publish(state(3)),
+        Err(SinkError { state: state(3), reason: SinkReason::Deposed })
+    );
+    drop(old);
+    let last = ready(&mut stream).unwrap();
+    assert_eq!((number(&last), last.freshness, stream.skipped()), (2, Freshness::Live, 0));
+}
+
+#[test]
+fn a_successor_without_a_state_loses_its_turn() {
+    let (exchange, mut pass) = with_time();
+    let (_observer, (_first, old)) = (observe(&exchange), expose(&exchange));
+    let mut second = exchange.object_expose_contract(OBJECT).with_capacity(2).build();
+    let late = ready(&mut second).unwrap();
+    pass(5000);
+    pass(5000);
+    assert!(late.has_ended() && old.publish(state(1)).is_ok() && ready(&mut second).is_none());
+}
+
+/// Each exposer writes the number of its round until it is refused, on a thread beside its successor.
+#[test]
+fn no_reader_sees_two_exposers_or_a_gap_in_ten_thousand_planned_changes() {
+    const ROUNDS: u64 = 10_000;
+    let exchange = Exchange::new();
+    let readers = [(); 2].map(|()| {
+        let (contract, mut stream) = observe(&exchange);
+        thread::spawn(move || {
+            let mut last = state(0);
+            while number(&last) < ROUNDS {
+                let next = wait(&mut stream).unwrap();
+                assert!(
+                    next.freshness.is_live()
+                        && next.version > last.version
+                        && number(&next) >= number(&last)
+                );
+                last = next;
+            }
+            drop(contract);
+        })
+    });
+    let (elected, sinks) = std::sync::mpsc::sync_channel::<(ObjectStateSink, u64)>(64);
+    let writer = thread::spawn(move || {
+        for (sink, round) in sinks {
+            while sink.publish(state(round)).is_ok() {}
+        }
+    });
+    let mut _exposer = None;
+    for round in 1..=ROUNDS {
+        let (contract, sink) = expose(&exchange);
+        sink.publish(state(round)).unwrap();
+        elected.send((sink, round)).unwrap();
+        contract.set_capacity(0);
+        _exposer = Some(contract);
+    }
+    drop(elected);
+    readers.into_iter().chain([writer]).for_each(|thread| thread.join().unwrap());
+}
+
+fn observe_many(exchange: &Exchange, objects: u32) -> Vec<ObjectObserveContract> {
+    (0..objects).map(|it| exchange.object_observe_contract((["tag"], it)).build()).collect()
+}
+
+fn take_over(contract: &mut TagExposeContract) -> Vec<ObjectStateSink> {
+    all_ready(contract).into_iter().inspect(|sink| sink.publish(state(0)).unwrap()).collect()
+}
+
+#[test]
+fn objects_are_shared_by_capacity() {
+    let (exchange, mut pass) = with_time();
+    let mut observers = observe_many(&exchange, 40);
+    let mut small = exchange.tag_expose_contract("tag").build();
+    let mut few = take_over(&mut small);
+    let mut large = exchange.tag_expose_contract("tag").with_capacity(3).build();
+    let many = take_over(&mut large);
+    few.retain(|sink| !sink.has_ended());
+    assert_eq!((few.len(), many.len()), (10, 30));
+    observers.truncate(28); // all of them with the large one
+    pass(100);
+    exchange.rebalance();
+    assert_eq!(take_over(&mut small).len(), 7);
+}
+
+#[test]
+fn objects_beyond_a_limit_wait() {
+    let (exchange, mut pass) = with_time();
+    let mut observers = observe_many(&exchange, 10);
+    let mut exposer = exchange.tag_expose_contract("tag").with_limit(3).build();
+    let first = take_over(&mut exposer);
+    drop(observers.remove(0));
+    pass(100);
+    let second = take_over(&mut exposer);
+    exposer.set_limit(5);
+    assert_eq!([first.len(), second.len(), take_over(&mut exposer).len()], [3, 1, 2]);
+}
+
+#[test]
+fn a_hundred_thousand_objects_re_elected_at_once() {
+    let exchange = Exchange::new();
+    let lost = exchange.tag_expose_contract("tag").with_capacity(u32::MAX).build();
+    let mut standby = exchange.tag_expose_contract("tag").build();
+    let _observers = observe_many(&exchange, 100_000);
+    assert!(ready(&mut standby).is_none());
+    drop(lost);
+    let sinks = all_ready(&mut standby);
+    assert_eq!(sinks.len(), 100_000);
+    drop(standby);
+}

@@ -1,0 +1,9 @@
+//! Shared objects, in one process and over real nodes. `tests/simulator` has the clusters that fail.
+
+mod contracts;
+mod election;
+mod model;
+mod nodes;
+mod states;
+mod support;
+mod values;

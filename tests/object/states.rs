@@ -1,0 +1,117 @@
+//! States on the engine's clock.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use mainspring::object::*;
+use mainspring::{Drive, Engine, Idle};
+
+use super::support::*;
+
+#[test]
+fn a_version_is_a_number_of_the_engine() {
+    let engine = Engine::new();
+    let (exchange, (mut sender, _receiver)) = (Exchange::on(&engine), engine.channel());
+    let ((_observer, mut stream), (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+    let before = sender.send_stamped(()).unwrap();
+    sink.publish(state(1)).unwrap();
+    let after = sender.send_stamped(()).unwrap();
+    let read = ready(&mut stream).unwrap();
+    assert!(before < read.version.number && read.version.number < after);
+    assert_eq!(exchange.state(stream.descriptor()), Some(read));
+}
+
+/// hakuban takes versions from the wall clock, and drops a state with a lower one.
+#[test]
+fn wall_clock_jumps_and_no_version_of_an_exposer_counts() {
+    let exchange = Exchange::new();
+    let ((_observer, mut stream), (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+    for time in [u64::MAX, 5, 0] {
+        let mut sent = state(time);
+        sent.version.term = time;
+        sink.publish(sent).unwrap();
+        let read = ready(&mut stream).unwrap();
+        assert_eq!((number(&read), read.version.term), (time, 0));
+    }
+}
+
+#[test]
+fn reader_a_million_states_behind() {
+    let exchange = Exchange::new();
+    let ((_observer, mut stream), (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+    let passed = state(1);
+    sink.publish(state(0)).unwrap();
+    ready(&mut stream).unwrap();
+    (1..1_000_000).for_each(|_| sink.publish(passed.clone()).unwrap());
+    sink.publish(state(2)).unwrap();
+    assert_eq!(Arc::strong_count(&passed.data), 1);
+    assert_eq!((number(&ready(&mut stream).unwrap()), stream.skipped()), (2, 999_999));
+}
+
+#[test]
+fn snapshot_while_exposers_publish_at_full_rate() {
+    let exchange = Exchange::new();
+    let objects = [0, 1].map(|it| ObjectDescriptor::new(["tag"], it).unwrap());
+    let _observers = objects.each_ref().map(|it| exchange.object_observe_contract(it).build());
+    let mut exposer = exchange.tag_expose_contract("tag").build();
+    let sinks = all_ready(&mut exposer);
+    let writer = thread::spawn(move || {
+        (1..).all(|it| sinks.iter().all(|sink| sink.publish(state(it)).is_ok()))
+    });
+    loop {
+        let cut = exchange.engine().cut().unwrap();
+        let read = |object| exchange.state_at(object, &cut).unwrap().as_ref().map_or(0, number);
+        let [first, second] = objects.each_ref().map(read);
+        assert!(first == second || first == second + 1, "{first}, {second}");
+        if first > 20_000 {
+            break;
+        }
+    }
+    drop(exposer);
+    writer.join().unwrap();
+}
+
+/// Marks of another thread keep the dispatcher busy, so many states get their numbers after the reader was woken.
+#[test]
+fn a_parked_reader_misses_no_state() {
+    for drive in [Drive::default(), Drive::thread(Idle::Park)] {
+        let engine = Engine::builder().drive(drive).build().unwrap();
+        let exchange = Exchange::on(&engine);
+        let ((_observer, mut stream), (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+        let (read, go_on) = std::sync::mpsc::channel();
+        let writer =
+            thread::spawn(move || go_on.iter().for_each(|it| sink.publish(state(it)).unwrap()));
+        let reader = thread::spawn(move || {
+            for expected in 0..1000 {
+                read.send(expected).unwrap();
+                assert_eq!(number(&wait(&mut stream).unwrap()), expected);
+            }
+        });
+        while !reader.is_finished() {
+            engine.marker().mark().unwrap();
+        }
+        [reader, writer].into_iter().for_each(|thread| thread.join().unwrap());
+    }
+}
+
+#[test]
+fn a_state_beyond_the_limit_comes_back_and_the_sink_goes_on() {
+    let exchange = Exchange::new();
+    let (_observer, (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+    let sized = |len| ObjectState::new(vec![0; len].into());
+    let refused = sink.publish(sized(1 << 30)).unwrap_err();
+    assert_eq!(refused.to_string(), "the state has 1073741824 bytes, and may have 16777216");
+    let refused = sink.publish(sized(0).with_format([""; 2000])).unwrap_err();
+    assert_eq!(refused.reason, SinkReason::FormatTooLong);
+    sink.publish(sized(16 << 20)).unwrap();
+}
+
+#[test]
+fn a_closed_engine_ends_the_exchange_at_the_next_state() {
+    let exchange = Exchange::new();
+    let ((mut observer, mut stream), (_exposer, sink)) = (observe(&exchange), expose(&exchange));
+    let _closing = exchange.engine().close(Duration::ZERO);
+    assert_eq!(sink.publish(state(1)).unwrap_err().reason, SinkReason::Closed);
+    assert!(sink.has_ended() && has_ended(&mut stream) && has_ended(&mut observer));
+}

@@ -1,0 +1,6 @@
+//! Shared objects in clusters that fail: the real exchanges and the real membership, in virtual time.
+
+mod cluster;
+mod faults;
+mod stranger;
+mod traffic;
