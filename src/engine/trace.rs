@@ -1,4 +1,4 @@
-//! Events for the crate `tracing`. No other file names it.
+//! Events for the crate `tracing`. No other file of the engine names it.
 //!
 //! ```text
 //!   debug   joined, left                   kind, receiver, id, group, outbox

@@ -324,13 +324,13 @@ impl Marker {
         if !Arc::ptr_eq(&self.shared, &to.shared) {
             return Err(NotifyError { notice, reason: AddressError::Foreign });
         }
-        let mark = Mark::for_notice(to.endpoint.add_notice(notice)?);
+        let mark = Mark::for_notice(to.endpoint.add_notice(notice)?, None);
         Ok(Prepared::new(self.shared.clone(), mark))
     }
 
     fn origins_of(&self, sources: &[Source]) -> Result<Vec<Origin>, AddressError> {
         let origin = |source: &Source| {
-            let is_ours = Arc::ptr_eq(&source.shared, &self.shared);
+            let is_ours = source.belongs_to(self);
             if is_ours { Ok(source.origin.clone()) } else { Err(AddressError::Foreign) }
         };
         sources.iter().map(origin).collect()
@@ -344,6 +344,21 @@ impl Marker {
 impl Source {
     pub(crate) fn new(shared: Arc<Shared>, origin: Origin) -> Self {
         Self { shared, origin }
+    }
+
+    /// Returns a marker of the sender's engine.
+    pub(crate) fn marker(&self) -> Marker {
+        Marker::new(self.shared.clone())
+    }
+
+    /// Whether the sender belongs to the engine of `marker`.
+    pub(crate) fn belongs_to(&self, marker: &Marker) -> bool {
+        Arc::ptr_eq(&self.shared, &marker.shared)
+    }
+
+    /// Whether both name the same sender.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        std::ptr::eq(self.origin.state(), other.origin.state())
     }
 
     /// Returns whether the sender has ended, and everything that it sent has its number. True is final.

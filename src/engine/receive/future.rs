@@ -203,7 +203,7 @@ impl<T: Send + 'static> Receiver<T> {
         Poll::Ready(to_result(events.end_wait(found)).map_err(RecvTimeoutError::without_limit))
     }
 
-    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+    pub(crate) fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         ready!(self.budget.poll_proceed(cx));
         let found = self.poll_next_message(cx);
         self.budget.record(found)

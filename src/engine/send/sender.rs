@@ -13,9 +13,9 @@ use crate::engine::error::{
     AddressError, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::Lane;
+use crate::engine::lane::{Lane, Notice};
 use crate::engine::receive::{Address, Endpoint, OutgoingLane};
-use crate::engine::shared::Change;
+use crate::engine::shared::{Change, Mark};
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
 
@@ -90,9 +90,22 @@ impl<T: Send + 'static> Sender<T> {
         Self { writer: Writer::new(shared, producer), key, endpoint }
     }
 
+    /// Opens a lane to the receiver at an address, in that receiver's engine.
+    pub(crate) fn to(address: &Address<T>) -> Result<Self, AddressError> {
+        Self::join(address.shared.clone(), address.endpoint.clone())
+    }
+
+    /// Delivers a notice to the receiver. The sender keeps the receiver open until the notice is in its inbox.
+    pub(crate) fn end_with_notice(self, notice: Notice) {
+        let Address { shared, endpoint } = self.address();
+        if let Ok(notice) = endpoint.add_notice(notice) {
+            shared.submit_mark(&Mark::for_notice(notice, Some(Box::new(move |_| drop(self)))));
+        }
+    }
+
     /// Opens a lane to a receiver that cannot have closed by itself. If it was dropped, the sender is closed.
     pub(crate) fn join_or_closed(to: &Address<T>) -> Self {
-        Self::join(to.shared.clone(), to.endpoint.clone()).unwrap_or_else(|_| {
+        Self::to(to).unwrap_or_else(|_| {
             Self::new(
                 OutgoingLane::closed(to.endpoint.capacity),
                 to.shared.clone(),

@@ -111,8 +111,8 @@ impl Mark {
     }
 
     /// The mark of a notice.
-    pub(crate) fn for_notice(notice: Arc<PendingNotice>) -> Arc<Self> {
-        Self::with(None, MarkKind::Notice, Attachment::Notice(notice))
+    pub(crate) fn for_notice(notice: Arc<PendingNotice>, callback: Option<Callback>) -> Arc<Self> {
+        Self::with(callback, MarkKind::Notice, Attachment::Notice(notice))
     }
 
     /// A mark that makes states visible. Its number wakes the waiters of these slots.
