@@ -46,6 +46,7 @@
 //! | [Progress](mod@progress) | waiting for others, stages, merges, followers |
 //! | [Events](own_events) | marks, gates, fences, notices, replies |
 //! | [States](states) | latest values, and cuts through many of them |
+//! | [Supervision](supervise) | tasks and threads that learn of each other's end, and are restarted |
 //! | `node`, with the feature `net` | topics that span processes and machines |
 //! | [Clusters](cluster) | which processes of a cluster are there |
 //! | [Embedding](embedding) | threads, tasks, blocking, capacities, closing, statistics |
@@ -63,6 +64,7 @@
 //! | `serde` | serialization of statistics, [`Seq`], [`Event`], and errors that hold no value |
 //! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
 //! | `openmetrics` | statistics as text for Prometheus |
+//! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
 //! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn |
 //! | `cli` | the `mainspring` command; not for libraries |
 
@@ -82,6 +84,7 @@ pub mod cluster;
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod node;
+pub mod supervise;
 
 #[doc(hidden)]
 pub use engine::parts;

@@ -14,5 +14,6 @@ mod tests {
     #[cfg(feature = "net")]
     mod node;
     mod replay;
+    mod restarts;
     mod web_service;
 }

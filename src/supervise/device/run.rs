@@ -1,0 +1,267 @@
+//! Running work under a device: futures on any executor, closures on threads. The work is dropped before the end.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+use std::thread::{self, JoinHandle};
+use std::{fmt, io};
+
+use super::line::{DeviceState, Line, Request, Runner};
+use super::{Device, Message};
+use crate::supervise::panic::{Panic, catch};
+use crate::supervise::report::{Reason, Report};
+use crate::supervise::spawner::Spawner;
+
+/// What came first in [`Device::watch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Watched<T> {
+    /// The future has returned this value.
+    Completed(T),
+    /// The device has received this message.
+    Messaged(Message),
+}
+
+/// Why work has no result. The caller of the work gets this, and linked devices get a [`Report`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Crash<E> {
+    /// The work returned this error.
+    Error(E),
+    /// The work or its destructor panicked.
+    Panic(Panic),
+    /// A monitored device has ended with this fault.
+    Cascade(Report),
+    /// The future was dropped by [`Line::stop`].
+    PowerOff,
+    /// The device was [killed](Line::kill).
+    Killed,
+}
+
+/// Work that has not begun. If it never begins, the order of the fields drops it before the device.
+struct Unstarted<W> {
+    work: W,
+    device: Device,
+}
+
+impl<W> Unstarted<W> {
+    fn new(device: Device, runner: Runner, work: W) -> Self {
+        device.set_runner(runner);
+        Self { work, device }
+    }
+
+    /// A closure that calls this captures the whole value, and not its fields one by one.
+    fn begin(self) -> (Device, W) {
+        (self.device, self.work)
+    }
+}
+
+impl Device {
+    /// Waits for the next message or for a future, whichever comes first. The message wins a tie.
+    ///
+    /// The device does not end. To go on with the future after a message, pin it and pass a reference.
+    ///
+    /// # Cancel safety
+    ///
+    /// No message is lost.
+    ///
+    /// # Errors
+    ///
+    /// If the future panics.
+    pub async fn watch<F: Future>(&mut self, work: F) -> Result<Watched<F::Output>, Panic> {
+        let mut work = pin!(work);
+        poll_fn(|cx| match self.poll_message(cx) {
+            Poll::Ready(message) => Poll::Ready(Ok(Watched::Messaged(message))),
+            Poll::Pending => catch(|| work.as_mut().poll(cx))?.map(Watched::Completed).map(Ok),
+        })
+        .await
+    }
+
+    /// Runs a future, drops it, and then ends the device.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the returned future drops the work, and then ends the device as [`Cancelled`](Reason::Cancelled).
+    ///
+    /// # Errors
+    ///
+    /// If the work fails or panics, a monitored device ends with a fault, or the device is stopped or killed.
+    pub fn manage<T, E: fmt::Display>(
+        self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, Crash<E>>> {
+        self.run(Runner::Future, work, |device, result| device.finish(result, describe))
+    }
+
+    /// Runs a future, and returns the device with its value. The device ends only if there is no value.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the returned future drops the work, and then ends the device as [`Cancelled`](Reason::Cancelled).
+    ///
+    /// # Errors
+    ///
+    /// If the work fails or panics, a monitored device ends with a fault, or the device is stopped or killed.
+    pub fn part_manage<T, E: fmt::Display>(
+        self,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<(Self, T), Crash<E>>> {
+        self.run(Runner::Future, work, |device, result| {
+            match device.settle(result, Runner::Owner) {
+                Ok(value) => Ok((device, value)),
+                Err(crash) => Err(device.crash(crash, describe)),
+            }
+        })
+    }
+
+    /// Passes the device to `process`, and spawns the future that it returns. Returns the device's line.
+    ///
+    /// # Errors
+    ///
+    /// If the spawner cannot start the task. The future is dropped then.
+    pub fn spawn<F: Future + Send + 'static>(
+        self,
+        spawner: &impl Spawner,
+        process: impl FnOnce(Self) -> F,
+    ) -> io::Result<Line> {
+        let (line, task) = (self.line(), process(self));
+        spawner.spawn(&line.device_id().to_string(), Box::pin(async { drop(task.await) }))?;
+        Ok(line)
+    }
+
+    /// Runs a closure on a new thread, and then ends the device.
+    ///
+    /// Nothing can interrupt a thread. The closure should return when [`Line::is_stopping`] is true. Destructors of
+    /// thread-local values run after the end.
+    ///
+    /// # Errors
+    ///
+    /// If the system has no thread left, or the name contains a zero byte. The device ends as cancelled then.
+    pub fn run_thread<T: Send + 'static, E: fmt::Display + Send + 'static>(
+        self,
+        name: &str,
+        work: impl FnOnce(&Line) -> Result<T, E> + Send + 'static,
+    ) -> io::Result<JoinHandle<Result<T, Crash<E>>>> {
+        self.start_thread(name, work, describe)
+    }
+
+    pub(crate) fn start_thread<T: Send + 'static, E: Send + 'static>(
+        self,
+        name: &str,
+        work: impl FnOnce(&Line) -> Result<T, E> + Send + 'static,
+        describe: fn(&E) -> Reason,
+    ) -> io::Result<JoinHandle<Result<T, Crash<E>>>> {
+        let unstarted = Unstarted::new(self, Runner::Thread, work);
+        if name.contains('\0') {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "a zero byte in a thread's name",
+            ));
+        }
+        thread::Builder::new().name(name.to_owned()).spawn(move || {
+            let (device, work) = unstarted.begin();
+            let result = catch(|| work(&device).map_err(Crash::Error));
+            device.finish(result.map_err(Crash::Panic).flatten(), describe)
+        })
+    }
+
+    pub(crate) fn set_runner(&self, runner: Runner) {
+        self.lock().runner = runner;
+    }
+
+    /// Polls the work until it is ready or interrupted, drops it, and calls `then`.
+    pub(crate) fn run<T, E, R>(
+        self,
+        runner: Runner,
+        work: impl Future<Output = Result<T, E>>,
+        then: impl FnOnce(Self, Result<T, Crash<E>>) -> R,
+    ) -> impl Future<Output = R> {
+        let unstarted = Unstarted::new(self, runner, Box::pin(work));
+        async move {
+            // Variables are dropped in reverse order: the work first.
+            let (device, mut work) = unstarted.begin();
+            let result = poll_fn(|cx| {
+                if let Some(crash) = device.find_or_register(cx, interruption) {
+                    return Poll::Ready(Err(crash));
+                }
+                catch(|| work.as_mut().poll(cx)).map_err(Crash::Panic)?.map_err(Crash::Error)
+            })
+            .await;
+            let result = match (catch(|| drop(work)), result) {
+                // The panic of a destructor does not hide an earlier fault.
+                (Err(panic), Ok(_) | Err(Crash::PowerOff)) => Err(Crash::Panic(panic)),
+                (_, result) => result,
+            };
+            then(device, result)
+        }
+    }
+
+    /// Ends the device with the result of its work.
+    pub(crate) fn finish<T, E>(
+        self,
+        result: Result<T, Crash<E>>,
+        describe: fn(&E) -> Reason,
+    ) -> Result<T, Crash<E>> {
+        // The work is gone, so a kill from now on must not call it overdue.
+        match self.settle(result, Runner::Future) {
+            Ok(value) => {
+                let was_asked = self.lock().request.is_some();
+                let reason = if was_asked { Reason::Stopped } else { Reason::Returned };
+                self.disconnect(reason);
+                Ok(value)
+            }
+            Err(crash) => Err(self.crash(crash, describe)),
+        }
+    }
+
+    /// Passes the device to the next runner. A fault replaces a value: the work may have returned because of it.
+    fn settle<T, E>(&self, result: Result<T, Crash<E>>, next: Runner) -> Result<T, Crash<E>> {
+        let mut state = self.lock();
+        // The task is running, and needs no wake-up for its own end.
+        let (fault, _waker) = (fault(&mut state), state.waker.take());
+        state.runner = if result.is_ok() && fault.is_none() { next } else { Runner::Future };
+        drop(state);
+        result.and_then(|value| fault.map_or(Ok(value), Err))
+    }
+
+    fn crash<E>(self, crash: Crash<E>, describe: fn(&E) -> Reason) -> Crash<E> {
+        self.disconnect(crash.reason(describe));
+        crash
+    }
+}
+
+fn fault<E>(state: &mut DeviceState) -> Option<Crash<E>> {
+    if state.request == Some(Request::Kill) || state.is_over {
+        return Some(Crash::Killed);
+    }
+    if state.has_fault() { state.targets.pop().map(Crash::Cascade) } else { None }
+}
+
+/// Why a future is not polled again.
+fn interruption<E>(state: &mut DeviceState) -> Option<Crash<E>> {
+    let stops = state.request == Some(Request::Stop) && state.runner == Runner::Future;
+    fault(state).or_else(|| stops.then_some(Crash::PowerOff))
+}
+
+fn describe<E: fmt::Display>(error: &E) -> Reason {
+    Reason::error(error)
+}
+
+impl<E> Crash<E> {
+    fn reason(&self, describe: fn(&E) -> Reason) -> Reason {
+        match self {
+            Self::Error(error) => describe(error),
+            Self::Panic(panic) => Reason::Panic(panic.clone()),
+            Self::Cascade(report) => report.cascade(),
+            Self::PowerOff => Reason::Stopped,
+            Self::Killed => Reason::Killed,
+        }
+    }
+}
+
+impl<E: fmt::Display> fmt::Display for Crash<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the work {}", self.reason(describe))
+    }
+}
+
+impl<E: fmt::Debug + fmt::Display> std::error::Error for Crash<E> {}

@@ -1,0 +1,97 @@
+//! Asking a device to stop, and waiting for that request or for the end.
+
+use std::task::Poll;
+use std::time::Duration;
+
+use super::line::{Line, LinkMode, Request, Runner};
+use super::{Device, KILL_GRACE};
+use crate::supervise::report::{Reason, Report};
+use crate::supervise::wait::{Completion, Sleep, until, within};
+
+impl Line {
+    /// Monitors the device, independently of all links and other monitors. The result is its report.
+    pub fn ended(&self) -> Completion<Report> {
+        let watcher = Device::new();
+        watcher.link(self, LinkMode::Monitor);
+        Completion::new(std::future::poll_fn(move |cx| watcher.poll_report(cx)))
+    }
+
+    /// Asks the device to stop now, without a fault.
+    ///
+    /// A managed future is dropped at its next `.await`. A thread sees [`is_stopping`](Self::is_stopping). The owner of
+    /// any other device receives [`Shutdown`](super::Message::Shutdown). A supervisor stops its children first.
+    pub fn stop(&self) {
+        self.request(Request::Stop);
+    }
+
+    /// Asks the work to return by itself, and [kills](Self::kill) it after `time`. The result is the device's report.
+    ///
+    /// A killed future that has not been dropped after one more second is [`Overdue`](Reason::Overdue).
+    ///
+    /// # Cancel safety
+    ///
+    /// The completion keeps the deadline. If it is dropped, the request stays, and the work is not killed.
+    pub fn stop_within(&self, time: Duration) -> Completion<Report> {
+        self.request(Request::Finish);
+        let (line, deadline, mut ended) = (self.clone(), Sleep::after(time), self.ended());
+        Completion::new(async move {
+            if let Some(report) = until(deadline, &mut ended).await {
+                return report;
+            }
+            line.kill();
+            if let Some(report) = within(KILL_GRACE, &mut ended).await {
+                return report;
+            }
+            line.end(Reason::Overdue);
+            ended.await
+        })
+    }
+
+    /// Ends the device with a fault.
+    ///
+    /// A managed future is dropped at its next `.await`, and is [`Killed`](Reason::Killed). Other work cannot be
+    /// dropped from outside: it is asked to stop, and its device ends at once as [`Overdue`](Reason::Overdue).
+    pub fn kill(&self) {
+        let runner = self.lock().runner;
+        if matches!(runner, Runner::Owner | Runner::Thread) {
+            self.end(Reason::Overdue);
+        }
+        // `part_manage` may have returned the device to its owner meanwhile.
+        if self.request(Request::Kill) == Runner::Owner {
+            self.end(Reason::Overdue);
+        }
+    }
+
+    /// Returns whether the work should return: it was asked to, a device that it monitors has failed, or it is overdue.
+    pub fn is_stopping(&self) -> bool {
+        let mut state = self.lock();
+        state.request.is_some() || state.is_over || state.has_fault()
+    }
+
+    /// Waits until [`is_stopping`](Self::is_stopping) is true.
+    pub fn stopping(&self) -> Completion<()> {
+        let (line, signal) = (self.clone(), self.lock().stopping.get_or_insert_default().clone());
+        let check = move || if line.is_stopping() { Poll::Ready(()) } else { Poll::Pending };
+        Completion::new(async move { signal.wait(check).await })
+    }
+
+    /// Runs a future until [`is_stopping`](Self::is_stopping) is true. Then drops the future, and returns `None`.
+    pub async fn until_stopping<F: Future>(&self, work: F) -> Option<F::Output> {
+        if self.is_stopping() { None } else { until(async { self.stopping().await }, work).await }
+    }
+
+    /// Whether the end of the device has begun.
+    pub(crate) fn is_over(&self) -> bool {
+        self.lock().is_over
+    }
+
+    /// Makes a request, and returns what will find it.
+    pub(crate) fn request(&self, request: Request) -> Runner {
+        let mut state = self.lock();
+        state.request = state.request.max(Some(request));
+        let (waiters, runner) = (state.waiters(), state.runner);
+        drop(state);
+        waiters.wake();
+        runner
+    }
+}

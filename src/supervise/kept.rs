@@ -1,0 +1,303 @@
+//! Receivers that outlive their reader.
+//!
+//! ```text
+//!   receiver ──▶ Loan ──done──▶ dropped
+//!                ▲  │ dropped without `done`
+//!                │  ▼
+//!              returned ──too often──▶ dead letters
+//! ```
+//!
+//! A loan owns its message, and the receiver is locked only for one poll. A loan is dropped with the work of its life,
+//! which is before the supervisor gets the report. So the next life finds the returned message before any other.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
+use std::task::{self, Poll, Waker, ready};
+
+use super::panic::catch;
+use super::rules::Change;
+use super::tree::Context;
+use super::wait::{Signal, block_on};
+use crate::sync::{Arc, Mutex};
+use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
+
+/// A receiver that lends its messages to the lives of a child, one at a time. Clones share the receiver.
+///
+/// Move it into the child's factory: then it lasts as long as the child's place in the tree, and senders notice
+/// nothing of a restart but backpressure. The children of a pool can share one; each message goes to one of them.
+pub struct Kept<T: Send + 'static>(Arc<Lender<T>>);
+
+/// A message that is being handled. It dereferences to the message.
+///
+/// A loan that is dropped without [`done`](Self::done) returns the message, which is lent again or set aside.
+#[must_use = "call `done` when the message is handled"]
+pub struct Loan<'a, T: Send + 'static> {
+    lender: &'a Lender<T>,
+    cx: &'a Context,
+    seq: Seq,
+    repeats: u32,
+    /// None after `done`.
+    message: Option<T>,
+}
+
+/// A message that no handler has finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeadLetter<T> {
+    /// The sequence number with which the message was received.
+    pub seq: Seq,
+    /// The message.
+    pub message: T,
+}
+
+/// What has become of the messages of a [`Kept`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct KeptStats {
+    /// Messages that were handled to their end.
+    pub handled: u64,
+    /// Loans of a message that had been lent before.
+    pub repeated: u64,
+    /// Messages that are not lent again.
+    pub set_aside: u64,
+    /// Messages that were set aside and then dropped: the sender of dead letters was full, closed or not given.
+    pub dropped: u64,
+}
+
+/// Why no message is lent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LendError {
+    /// The child [should return](super::Line::is_stopping).
+    Stopping,
+    /// The receiver has closed, and is empty.
+    Closed,
+    /// This notice came next. It has been taken, and is not repeated.
+    Notice(Seq, Notice),
+}
+
+struct Lender<T: Send + 'static> {
+    queue: Mutex<Queue<T>>,
+    dead_letters: Mutex<Option<Sender<DeadLetter<T>>>>,
+    readers: Arc<Signal>,
+    /// Wakes all `readers`: the receiver has a place for one waker only.
+    waker: Waker,
+}
+
+struct Queue<T: Send + 'static> {
+    receiver: Receiver<T>,
+    /// Messages with their repeats. There are never more than there were loans at one time.
+    returned: BTreeMap<Seq, (u32, T)>,
+    repeats_max: u32,
+    stats: KeptStats,
+}
+
+impl<T: Send + 'static> Kept<T> {
+    /// Keeps a receiver.
+    pub fn new(receiver: Receiver<T>) -> Self {
+        let (returned, stats) = Default::default();
+        let queue = Mutex::new(Queue { receiver, returned, repeats_max: 1, stats });
+        let readers = Arc::<Signal>::default();
+        let waker = readers.clone().into();
+        Self(Arc::new(Lender { queue, dead_letters: Mutex::new(None), readers, waker }))
+    }
+
+    /// Sets how often a message is lent again before it is set aside. The default is once.
+    #[must_use]
+    pub fn redeliver(self, times: u32) -> Self {
+        self.0.queue.lock().repeats_max = times;
+        self
+    }
+
+    /// Sends the messages that are set aside to `sender`. If it is full, they are [dropped](KeptStats::dropped).
+    #[must_use]
+    pub fn dead_letters(self, sender: Sender<DeadLetter<T>>) -> Self {
+        let _previous = self.0.dead_letters.lock().replace(sender);
+        self
+    }
+
+    /// Returns what has become of the messages so far.
+    pub fn stats(&self) -> KeptStats {
+        self.0.queue.lock().stats
+    }
+
+    /// Passes each message to `handler`, until the child should stop or the receiver closes. Skips notices.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then.
+    ///
+    /// # Errors
+    ///
+    /// The first error of the handler. Its message counts as not handled, as after a panic.
+    pub fn serve<E>(
+        &self,
+        cx: &Context,
+        mut handler: impl FnMut(Seq, &T) -> Result<(), E>,
+    ) -> Result<(), E> {
+        block_on(self.serve_async(cx, async |seq, message| handler(seq, message)))
+    }
+
+    /// Passes each message to an async `handler`, until the child should stop or the receiver closes. Skips notices.
+    ///
+    /// # Cancel safety
+    ///
+    /// The message of an unfinished handler is lent again, or set aside.
+    ///
+    /// # Errors
+    ///
+    /// The first error of the handler. Its message counts as not handled, as after a panic.
+    pub async fn serve_async<E>(
+        &self,
+        cx: &Context,
+        mut handler: impl AsyncFnMut(Seq, &T) -> Result<(), E>,
+    ) -> Result<(), E> {
+        loop {
+            match self.lend_async(cx).await {
+                Ok(loan) => {
+                    handler(loan.seq, &loan).await?;
+                    loan.done();
+                }
+                Err(LendError::Notice(..)) => {}
+                Err(LendError::Stopping | LendError::Closed) => return Ok(()),
+            }
+        }
+    }
+
+    /// Lends the next message; blocks the thread until there is one. A child that asks for a message is ready.
+    ///
+    /// # Errors
+    ///
+    /// If the child should stop, the receiver has closed, or a notice comes next.
+    pub fn lend<'a>(&'a self, cx: &'a Context) -> Result<Loan<'a, T>, LendError> {
+        block_on(self.lend_async(cx))
+    }
+
+    /// Lends the next message; the task waits until there is one. A child that asks for a message is ready.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: a future that is dropped before it is ready has taken nothing.
+    ///
+    /// # Errors
+    ///
+    /// If the child should stop, the receiver has closed, or a notice comes next.
+    pub async fn lend_async<'a>(&'a self, cx: &'a Context) -> Result<Loan<'a, T>, LendError> {
+        cx.ready();
+        let next = self.0.readers.wait(|| self.0.poll_loan(cx));
+        let found = cx.until_stopping(next).await;
+        // A receiver that has found something has no waker any more. Another reader has to register it again.
+        self.0.readers.wake_all();
+        found.unwrap_or(Err(LendError::Stopping))
+    }
+}
+
+impl<T: Send + 'static> Lender<T> {
+    fn poll_loan<'a>(&'a self, cx: &'a Context) -> Poll<Result<Loan<'a, T>, LendError>> {
+        let loan = |seq, repeats, it| Loan { lender: self, cx, seq, repeats, message: Some(it) };
+        let mut queue = self.queue.lock();
+        // Under the lock: an overdue life takes no message after its successor has taken one.
+        if cx.is_stopping() {
+            return Poll::Ready(Err(LendError::Stopping));
+        }
+        if let Some((seq, (repeats, message))) = queue.returned.pop_first() {
+            queue.stats.repeated += 1;
+            return Poll::Ready(Ok(loan(seq, repeats, message)));
+        }
+        let found = ready!(queue.receiver.poll_message(&task::Context::from_waker(&self.waker)));
+        Poll::Ready(match found {
+            Ok((seq, message)) => Ok(loan(seq, 0, message)),
+            Err(RecvError::Notice) => match queue.receiver.try_recv_event() {
+                Ok(Event::Notice(seq, notice)) => Err(LendError::Notice(seq, notice)),
+                _ => unreachable!("the receiver has found a notice"),
+            },
+            Err(RecvError::Closed) => Err(LendError::Closed),
+        })
+    }
+
+    fn set_aside(&self, letter: DeadLetter<T>) {
+        let refused = match &mut *self.dead_letters.lock() {
+            Some(sender) => sender.try_send(letter).err().map(|error| error.into_inner()),
+            None => Some(letter),
+        };
+        self.queue.lock().stats.dropped += u64::from(refused.is_some());
+        // The thread may be unwinding, and a second panic would abort the process.
+        catch(|| drop(refused)).ok();
+    }
+}
+
+impl<T: Send + 'static> Loan<'_, T> {
+    /// Returns the sequence number of the message. A repeated message keeps its number.
+    pub fn seq(&self) -> Seq {
+        self.seq
+    }
+
+    /// Returns how often the message was lent before.
+    pub fn repeats(&self) -> u32 {
+        self.repeats
+    }
+
+    /// Counts the message as handled, and returns it: for instance to answer a [`Reply`](crate::Reply) in it.
+    pub fn done(mut self) -> T {
+        self.lender.queue.lock().stats.handled += 1;
+        self.message.take().expect("a loan has its message")
+    }
+}
+
+impl<T: Send + 'static> Deref for Loan<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.message.as_ref().expect("a loan has its message")
+    }
+}
+
+impl<T: Send + 'static> Drop for Loan<'_, T> {
+    fn drop(&mut self) {
+        let Some(message) = self.message.take() else { return };
+        let mut queue = self.lender.queue.lock();
+        // The successor of an overdue life has gone on with later messages.
+        if self.repeats < queue.repeats_max && !self.cx.is_over() {
+            queue.returned.insert(self.seq, (self.repeats + 1, message));
+            drop(queue);
+            self.lender.readers.wake_all();
+        } else {
+            queue.stats.set_aside += 1;
+            drop(queue);
+            self.lender.set_aside(DeadLetter { seq: self.seq, message });
+            self.cx.emit(Change::SetAside(self.seq));
+        }
+    }
+}
+
+impl<T: Send + 'static> Clone for Kept<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<T: Send + 'static> fmt::Debug for Kept<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Kept").field(&self.stats()).finish()
+    }
+}
+
+impl<T: Send + 'static> fmt::Debug for Loan<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Loan").field("seq", &self.seq).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Display for LendError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Stopping => "the child is stopping",
+            Self::Closed => "the receiver has closed",
+            Self::Notice(..) => "a notice came in place of a message",
+        })
+    }
+}
+
+impl std::error::Error for LendError {}

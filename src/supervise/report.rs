@@ -1,0 +1,141 @@
+//! Which device has ended, and why.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::panic::{Panic, catch, shorten};
+use crate::Seq;
+
+/// Names a device. A process never uses an id twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct DeviceID(pub(super) u64);
+
+/// The end of a device.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Report {
+    /// The device that has ended.
+    pub device: DeviceID,
+    /// Why it has ended.
+    pub reason: Reason,
+    /// The sequence number of the end: above every message of the senders that the device [owned](super::Line::owns).
+    ///
+    /// `None` if the device never owned a sender, or if the engine was closed.
+    pub seq: Option<Seq>,
+}
+
+/// Why a device has ended. Every reason but `Returned` and `Stopped` is a *fault*.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
+#[non_exhaustive]
+pub enum Reason {
+    /// The work returned without an error.
+    Returned,
+    /// The work was asked to stop, and stopped in time.
+    Stopped,
+    /// The work returned an error. This is the first 4 KiB of its text.
+    Error(Arc<str>),
+    /// The work or its destructor panicked.
+    Panic(Panic),
+    /// The device was dropped, alone or with its unfinished future.
+    Cancelled,
+    /// The future was dropped by [`kill`](super::Line::kill), or at its deadline.
+    Killed,
+    /// The work could not be killed, and may still run. Its senders are fenced, but its destructors have not run.
+    Overdue,
+    /// A device that this one monitored has ended with a fault.
+    Linked {
+        /// The monitored device.
+        from: DeviceID,
+        /// The first cause of the cascade.
+        cause: Arc<Report>,
+    },
+    /// The child was not [ready](super::Context::ready) at its deadline, or when it returned.
+    NotReady,
+    /// The supervisor could not start one of its first children.
+    StartFailed {
+        /// The name of the child.
+        child: Arc<str>,
+        /// The end of the child.
+        cause: Arc<Report>,
+    },
+    /// One more restart would have exceeded the supervisor's [intensity](super::Builder::intensity).
+    GaveUp {
+        /// The name of the child that was to be restarted.
+        child: Arc<str>,
+        /// The end of the child.
+        cause: Arc<Report>,
+    },
+}
+
+impl Report {
+    /// Returns the end that began the cascade. Without a cascade, that is this report.
+    pub fn first_cause(&self) -> &Self {
+        match &self.reason {
+            Reason::Linked { cause, .. }
+            | Reason::StartFailed { cause, .. }
+            | Reason::GaveUp { cause, .. } => cause.first_cause(),
+            _ => self,
+        }
+    }
+
+    /// The reason of a device that ends because of this end.
+    pub(super) fn cascade(&self) -> Reason {
+        Reason::Linked { from: self.device, cause: Arc::new(self.first_cause().clone()) }
+    }
+}
+
+impl Reason {
+    /// Returns [`Error`](Self::Error) with the text of `error`, or [`Panic`](Self::Panic) if formatting it panics.
+    pub fn error(error: impl fmt::Display) -> Self {
+        catch(|| shorten(&error.to_string())).map_or_else(Self::Panic, Self::Error)
+    }
+
+    /// Returns whether this reason ends the managed devices that monitor the device.
+    pub fn is_fault(&self) -> bool {
+        !matches!(self, Self::Returned | Self::Stopped)
+    }
+}
+
+impl From<DeviceID> for u64 {
+    fn from(id: DeviceID) -> Self {
+        id.0
+    }
+}
+
+impl fmt::Display for DeviceID {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "device {}", self.0)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.device, self.reason)
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Returned => f.write_str("returned"),
+            Self::Stopped => f.write_str("stopped"),
+            Self::Error(text) => write!(f, "failed: {text}"),
+            Self::Panic(panic) => panic.fmt(f),
+            Self::Cancelled => f.write_str("was cancelled"),
+            Self::Killed => f.write_str("was killed"),
+            Self::Overdue => f.write_str("did not stop in time"),
+            Self::Linked { cause, .. } => write!(f, "ended because {cause}"),
+            Self::NotReady => f.write_str("did not get ready"),
+            Self::StartFailed { child, cause } => {
+                write!(f, "could not start {child:?}, which {}", cause.reason)
+            }
+            Self::GaveUp { child, cause } => {
+                write!(f, "gave up restarting {child:?}, which {}", cause.reason)
+            }
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! A supervisor as a state machine. It has no tasks, threads or clocks: the time is an argument.
+//!
+//! ```text
+//!   ready, ended, time, stop, commands ──▶ Machine ──▶ spawn, ask to stop, kill, answer, exit
+//!
+//!   a child:   Waiting ──▶ Starting ──▶ Running ──▶ Stopping ──▶ Ended
+//!                 ▲                                                │
+//!                 └────────────────── restart ─────────────────────┘
+//! ```
+//!
+//! An input only changes the plan: which children are to stop, and which are to start. Then `advance` takes the next
+//! step of the plan: stops come first, from the last child to the first, and then starts, from the first to the last.
+//! So an input that comes in the middle of a restart needs no rule of its own.
+//!
+//! In reading order: `policy` and `entry` (the data), the inputs here, `commands` (the inputs from users), `restart`
+//! (what an end adds to the plan), and `steps` (carrying out the plan).
+
+mod commands;
+mod entry;
+mod policy;
+mod restart;
+mod steps;
+
+pub(super) use commands::Refusal;
+pub use entry::{Change, State};
+pub(super) use entry::{Entry, Then};
+pub use policy::{AutoShutdown, Backoff, Restart, Strategy};
+pub(super) use policy::{Policy, Settings};
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::device::KILL_GRACE;
+use super::report::{Reason, Report};
+
+/// Names a child. Keys rise in the order of adding, and are not reused.
+pub(super) type Key = u64;
+
+/// What the shell has to do. It performs the outputs in order.
+pub(super) enum Output<C, W> {
+    Spawn(Key),
+    AskToStop(Key),
+    Kill(Key),
+    /// End the child's device as overdue.
+    Abandon(Key),
+    Emit(Arc<str>, Change),
+    /// Drop a child that was removed.
+    Release(C),
+    /// Tell a caller the result of its command: `Returned` for success.
+    Answer(W, Reason),
+    /// The first children are ready.
+    Started,
+    Exit(Result<(), Reason>),
+}
+
+enum Phase {
+    /// As in OTP, children that end after they were ready are dealt with when all children have started.
+    Starting {
+        ended: Vec<Key>,
+    },
+    Running,
+    Stopping(Result<(), Reason>),
+    Ended,
+}
+
+/// `C` is what the shell keeps for a child, and `W` stands for a caller that waits. The machine only stores them.
+pub(super) struct Machine<C, W> {
+    settings: Settings,
+    phase: Phase,
+    /// The time of the latest input, since any fixed moment.
+    now: Duration,
+    entries: BTreeMap<Key, Entry<C, W>>,
+    keys: HashMap<Arc<str>, Key>,
+    next_key: Key,
+    /// Live children that have to end before any child starts.
+    to_stop: BTreeSet<Key>,
+    /// Each waiting child is in one of these two.
+    to_start: BTreeSet<Key>,
+    in_backoff: BTreeSet<Key>,
+    /// How many live children have not been ready.
+    unready: usize,
+    timers: BTreeSet<(Duration, Key)>,
+    /// The times of the restarts within the period: `restarts_max` at most.
+    restarts: VecDeque<Duration>,
+    chance: fastrand::Rng,
+    outputs: VecDeque<Output<C, W>>,
+}
+
+impl<C, W> Machine<C, W> {
+    /// Makes a machine. The caller inserts the first children, and the first input starts them.
+    pub(super) fn new(settings: Settings, seed: u64) -> Self {
+        Self {
+            settings,
+            phase: Phase::Starting { ended: Vec::new() },
+            now: Duration::ZERO,
+            entries: BTreeMap::new(),
+            keys: HashMap::new(),
+            next_key: 0,
+            to_stop: BTreeSet::new(),
+            to_start: BTreeSet::new(),
+            in_backoff: BTreeSet::new(),
+            unready: 0,
+            timers: BTreeSet::new(),
+            restarts: VecDeque::new(),
+            chance: fastrand::Rng::with_seed(seed),
+            outputs: VecDeque::new(),
+        }
+    }
+
+    /// A live child is ready. After its deadline, that is ignored.
+    pub(super) fn handle_ready(&mut self, now: Duration, key: Key) {
+        self.set_time(now);
+        let entry = self.entry(key);
+        if entry.state != State::Starting {
+            return;
+        }
+        (entry.state, entry.life.ready_at) = (State::Running, Some(now));
+        self.unready -= 1;
+        self.clear_timer(key);
+        self.emit(key, Change::Ready);
+        self.answer_start(key, Reason::Returned);
+        self.stop_if_unordered(key);
+        self.advance();
+    }
+
+    /// A live child has ended.
+    pub(super) fn handle_end(&mut self, now: Duration, key: Key, mut report: Report) {
+        self.set_time(now);
+        let life = self.entry(key).end_life(now, &mut report);
+        let was_ready = life.ready_at.is_some();
+        let failure = (!was_ready && report.reason.is_fault()).then(|| report.reason.clone());
+        self.unready -= usize::from(!was_ready);
+        self.to_stop.remove(&key);
+        self.clear_timer(key);
+        self.emit(key, Change::Ended(report));
+
+        let has_failed = failure.is_some();
+        let after_failure = self.answer_start(key, failure.unwrap_or(Reason::Returned));
+        match (after_failure.filter(|_| has_failed).max(life.then), &mut self.phase) {
+            (Some(then), _) => self.settle(key, then),
+            (None, Phase::Starting { .. }) if has_failed => {
+                let (child, cause) = self.entry(key).blame();
+                self.shut_down(Err(Reason::StartFailed { child, cause }));
+            }
+            (None, Phase::Starting { ended }) => ended.push(key),
+            (None, _) => self.react_to_end(key),
+        }
+        self.advance();
+    }
+
+    /// Time has passed.
+    pub(super) fn handle_time(&mut self, now: Duration) {
+        self.set_time(now);
+        while let Some(&(_, key)) = self.timers.first().filter(|(due, _)| *due <= now) {
+            self.clear_timer(key);
+            let entry = self.entry(key);
+            match entry.state {
+                State::Waiting => self.count_restart(key),
+                State::Starting => self.ask_to_stop(key),
+                State::Stopping if entry.life.is_killed => {
+                    self.outputs.push_back(Output::Abandon(key));
+                }
+                State::Stopping => {
+                    entry.life.is_killed = true;
+                    self.outputs.push_back(Output::Kill(key));
+                    self.set_timer(key, KILL_GRACE);
+                }
+                State::Running | State::Ended => unreachable!("these states have no timer"),
+            }
+        }
+        self.advance();
+    }
+
+    /// The supervisor is asked to stop.
+    pub(super) fn handle_stop(&mut self, now: Duration) {
+        self.set_time(now);
+        self.shut_down(Ok(()));
+        self.advance();
+    }
+
+    /// The shell is gone. Returns the outputs that are left, with an answer for every caller.
+    pub(super) fn close(&mut self) -> VecDeque<Output<C, W>> {
+        self.phase = Phase::Ended;
+        for entry in self.entries.values_mut() {
+            entry.state = State::Ended;
+            let starter = entry.start_waiter.take().map(|(waiter, _)| waiter);
+            let waiters = entry.stop_waiters.drain(..).chain(starter);
+            self.outputs.extend(waiters.map(|waiter| Output::Answer(waiter, Reason::Cancelled)));
+        }
+        std::mem::take(&mut self.outputs)
+    }
+
+    pub(super) fn poll_output(&mut self) -> Option<Output<C, W>> {
+        self.outputs.pop_front()
+    }
+
+    /// When `handle_time` has something to do.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.timers.first().map(|&(due, _)| due)
+    }
+
+    pub(super) fn state(&self) -> State {
+        match self.phase {
+            Phase::Starting { .. } => State::Starting,
+            Phase::Running => State::Running,
+            Phase::Stopping(_) => State::Stopping,
+            Phase::Ended => State::Ended,
+        }
+    }
+
+    pub(super) fn entries(&mut self) -> impl Iterator<Item = &mut Entry<C, W>> {
+        self.entries.values_mut()
+    }
+
+    pub(super) fn entry(&mut self, key: Key) -> &mut Entry<C, W> {
+        self.entries.get_mut(&key).expect("a child is removed only after its end")
+    }
+
+    pub(super) fn get(&self, key: Key) -> Option<&Entry<C, W>> {
+        self.entries.get(&key)
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<&Entry<C, W>> {
+        self.get(*self.keys.get(name)?)
+    }
+
+    /// Inputs of several threads may come with their times out of order.
+    fn set_time(&mut self, now: Duration) {
+        self.now = self.now.max(now);
+    }
+}

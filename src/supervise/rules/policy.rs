@@ -1,0 +1,113 @@
+//! What users choose: the settings of a supervisor, and of each child.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::supervise::report::Reason;
+
+/// Which children a supervisor restarts together with a child that has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Strategy {
+    /// No others.
+    #[default]
+    OneForOne,
+    /// All others.
+    OneForAll,
+    /// The children that were added after it.
+    RestForOne,
+}
+
+/// When a child is restarted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Restart {
+    /// After every end.
+    #[default]
+    Permanent,
+    /// After a fault. As in OTP, a supervisor that [gave up](Reason::GaveUp) is not restarted.
+    Transient,
+    /// Never, not even with its siblings. The supervisor removes the child at its end.
+    Temporary,
+}
+
+/// When a supervisor ends because [significant](crate::supervise::Child::significant) children have finished.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum AutoShutdown {
+    /// Never. The supervisor refuses significant children.
+    #[default]
+    Never,
+    /// When one of them has ended by itself, and is not restarted.
+    AnySignificant,
+    /// When the last of them has ended by itself, and is not restarted.
+    AllSignificant,
+}
+
+/// How long a child waits for its restart. The default is not to wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Backoff {
+    first: Duration,
+    longest: Duration,
+    jitter: f64,
+    pub(super) reset_after: Duration,
+}
+
+/// The settings of a supervisor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    pub(crate) strategy: Strategy,
+    pub(crate) restarts_max: u32,
+    pub(crate) period: Duration,
+    pub(crate) auto_shutdown: AutoShutdown,
+    pub(crate) children_max: usize,
+    /// The children start and stop all at once, and are removed when they have ended for good.
+    pub(crate) is_pool: bool,
+}
+
+/// The settings of a child. `Duration::MAX` never passes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Policy {
+    pub(crate) restart: Restart,
+    pub(crate) backoff: Backoff,
+    pub(crate) is_significant: bool,
+    pub(crate) ready_within: Duration,
+    pub(crate) stop_within: Duration,
+}
+
+impl Restart {
+    pub(super) fn applies_to(self, reason: &Reason) -> bool {
+        match self {
+            Self::Permanent => true,
+            Self::Transient => reason.is_fault() && !matches!(reason, Reason::GaveUp { .. }),
+            Self::Temporary => false,
+        }
+    }
+}
+
+impl Backoff {
+    /// Waits for the start of the range at first, and twice as long each further time, but never beyond its end.
+    pub fn exponential(delays: RangeInclusive<Duration>) -> Self {
+        let (first, longest) = delays.into_inner();
+        Self { first, longest, jitter: 0.0, reset_after: longest }
+    }
+
+    /// Shortens each delay at random, by this share at most. The share is clamped to `0.0..=1.0`, and NaN means 0.
+    #[must_use]
+    pub fn jitter(self, share: f64) -> Self {
+        Self { jitter: if share > 0.0 { share.min(1.0) } else { 0.0 }, ..self }
+    }
+
+    /// Begins with the first delay again after the child has run for so long. The default is the longest delay.
+    #[must_use]
+    pub fn reset_after(self, time: Duration) -> Self {
+        Self { reset_after: time, ..self }
+    }
+
+    /// The delay that follows `previous`, without jitter.
+    pub(super) fn after(&self, previous: Duration) -> Duration {
+        previous.saturating_mul(2).max(self.first).min(self.longest)
+    }
+
+    /// Applies the jitter. `chance` is in `0.0..1.0`.
+    pub(super) fn shorten(&self, delay: Duration, chance: f64) -> Duration {
+        delay.saturating_sub(delay.mul_f64(self.jitter * chance))
+    }
+}

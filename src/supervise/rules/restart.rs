@@ -1,0 +1,80 @@
+//! What the end of a child adds to the plan: strategies, backoff, intensity, and the supervisor's own end.
+
+use super::entry::{Change, Entry, State, Then};
+use super::policy::{AutoShutdown, Strategy};
+use super::{Key, Machine, Phase};
+use crate::supervise::report::Reason;
+
+impl<C, W> Machine<C, W> {
+    /// Deals with an end that the supervisor has not asked for.
+    pub(super) fn react_to_end(&mut self, key: Key) {
+        if self.entry(key).needs_restart() {
+            return self.plan_restart(key);
+        }
+        let policy = self.entry(key).policy;
+        self.settle(key, Then::Stay);
+        let goes_on = |it: &Entry<C, W>| it.policy.is_significant && it.state != State::Ended;
+        let needs_all = self.settings.auto_shutdown == AutoShutdown::AllSignificant;
+        if policy.is_significant && !(needs_all && self.entries.values().any(goes_on)) {
+            self.shut_down(Ok(()));
+        }
+    }
+
+    fn plan_restart(&mut self, key: Key) {
+        let chance = self.chance.f64();
+        let entry = self.entry(key);
+        entry.state = State::Waiting;
+        entry.delay = entry.policy.backoff.after(entry.delay);
+        let delay = entry.policy.backoff.shorten(entry.delay, chance);
+        if let Some(first) = self.first_of_group(key) {
+            let group = self.entries.range(first..).filter(|(_, it)| it.state != State::Waiting);
+            self.retire_in_order(group.map(|(&key, _)| key).collect(), Then::Start);
+        }
+        if delay.is_zero() {
+            return self.count_restart(key);
+        }
+        self.in_backoff.insert(key);
+        self.set_timer(key, delay);
+        self.emit(key, Change::Backoff(delay));
+    }
+
+    /// The key from which on all children are restarted with this one.
+    pub(super) fn first_of_group(&self, key: Key) -> Option<Key> {
+        match self.settings.strategy {
+            Strategy::OneForOne => None,
+            Strategy::OneForAll => Some(0),
+            Strategy::RestForOne => Some(key),
+        }
+    }
+
+    /// Plans the start of a child whose backoff is over, if the intensity allows it.
+    pub(super) fn count_restart(&mut self, key: Key) {
+        while self.restarts.front().is_some_and(|&at| self.now - at > self.settings.period) {
+            self.restarts.pop_front();
+        }
+        if self.restarts.len() < self.settings.restarts_max as usize {
+            self.restarts.push_back(self.now);
+            return self.settle(key, Then::Start);
+        }
+        self.emit(key, Change::GaveUp);
+        let (child, cause) = self.entry(key).blame();
+        self.shut_down(Err(Reason::GaveUp { child, cause }));
+    }
+
+    /// Plans the stop of all children, and then the exit. The first result stands.
+    pub(super) fn shut_down(&mut self, result: Result<(), Reason>) {
+        if matches!(self.phase, Phase::Starting { .. } | Phase::Running) {
+            self.phase = Phase::Stopping(result);
+            self.retire_in_order(self.entries.keys().copied().collect(), Then::Stay);
+        }
+    }
+
+    fn retire_in_order(&mut self, keys: Vec<Key>, then: Then) {
+        for key in keys {
+            if self.entry(key).is_live() {
+                self.to_stop.insert(key);
+            }
+            self.retire(key, then);
+        }
+    }
+}

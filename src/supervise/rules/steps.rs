@@ -1,0 +1,149 @@
+//! Carrying out the plan: which child stops or starts next.
+
+use std::time::Duration;
+
+use super::entry::{Change, State, Then};
+use super::policy::Restart;
+use super::{Key, Machine, Output, Phase};
+use crate::supervise::report::Reason;
+
+impl<C, W> Machine<C, W> {
+    /// Takes every step that need not wait for another input.
+    pub(super) fn advance(&mut self) {
+        if let Some(&last) = self.to_stop.last() {
+            // A start that has begun is finished first.
+            if self.entry(last).state == State::Running {
+                self.ask_to_stop(last);
+            }
+            return;
+        }
+        while let Some(key) = self.to_start.first().copied().filter(|&key| self.may_start(key)) {
+            self.start(key);
+        }
+        match &mut self.phase {
+            Phase::Starting { ended } if self.unready == 0 => {
+                let ended = std::mem::take(ended);
+                self.finish_starting(ended);
+            }
+            Phase::Stopping(result) => {
+                self.outputs.push_back(Output::Exit(result.clone()));
+                self.phase = Phase::Ended;
+            }
+            _ => {}
+        }
+    }
+
+    fn finish_starting(&mut self, mut ended: Vec<Key>) {
+        self.phase = Phase::Running;
+        self.outputs.push_back(Output::Started);
+        // Restarts first: a significant child that will be restarted has not finished.
+        ended.sort_by_key(|key| !self.entries[key].needs_restart());
+        for key in ended {
+            // The reaction to an earlier end may have covered this one.
+            let is_open = self.entries.get(&key).is_some_and(|it| it.state == State::Ended);
+            if is_open && self.state() == State::Running {
+                self.react_to_end(key);
+            }
+        }
+        self.advance();
+    }
+
+    /// A child waits for the start before it, and for the backoff of its group.
+    fn may_start(&self, key: Key) -> bool {
+        let delayed = self.in_backoff.first().and_then(|&first| self.first_of_group(first));
+        (self.unready == 0 || self.settings.is_pool) && delayed.is_none_or(|first| key < first)
+    }
+
+    fn start(&mut self, key: Key) {
+        self.to_start.remove(&key);
+        self.unready += 1;
+        let entry = self.entry(key);
+        entry.state = State::Starting;
+        entry.starts += 1;
+        let time = entry.policy.ready_within;
+        self.set_timer(key, time);
+        self.emit(key, Change::Starting);
+        self.outputs.push_back(Output::Spawn(key));
+    }
+
+    /// Decides that a child's life, if it has one, is to end, and what follows.
+    pub(super) fn retire(&mut self, key: Key, then: Then) {
+        let entry = self.entry(key);
+        if entry.is_live() {
+            entry.life.then = entry.life.then.max(Some(then));
+            self.stop_if_unordered(key);
+        } else {
+            self.answer_start(key, Reason::Stopped);
+            self.settle(key, then);
+        }
+    }
+
+    /// Asks a retired child to stop, unless it has to wait for later siblings.
+    pub(super) fn stop_if_unordered(&mut self, key: Key) {
+        let is_unordered = self.settings.is_pool || !self.to_stop.contains(&key);
+        let entry = self.entry(key);
+        if is_unordered && entry.state == State::Running && entry.life.then.is_some() {
+            self.ask_to_stop(key);
+        }
+    }
+
+    pub(super) fn ask_to_stop(&mut self, key: Key) {
+        let entry = self.entry(key);
+        entry.state = State::Stopping;
+        let time = entry.policy.stop_within;
+        self.set_timer(key, time);
+        self.emit(key, Change::Stopping);
+        self.outputs.push_back(Output::AskToStop(key));
+    }
+
+    /// Replaces the plan for a child that does not run.
+    pub(super) fn settle(&mut self, key: Key, then: Then) {
+        self.clear_timer(key);
+        self.to_start.remove(&key);
+        self.in_backoff.remove(&key);
+        let leaves_pool = self.settings.is_pool && then == Then::Stay;
+        let entry = self.entry(key);
+        let waiters = std::mem::take(&mut entry.stop_waiters);
+        if then == Then::Remove || leaves_pool || entry.policy.restart == Restart::Temporary {
+            self.emit(key, Change::Removed);
+            let entry = self.entries.remove(&key).expect("the entry was just there");
+            self.keys.remove(&entry.name);
+            self.outputs.push_back(Output::Release(entry.child));
+        } else if then == Then::Start {
+            entry.state = State::Waiting;
+            self.to_start.insert(key);
+        } else {
+            entry.state = State::Ended;
+        }
+        for waiter in waiters {
+            self.outputs.push_back(Output::Answer(waiter, Reason::Returned));
+        }
+    }
+
+    /// Answers the caller that has asked for this start, if there is one. Returns what follows if the start has failed.
+    pub(super) fn answer_start(&mut self, key: Key, result: Reason) -> Option<Then> {
+        let (waiter, after_failure) = self.entry(key).start_waiter.take()?;
+        self.outputs.push_back(Output::Answer(waiter, result));
+        Some(after_failure)
+    }
+
+    /// Sets the timer of a child that has none.
+    pub(super) fn set_timer(&mut self, key: Key, time: Duration) {
+        let due = self.now.saturating_add(time);
+        if due < Duration::MAX {
+            self.entry(key).deadline = Some(due);
+            self.timers.insert((due, key));
+        }
+    }
+
+    pub(super) fn clear_timer(&mut self, key: Key) {
+        if let Some(due) = self.entry(key).deadline.take() {
+            self.timers.remove(&(due, key));
+        }
+    }
+
+    pub(super) fn emit(&mut self, key: Key, change: Change) {
+        let name = self.entry(key).name.clone();
+        self.outputs.push_back(Output::Emit(name, change));
+    }
+}

@@ -1,0 +1,185 @@
+//! What a supervisor is to run: tasks, threads, and further supervisors.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::context::Context;
+use crate::supervise::device::{Device, Runner};
+use crate::supervise::panic::catch;
+use crate::supervise::report::Reason;
+use crate::supervise::rules::{Backoff, Policy, Restart, Settings};
+use crate::supervise::spawner::Task;
+
+/// Describes a child: its name, how each of its lives is made, and when it is restarted. Clones share the factory.
+#[derive(Clone)]
+#[must_use = "a child runs only under a supervisor"]
+pub struct Child {
+    pub(super) name: Arc<str>,
+    pub(super) policy: Policy,
+    pub(super) work: Work,
+    /// The child calls `Context::ready` itself.
+    pub(super) tells_readiness: bool,
+}
+
+/// What a child returns: `()`, or a `Result` whose error has a text.
+pub trait Outcome {
+    /// Returns the reason of a failure as the error.
+    fn into_result(self) -> Result<(), Reason>;
+}
+
+#[derive(Clone)]
+pub(super) enum Work {
+    Task(Arc<dyn Fn(Device, Start) -> Task + Send + Sync>),
+    Thread(Arc<dyn Fn(Start) -> Result<(), Reason> + Send + Sync>),
+    Supervisor(Arc<Plan>),
+}
+
+/// What the work of a life begins with.
+pub(super) struct Start {
+    pub(super) cx: Context,
+    pub(super) tells_readiness: bool,
+    /// Held for as long as the work exists, also after it was reported as overdue.
+    pub(super) token: Arc<()>,
+}
+
+/// Describes a supervisor.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) name: Arc<str>,
+    pub(super) settings: Settings,
+    pub(super) children: Vec<Child>,
+    /// The child of which a pool runs copies.
+    pub(super) template: Option<Child>,
+}
+
+impl Child {
+    /// Describes a task. Each life calls `factory`, and runs the future that it returns.
+    ///
+    /// The child is ready after the first poll of the future, which has 30 seconds. A panic of the factory is a failed
+    /// start.
+    pub fn task<F: Future<Output: Outcome> + Send + 'static>(
+        name: impl Into<Arc<str>>,
+        factory: impl Fn(Context) -> F + Send + Sync + 'static,
+    ) -> Self {
+        let factory = Arc::new(factory);
+        let work = move |device, Start { cx, mut tells_readiness, token }| {
+            let factory = factory.clone();
+            task(device, Runner::Future, async move {
+                let (_token, mut future) = (token, pin!(factory(cx.clone())));
+                poll_fn(|task| {
+                    let polled = catch(|| future.as_mut().poll(task));
+                    if !std::mem::replace(&mut tells_readiness, true) {
+                        cx.ready();
+                    }
+                    polled.map_err(Reason::Panic)?.map(Outcome::into_result)
+                })
+                .await
+            })
+        };
+        Self::new(name.into(), Work::Task(Arc::new(work)))
+    }
+
+    /// Describes a thread. Each life calls `work` on a new thread.
+    ///
+    /// The child is ready when the thread has begun, which has 30 seconds.
+    pub fn thread<O: Outcome>(
+        name: impl Into<Arc<str>>,
+        work: impl Fn(Context) -> O + Send + Sync + 'static,
+    ) -> Self {
+        let work = move |Start { cx, tells_readiness, token: _token }| {
+            if !tells_readiness {
+                cx.ready();
+            }
+            work(cx).into_result()
+        };
+        Self::new(name.into(), Work::Thread(Arc::new(work)))
+    }
+
+    pub(super) fn new(name: Arc<str>, work: Work) -> Self {
+        let policy = Policy {
+            restart: Restart::default(),
+            backoff: Backoff::default(),
+            is_significant: false,
+            ready_within: Duration::from_secs(30),
+            stop_within: Duration::from_secs(5),
+        };
+        Self { name, policy, work, tells_readiness: false }
+    }
+
+    /// Returns the name of the child.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Gives the child another name.
+    pub fn named(self, name: impl Into<Arc<str>>) -> Self {
+        Self { name: name.into(), ..self }
+    }
+
+    /// Sets when the child is restarted. The default is [`Permanent`](Restart::Permanent).
+    pub fn restart(mut self, restart: Restart) -> Self {
+        self.policy.restart = restart;
+        self
+    }
+
+    /// Sets how long the child waits for a restart. Siblings that are restarted with it wait, too.
+    pub fn backoff(mut self, backoff: Backoff) -> Self {
+        self.policy.backoff = backoff;
+        self
+    }
+
+    /// Lets the end of this child end its supervisor: see [`AutoShutdown`](crate::supervise::AutoShutdown).
+    pub fn significant(mut self) -> Self {
+        self.policy.is_significant = true;
+        self
+    }
+
+    /// Makes the child ready only when it calls [`Context::ready`]. After `time` it is stopped, and its start fails.
+    pub fn ready_within(mut self, time: Duration) -> Self {
+        (self.policy.ready_within, self.tells_readiness) = (time, true);
+        self
+    }
+
+    /// Sets how long the child has to return when it is asked to, before it is [killed](crate::supervise::Line::kill).
+    ///
+    /// The default is 5 seconds. `Duration::ZERO` kills at once, and `Duration::MAX` never.
+    pub fn stop_within(mut self, time: Duration) -> Self {
+        self.policy.stop_within = time;
+        self
+    }
+
+    /// A copy for a pool.
+    pub(super) fn numbered(&self, number: usize) -> Self {
+        self.clone().named(format!("{}-{number}", self.name))
+    }
+}
+
+/// Makes the task that runs `work`, and then ends `device`.
+pub(super) fn task(
+    device: Device,
+    runner: Runner,
+    work: impl Future<Output = Result<(), Reason>> + Send + 'static,
+) -> Task {
+    Box::pin(device.run(runner, work, |device, result| drop(device.finish(result, Reason::clone))))
+}
+
+impl Outcome for () {
+    fn into_result(self) -> Result<(), Reason> {
+        Ok(())
+    }
+}
+
+impl<E: fmt::Display> Outcome for Result<(), E> {
+    fn into_result(self) -> Result<(), Reason> {
+        self.map_err(Reason::error)
+    }
+}
+
+impl fmt::Debug for Child {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Child").field("name", &self.name).finish_non_exhaustive()
+    }
+}

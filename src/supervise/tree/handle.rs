@@ -1,0 +1,201 @@
+//! `Supervisor`: the handle by which a program commands and observes a supervisor.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::child::Child;
+use super::error::Error;
+use super::events::Events;
+use super::shell::{Rules, Shared};
+use super::view::Tree;
+use crate::supervise::device::{Device, Line};
+use crate::supervise::report::{Reason, Report};
+use crate::supervise::rules::{State, Then};
+use crate::supervise::wait::Completion;
+
+/// A supervisor that has started. Clones name the same supervisor.
+///
+/// Dropping the last handle of a root supervisor stops the tree in order, in the background. A command takes effect
+/// when it is called, and its [`Completion`] tells the result.
+///
+/// # Deadlocks
+///
+/// A child that waits for its own end, or for that of its supervisor, waits until it is killed at its deadline.
+#[derive(Clone)]
+#[must_use = "dropping the last handle stops the supervisor"]
+pub struct Supervisor {
+    shared: Arc<Shared>,
+    _root: Option<Arc<StopOnDrop>>,
+}
+
+struct StopOnDrop(Line);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
+impl Supervisor {
+    pub(super) fn root(shared: Arc<Shared>) -> Self {
+        Self { _root: Some(Arc::new(StopOnDrop(shared.line.clone()))), shared }
+    }
+
+    /// Stops the children in reverse order, each within its deadline, and then the supervisor.
+    pub fn stop(&self) -> Completion<Report> {
+        self.shared.line.stop();
+        self.ended()
+    }
+
+    /// Waits for the end of the supervisor.
+    pub fn ended(&self) -> Completion<Report> {
+        self.shared.line.ended()
+    }
+
+    /// Appends a child, and starts it. Completes when the child is ready.
+    ///
+    /// A supervisor that is restarted begins with the children of its builder again.
+    ///
+    /// # Errors
+    ///
+    /// If the child is refused, or the supervisor is not running. If the start fails, the child is removed.
+    pub fn add(&self, child: Child) -> Completion<Result<(), Error>> {
+        let answer = self.command(|machine, now, waiter| {
+            child.check(&self.shared.settings)?;
+            if machine.state() != State::Running {
+                return Err(Error::NotRunning);
+            } else if machine.find(&child.name).is_some() {
+                return Err(Error::Duplicate(child.clone().into()));
+            } else if machine.is_full() {
+                return Err(Error::Full(child.clone().into()));
+            }
+            let key = machine.insert_child(child.clone());
+            machine.handle_add(now, key, waiter);
+            Ok(())
+        });
+        started(child.name, answer)
+    }
+
+    /// Adds one more child to a [pool](Self::pool). Completes with its name when the child is ready.
+    ///
+    /// # Errors
+    ///
+    /// If the supervisor is no pool, is full or is not running, or if the start fails.
+    pub fn grow(&self) -> Completion<Result<Arc<str>, Error>> {
+        let child = self.shared.template.lock().as_mut().map(|(template, next)| {
+            *next += 1;
+            template.numbered(*next - 1)
+        });
+        let refusal = if self.shared.settings.is_pool { Error::NotRunning } else { Error::NoPool };
+        let adding = child.map(|child| (child.name.clone(), self.add(child)));
+        Completion::new(async {
+            let (name, added) = adding.ok_or(refusal)?;
+            added.await.map(|()| name)
+        })
+    }
+
+    /// Stops a child, or cancels its pending restart. Completes when the child has ended.
+    ///
+    /// The child keeps its place, unless it is temporary or in a pool. It starts again by [`restart`](Self::restart),
+    /// or with its siblings.
+    ///
+    /// # Errors
+    ///
+    /// If no child has this name, or the supervisor is not running.
+    pub fn terminate(&self, name: &str) -> Completion<Result<(), Error>> {
+        self.retire(name, Then::Stay)
+    }
+
+    /// Stops a child, and removes it. Completes when the child has ended.
+    ///
+    /// # Errors
+    ///
+    /// If no child has this name, or the supervisor is not running.
+    pub fn remove(&self, name: &str) -> Completion<Result<(), Error>> {
+        self.retire(name, Then::Remove)
+    }
+
+    /// Starts a child that has ended, or ends its backoff. Completes when the child is ready.
+    ///
+    /// The intensity does not count this start. To replace a running child, [`terminate`](Self::terminate) it first.
+    ///
+    /// # Errors
+    ///
+    /// If the child is running or unknown, or the supervisor is not running. If the start fails, the child stays ended.
+    pub fn restart(&self, name: &str) -> Completion<Result<(), Error>> {
+        let answer = self.command(|machine, now, waiter| {
+            machine.handle_restart(now, name, waiter).map_err(|why| Error::refused(why, name))
+        });
+        started(name.into(), answer)
+    }
+
+    /// Returns the line of the supervisor itself.
+    pub fn line(&self) -> Line {
+        self.shared.line.clone()
+    }
+
+    /// Returns the line of a child's current life, if the child runs.
+    pub fn child(&self, name: &str) -> Option<Line> {
+        self.shared.machine.lock().find(name)?.child.life.as_deref().cloned()
+    }
+
+    /// Returns a handle for the latest life of a child that is a supervisor. Dropping this handle stops nothing.
+    pub fn supervisor(&self, name: &str) -> Option<Self> {
+        let shared = self.shared.machine.lock().find(name)?.child.nested.clone()?;
+        Some(Self { shared, _root: None })
+    }
+
+    /// Returns a snapshot of this supervisor and everything below it.
+    pub fn tree(&self) -> Tree {
+        Tree::of(&self.shared)
+    }
+
+    /// Returns a new reader of the events of the whole tree to which this supervisor belongs.
+    pub fn events(&self) -> Events {
+        self.shared.log.read()
+    }
+
+    fn retire(&self, name: &str, then: Then) -> Completion<Result<(), Error>> {
+        let answer = self.command(|machine, now, waiter| {
+            machine
+                .handle_terminate(now, name, then, waiter)
+                .map_err(|why| Error::refused(why, name))
+        });
+        Completion::new(async {
+            if answer?.await.reason.is_fault() { Err(Error::NotRunning) } else { Ok(()) }
+        })
+    }
+
+    fn command(
+        &self,
+        input: impl FnOnce(&mut Rules, Duration, Device) -> Result<(), Error>,
+    ) -> Result<Completion<Report>, Error> {
+        let (now, waiter) = (self.shared.now(), Device::new());
+        let answer = waiter.ended();
+        if self.shared.line.is_stopping() {
+            return Err(Error::NotRunning);
+        }
+        input(&mut self.shared.machine.lock(), now, waiter)?;
+        self.shared.line.wake();
+        Ok(answer)
+    }
+}
+
+fn started(
+    name: Arc<str>,
+    answer: Result<Completion<Report>, Error>,
+) -> Completion<Result<(), Error>> {
+    Completion::new(async {
+        match answer?.await.reason {
+            Reason::Returned => Ok(()),
+            reason => Err(Error::Start { name, reason }),
+        }
+    })
+}
+
+impl fmt::Debug for Supervisor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Supervisor").field("name", &self.shared.name).finish_non_exhaustive()
+    }
+}
