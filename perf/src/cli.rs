@@ -66,6 +66,8 @@ pub(crate) enum Command {
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
     Node(NodeArgs),
+    /// Compares devices with async-backplane's, and restarts with kameo's.
+    Supervise(crate::supervise::Args),
 }
 
 /// Arguments of `cargo perf node`.

@@ -28,7 +28,7 @@
 //! 4. [`suite`], [`peer_selection`], [`progress`] and [`failure`]: all trials.
 //! 5. [`tables`], [`json`] and [`report`]: the output. [`cli`]: the options.
 //! 6. [`membership`]: clusters, which are simulated and not timed. [`mod@node`]: nodes beside plain
-//!    connections.
+//!    connections. [`supervise`]: devices and restarts.
 
 mod cli;
 mod compare;
@@ -45,6 +45,7 @@ mod report;
 mod scenario;
 mod stats;
 mod suite;
+mod supervise;
 mod tables;
 mod task_group;
 mod thread_group;
@@ -74,6 +75,7 @@ fn main() -> ExitCode {
             let time = std::time::Duration::from_millis(args.millis);
             node::run(args.rounds as usize, time, &[], &mut io::stdout()).map(|()| Ok(()))
         }
+        Some(Command::Supervise(args)) => supervise::run(args, &mut io::stdout()).map(|()| Ok(())),
         None => run_trials(&cli, &cli.trials(), &mut io::stdout()),
     };
     match done {
