@@ -60,7 +60,7 @@ impl Line {
 }
 
 impl<T: Send + 'static> Receiver<T> {
-    /// Has the end of a device delivered to this receiver, as a [`Notice`] with its [`Report`](crate::supervise::Report).
+    /// Monitors a device: its end comes as a [`Notice`] with its [`Report`](crate::supervise::Report).
     ///
     /// The notice comes after every message of the senders that the device [owns](Line::owns). Each call yields one
     /// notice, at once if the device has ended. The monitor counts as a source of the receiver until then.

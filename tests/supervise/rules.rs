@@ -1,0 +1,228 @@
+//! The rules of a supervisor, one by one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use mainspring::supervise::Strategy::{OneForAll, OneForOne, RestForOne};
+use mainspring::supervise::{
+    AutoShutdown, Backoff, Change, Child, Error, Reason, Restart, State, Supervisor,
+};
+
+use crate::stage::{Stage, now, root, secs};
+
+fn fixed(seconds: u64) -> Backoff {
+    Backoff::exponential(secs(seconds)..=secs(seconds))
+}
+
+fn end_of(tree: &Supervisor) -> Option<Reason> {
+    now(tree.ended()).map(|report| report.reason)
+}
+
+#[test]
+fn s1_children_start_in_order_and_a_failure_stops_the_earlier_ones() {
+    let stage = Stage::new();
+    let children = ["a", "b", "c", "d"].map(|name| stage.child(name).ready_within(secs(1)));
+    let started = root(OneForOne, children).start(&stage);
+    assert_eq!([stage.run(), stage.ready("a"), stage.ready("b")], ["+a", "+b", "+c"]);
+    assert_eq!(stage.fail("c"), "-c -b -a");
+    assert_eq!(
+        stage.finish(started).unwrap_err().to_string(),
+        r#""c" did not start: it failed: failure"#
+    );
+}
+
+#[test]
+fn a_child_that_ends_while_later_ones_start_is_restarted_after_them() {
+    let stage = Stage::new();
+    let started =
+        root(OneForOne, [stage.child("a"), stage.child("b").ready_within(secs(1))]).start(&stage);
+    assert_eq!([stage.run(), stage.fail("a"), stage.ready("b")], ["+a +b", "-a", "+a"]);
+    assert!(stage.finish(started).is_ok());
+}
+
+#[test]
+fn s2_children_stop_in_reverse_each_within_its_deadline() {
+    let stage = Stage::new();
+    let deadlines = [("a", Duration::MAX), ("b", secs(3)), ("c", Duration::ZERO)];
+    let tree = stage
+        .start(root(OneForOne, deadlines.map(|(name, time)| stage.deaf(name).stop_within(time))));
+    drop(tree.stop());
+    assert_eq!([stage.pass(2), stage.pass(1), stage.pass(1 << 30)], ["-c", "-b", ""]);
+    assert_eq!(end_of(&tree), None);
+    assert_eq!((&*stage.quit("a"), end_of(&tree)), ("-a", Some(Reason::Stopped)));
+}
+
+#[test]
+fn s2_a_pool_starts_and_stops_all_at_once() {
+    let stage = Stage::new();
+    let started = Supervisor::pool("pool", 2, stage.deaf("w").ready_within(secs(1))).start(&stage);
+    assert_eq!([stage.run(), stage.ready("w-1"), stage.ready("w-0")], ["+w-0 +w-1", "", ""]);
+    drop(stage.finish(started).unwrap().stop());
+    assert_eq!(stage.pass(5), "-w-0 -w-1");
+}
+
+#[test]
+fn a_pool_grows_to_its_limit_and_forgets_finished_children() {
+    let stage = Stage::new();
+    let worker = stage.child("w").restart(Restart::Transient);
+    let pool = stage.start(Supervisor::pool("pool", 2, worker).children_max(2));
+    assert_eq!([stage.fail("w-0"), stage.quit("w-1")], ["-w-0 +w-0", "-w-1"]);
+    assert_eq!(&*stage.finish(pool.grow()).unwrap(), "w-2");
+    assert!(matches!(stage.finish(pool.grow()), Err(Error::Full(_))));
+}
+
+#[test]
+fn s3_a_child_that_is_being_stopped_is_still_linked() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.deaf("a")]));
+    let terminated = tree.terminate("a");
+    assert_eq!(stage.run(), "");
+    tree.line().kill();
+    assert_eq!(stage.run(), "-a");
+    assert!(matches!(stage.finish(terminated), Err(Error::NotRunning)));
+}
+
+#[test]
+fn s4_children_end_with_a_supervisor_that_dies() {
+    let stage = Stage::new();
+    let tree =
+        stage.start(root(OneForOne, [Child::supervisor(root(OneForOne, [stage.deaf("a")]))]));
+    let leaf = stage.life("a").unwrap();
+    tree.line().kill();
+    assert_eq!(stage.finish(leaf.ended()).first_cause(), &stage.finish(tree.ended()));
+}
+
+#[test]
+fn s5_the_intensity_slides_and_counts_a_group_once_and_a_failed_restart_again() {
+    let stage = Stage::new();
+    let tree =
+        stage.start(root(OneForAll, ["a", "b"].map(|it| stage.child(it))).intensity(2, secs(20)));
+    for _ in 0..8 {
+        assert_eq!(stage.fail("a"), "-a -b +a +b");
+        stage.pass(15);
+    }
+    stage.fail_starts("b", 1);
+    assert_eq!(stage.fail("b"), "-b -a +a !b -a");
+    assert!(matches!(end_of(&tree), Some(Reason::GaveUp { child, .. }) if &*child == "b"));
+}
+
+#[test]
+fn s6_a_temporary_child_does_not_come_back_with_its_group() {
+    let stage = Stage::new();
+    let tree = stage
+        .start(root(OneForAll, [stage.child("a"), stage.child("b").restart(Restart::Temporary)]));
+    assert_eq!((&*stage.fail("a"), tree.tree().children.len()), ("-a -b +a", 1));
+}
+
+#[test]
+fn s7_a_child_in_backoff_is_listed_and_takes_commands() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.child("a").backoff(fixed(9)), stage.child("b")]));
+    assert_eq!([stage.fail("a"), stage.fail("b")], ["-a", "-b +b"]);
+    assert_eq!(tree.tree().children[0].state, State::Waiting);
+    stage.finish(tree.restart("a")).unwrap();
+    assert_eq!([stage.run(), stage.pass(9), stage.fail("a")], ["+a", "", "-a"]);
+    stage.finish(tree.terminate("a")).unwrap();
+    assert_eq!((&*stage.pass(99), tree.tree().children[0].state), ("", State::Ended));
+}
+
+#[test]
+fn s8_ends_within_a_group_start_nothing_and_a_new_crash_extends_it() {
+    let stage = Stage::new();
+    let children = ["a", "b", "c", "d", "e"].map(|name| stage.deaf(name));
+    let _tree = stage.start(root(RestForOne, children).intensity(2, secs(9)));
+    assert_eq!(["c", "d", "a", "e"].map(|name| stage.fail(name)), ["-c", "-d", "-a", "-e"]);
+    assert_eq!(stage.quit("b"), "-b +a +b +c +d +e");
+}
+
+#[test]
+fn s9_a_stop_drops_pending_restarts_and_lets_a_start_finish() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.child("a").backoff(fixed(1)), stage.child("b")]));
+    let (begun, queued) =
+        (tree.add(stage.child("c").ready_within(secs(9))), tree.add(stage.child("d")));
+    assert_eq!([stage.run(), stage.fail("a")], ["+c", "-a"]);
+    drop(tree.stop());
+    assert_eq!([stage.pass(2), stage.ready("c")], ["", "-c -b"]);
+    assert!(
+        stage.finish(begun).is_ok() && stage.finish(queued).is_err() && end_of(&tree).is_some()
+    );
+}
+
+#[test]
+fn s10_a_parent_deals_with_the_end_of_a_supervisor() {
+    let stage = Stage::new();
+    let inner = Supervisor::builder("inner").intensity(0, secs(1)).child(stage.child("a"));
+    let children = [Child::supervisor(inner), stage.child("b")];
+    let tree = stage.start(root(RestForOne, children).intensity(1, secs(9)));
+    stage.finish(tree.supervisor("inner").unwrap().add(stage.child("x"))).unwrap();
+    assert_eq!([stage.fail("a"), stage.fail("a")], ["+x -a -x -b +a +b", "-a -b"]);
+    assert_eq!(stage.finish(tree.ended()).first_cause().reason, Reason::error("failure"));
+}
+
+#[test]
+fn s11_significant_children_end_their_supervisor() {
+    let stage = Stage::new();
+    let pair = root(
+        OneForOne,
+        ["a", "b"].map(|it| stage.child(it).restart(Restart::Transient).significant()),
+    );
+    let any = stage.start(pair.clone().auto_shutdown(AutoShutdown::AnySignificant));
+    assert_eq!([stage.fail("a"), stage.quit("a")], ["-a +a", "-a -b"]);
+    let all = stage.start(pair.clone().auto_shutdown(AutoShutdown::AllSignificant));
+    assert!(matches!(
+        stage.finish(all.add(stage.child("c").significant())),
+        Err(Error::Significant(_))
+    ));
+    assert_eq!([stage.quit("a"), stage.quit("b")], ["-a", "-b"]);
+    assert!([any, all].iter().all(|tree| end_of(tree) == Some(Reason::Returned)));
+    assert!(matches!(stage.finish(pair.start(&stage)), Err(Error::Significant(_))));
+}
+
+#[test]
+fn s12_a_child_with_a_taken_name_comes_back() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.child("a")]));
+    let Err(Error::Duplicate(child)) = stage.finish(tree.add(stage.child("a"))) else { panic!() };
+    stage.finish(tree.remove("a")).unwrap();
+    stage.finish(tree.add(*child)).unwrap();
+    assert_eq!(stage.run(), "-a +a");
+}
+
+#[test]
+fn s13_a_restart_counts_when_it_is_made() {
+    let stage = Stage::new();
+    let children = [stage.child("a"), stage.child("b").backoff(fixed(6))];
+    let _tree = stage.start(root(OneForAll, children).intensity(1, secs(5)));
+    assert_eq!([stage.fail("a"), stage.fail("b")], ["-a -b +a +b", "-b -a"]);
+    assert_eq!([stage.pass(6), stage.fail("a")], ["+a +b", "-a -b"]);
+}
+
+#[test]
+fn s14_days_of_backoff_pass_in_the_time_of_the_spawner() {
+    const DAY: u64 = 86_400;
+    let stage = Stage::new();
+    let backoff = Backoff::exponential(secs(DAY)..=secs(5 * DAY)).reset_after(secs(60));
+    let _tree = stage.start(root(OneForOne, [stage.child("a").backoff(backoff)]));
+    for (healthy, days) in [(0, 1), (0, 2), (59, 4), (0, 5), (0, 5), (60, 1)] {
+        stage.pass(healthy);
+        assert_eq!([stage.fail("a"), stage.pass(days * DAY - 1), stage.pass(1)], ["-a", "", "+a"]);
+    }
+}
+
+#[test]
+fn jitter_shortens_each_delay_within_its_share() {
+    for (share, shortest, distinct) in [(0.2, 8, 10), (7.0, 0, 10), (f64::NAN, 10, 1)] {
+        let stage = Stage::new();
+        let tree =
+            stage.start(root(OneForOne, [stage.child("a").backoff(fixed(10).jitter(share))]));
+        (0..20).for_each(|_| assert_eq!([stage.fail("a"), stage.pass(10)], ["-a", "+a"]));
+        let (mut events, mut delays) = (tree.events(), BTreeSet::new());
+        while let Some(event) = events.try_recv() {
+            if let Change::Backoff(delay) = event.change {
+                delays.insert(delay);
+            }
+        }
+        assert!(delays.len() >= distinct && delays.first() >= Some(&secs(shortest)), "{delays:?}");
+    }
+}
