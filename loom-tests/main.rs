@@ -52,6 +52,8 @@ mod shutdown;
 #[cfg(loom)]
 mod slots;
 #[cfg(loom)]
+mod supervise;
+#[cfg(loom)]
 mod tasks;
 #[cfg(loom)]
 mod waiting;
@@ -78,6 +80,7 @@ fn main() -> std::process::ExitCode {
         merge::MODELS,
         follower::MODELS,
         shutdown::MODELS,
+        supervise::MODELS,
     ]
     .concat();
     harness::main(&models)

@@ -12,6 +12,8 @@ mod cluster;
 mod events;
 #[path = "allocation/slots.rs"]
 mod slots;
+#[path = "allocation/supervise.rs"]
+mod supervise;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
