@@ -1,6 +1,7 @@
 //! Which device has ended, and why.
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::panic::{Panic, catch, shorten};
@@ -9,7 +10,7 @@ use crate::Seq;
 /// Names a device. A process never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct DeviceID(pub(super) u64);
+pub struct DeviceID(NonZeroU64);
 
 /// The end of a device.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +72,13 @@ pub enum Reason {
     },
 }
 
+impl DeviceID {
+    #[inline]
+    pub(super) fn next() -> Self {
+        Self(NonZeroU64::MIN.saturating_add(crate::sync::unique_id()))
+    }
+}
+
 impl Report {
     /// Returns the end that began the cascade. Without a cascade, that is this report.
     pub fn first_cause(&self) -> &Self {
@@ -102,7 +110,7 @@ impl Reason {
 
 impl From<DeviceID> for u64 {
     fn from(id: DeviceID) -> Self {
-        id.0
+        id.0.get()
     }
 }
 

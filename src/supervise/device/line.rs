@@ -19,7 +19,7 @@ use super::table::Table;
 use super::targets::Targets;
 use crate::supervise::report::{DeviceID, Reason, Report};
 use crate::supervise::wait::Signal;
-use crate::sync::{Arc, Guard, Mutex, unique_id, wake_task};
+use crate::sync::{Arc, Guard, Mutex, wake_task};
 
 /// The address of a [`Device`](super::Device). Clones name the same device, and do not keep it from ending.
 #[derive(Clone)]
@@ -89,7 +89,7 @@ pub(super) struct Waiters(Option<Waker>, Option<Arc<Signal>>);
 impl Line {
     #[inline]
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Core { id: DeviceID(unique_id()), state: Mutex::default() }))
+        Self(Arc::new(Core { id: DeviceID::next(), state: Mutex::default() }))
     }
 
     /// Returns the id of the device.
@@ -133,6 +133,7 @@ impl Line {
     }
 
     /// Calls `change` with the watcher and the target of each direction of `mode`, under both locks.
+    #[inline]
     fn change_link(
         &self,
         other: &Self,
@@ -154,6 +155,11 @@ impl Line {
         drop((ours, theirs));
         here.wake();
         there.wake();
+    }
+
+    /// Whether an end would have any effect. Each link holds a line, so a device with one line has no links.
+    pub(super) fn is_observed(&self) -> bool {
+        Arc::strong_count(&self.0) > 1 || self.lock().attachment.is_some()
     }
 
     /// Ends the device, unless its end has begun.
@@ -196,6 +202,7 @@ impl Line {
     }
 
     /// Returns what `find` finds. If that is nothing, the next change wakes the task.
+    #[inline]
     pub(super) fn find_or_register<T>(
         &self,
         cx: &Context<'_>,
@@ -210,12 +217,14 @@ impl Line {
         found
     }
 
+    #[inline]
     pub(super) fn lock(&self) -> Guard<'_, DeviceState> {
         self.0.state.lock()
     }
 }
 
 impl DeviceState {
+    #[inline]
     fn deliver(&mut self, report: &Report) -> Waiters {
         self.targets.push(report);
         let is_news = self.runner == Runner::Owner || self.has_fault();
@@ -223,10 +232,12 @@ impl DeviceState {
     }
 
     /// Whether the device runs work, and a target has ended with a fault. Work ignores all other reports.
+    #[inline]
     pub(super) fn has_fault(&mut self) -> bool {
         self.runner != Runner::Owner && self.targets.skip_to_fault()
     }
 
+    #[inline]
     pub(super) fn waiters(&mut self) -> Waiters {
         Waiters(self.waker.take(), self.stopping.clone())
     }
@@ -260,6 +271,6 @@ impl Hash for Line {
 
 impl fmt::Debug for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Line").field(&self.device_id().0).finish()
+        f.debug_tuple("Line").field(&self.device_id()).finish()
     }
 }

@@ -139,7 +139,7 @@ impl Stream for Device {
 
 impl Drop for Device {
     fn drop(&mut self) {
-        if !self.is_disconnected {
+        if !self.is_disconnected && self.line.is_observed() {
             self.line.end(Reason::Cancelled);
         }
     }

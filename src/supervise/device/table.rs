@@ -22,6 +22,7 @@ impl<V> Default for Table<V> {
 }
 
 impl<V> Table<V> {
+    #[inline]
     pub(crate) fn get_mut(&mut self, id: DeviceID) -> Option<&mut V> {
         match &mut self.first {
             Some((first, value)) if *first == id => Some(value),
@@ -30,6 +31,7 @@ impl<V> Table<V> {
     }
 
     /// Adds an entry for an id that has none.
+    #[inline]
     pub(crate) fn insert(&mut self, id: DeviceID, value: V) {
         debug_assert!(self.get_mut(id).is_none());
         match self.first {
@@ -38,6 +40,7 @@ impl<V> Table<V> {
         }
     }
 
+    #[inline]
     pub(crate) fn remove(&mut self, id: DeviceID) -> Option<V> {
         if let Some((_, value)) = self.first.take_if(|(first, _)| *first == id) {
             return Some(value);

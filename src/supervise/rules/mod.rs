@@ -191,8 +191,9 @@ impl<C, W> Machine<C, W> {
         std::mem::take(&mut self.outputs)
     }
 
-    pub(super) fn poll_output(&mut self) -> Option<Output<C, W>> {
-        self.outputs.pop_front()
+    /// Exchanges the outputs for an empty queue.
+    pub(super) fn take_outputs(&mut self, empty: &mut VecDeque<Output<C, W>>) {
+        std::mem::swap(&mut self.outputs, empty);
     }
 
     /// When `handle_time` has something to do.

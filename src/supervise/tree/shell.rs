@@ -3,6 +3,7 @@
 //! Handles pass their commands to the machine themselves, and wake this task. No user code runs under the machine's
 //! lock, so a child may command its supervisor at any time, even from a destructor.
 
+use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::task::{self, Poll};
@@ -60,6 +61,8 @@ pub(super) struct Shell {
     /// Monitors both devices of each live child. The supervisor's own device would end with their faults.
     watcher: Device,
     keys: Table<Key>,
+    /// Taken from the machine, to be performed without its lock.
+    outputs: VecDeque<Output<Place, Device>>,
     timer: Option<(Duration, Task)>,
 }
 
@@ -102,6 +105,7 @@ impl Shell {
             is_root: parent.is_none(),
             watcher: Device::new(),
             keys: Table::default(),
+            outputs: VecDeque::new(),
             timer: None,
         }
     }
@@ -114,8 +118,7 @@ impl Shell {
 
     /// Performs the outputs of the machine, up to its exit.
     fn perform_outputs(&mut self) -> Option<Result<(), Reason>> {
-        loop {
-            let output = self.shared.machine.lock().poll_output()?;
+        while let Some(output) = self.outputs.pop_front() {
             match output {
                 Output::Spawn(key) => self.start_life(key),
                 Output::AskToStop(key) => self.tell(key, |line| _ = line.request(Request::Finish)),
@@ -131,6 +134,7 @@ impl Shell {
                 Output::Exit(result) => return Some(result),
             }
         }
+        None
     }
 
     /// Acts on the life of a child, unless the child has ended since the machine's output.
@@ -217,8 +221,7 @@ impl Shell {
     }
 
     /// Has the task woken at the machine's deadline. An earlier timer stays: most deadlines are never reached.
-    fn set_timer(&mut self, cx: &mut task::Context<'_>) {
-        let Some(due) = self.shared.machine.lock().deadline() else { return };
+    fn set_timer(&mut self, due: Duration, cx: &mut task::Context<'_>) {
         self.timer.take_if(|(set_for, _)| due < *set_for);
         let sleep = || (due, self.shared.spawner.sleep(due.saturating_sub(self.shared.now())));
         if self.timer.get_or_insert_with(sleep).1.as_mut().poll(cx).is_ready() {
@@ -232,17 +235,24 @@ impl Future for Shell {
     type Output = Result<(), Reason>;
 
     /// The supervisor's device has registered the waker before, for commands and for the request to stop.
-    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        let now = self.shared.now();
-        if self.shared.line.is_stopping() {
-            self.shared.machine.lock().handle_stop(now);
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
+        let shell = self.get_mut();
+        let now = shell.shared.now();
+        if shell.shared.line.is_stopping() {
+            shell.shared.machine.lock().handle_stop(now);
         }
-        self.take_reports(now, cx);
-        self.shared.machine.lock().handle_time(now);
-        if let Some(result) = self.perform_outputs() {
+        shell.take_reports(now, cx);
+        let mut machine = shell.shared.machine.lock();
+        machine.handle_time(now);
+        machine.take_outputs(&mut shell.outputs);
+        let deadline = machine.deadline();
+        drop(machine);
+        if let Some(result) = shell.perform_outputs() {
             return Poll::Ready(result);
         }
-        self.set_timer(cx);
+        if let Some(due) = deadline {
+            shell.set_timer(due, cx);
+        }
         Poll::Pending
     }
 }
