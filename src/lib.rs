@@ -46,6 +46,7 @@
 //! | [Progress](mod@progress) | waiting for others, stages, merges, followers |
 //! | [Events](own_events) | marks, gates, fences, notices, replies |
 //! | [States](states) | latest values, and cuts through many of them |
+//! | [Supervision](supervise) | tasks and threads that learn of each other's end, and are restarted |
 //! | `node`, with the feature `net` | topics that span processes and machines |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
 //! | [Clusters](cluster) | which processes of a cluster are there |
@@ -64,6 +65,7 @@
 //! | `serde` | serialization of statistics, [`Seq`], [`Event`], and errors that hold no value |
 //! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
 //! | `openmetrics` | statistics as text for Prometheus |
+//! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
 //! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn |
 //! | `object` | shared objects; with `net` also across nodes |
 //! | `cli` | the `mainspring` command; not for libraries |
@@ -87,6 +89,7 @@ pub mod node;
 #[cfg(feature = "object")]
 #[cfg_attr(docsrs, doc(cfg(feature = "object")))]
 pub mod object;
+pub mod supervise;
 
 #[doc(hidden)]
 pub use engine::parts;

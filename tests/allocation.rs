@@ -18,6 +18,8 @@ mod node;
 mod object;
 #[path = "allocation/slots.rs"]
 mod slots;
+#[path = "allocation/supervise.rs"]
+mod supervise;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
