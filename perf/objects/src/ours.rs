@@ -1,6 +1,6 @@
 //! mainspring: three nodes, of which the first is the home.
 
-#[path = "trials.rs"]
+#[path = "both/trials.rs"]
 pub(crate) mod trials;
 
 use mainspring::Engine;

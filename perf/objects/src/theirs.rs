@@ -1,6 +1,6 @@
 //! hakuban: a listener, as its router is, and two connectors. Its WebSockets have no TLS.
 
-#[path = "trials.rs"]
+#[path = "both/trials.rs"]
 #[expect(clippy::duplicate_mod, reason = "the same program, with other imports")]
 pub(crate) mod trials;
 
