@@ -125,7 +125,7 @@ pub enum StaleReason {
 impl fmt::Display for StaleReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::ExposerLost => "the exposer has gone",
+            Self::ExposerLost => "its exposer has stopped",
             Self::HomeLost => "the home cannot be reached",
         })
     }

@@ -1,8 +1,11 @@
 //! `mainspring expose`: offers the newest line of standard input as the state of an object.
 
-use std::io;
+use std::future;
+use std::io::{self, Write};
+use std::pin::pin;
 use std::thread;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use mainspring::object::{Exchange, HomeOffer, ObjectState, ObjectStateSink};
 use tokio::sync::{oneshot, watch};
@@ -37,7 +40,7 @@ pub(crate) struct Args {
 const AFTER_HELP: &str = r#"Examples:
   mainspring expose '"temperature"' < readings
   echo 21.5 | mainspring expose '{"room":1}' --tag '"sensor"' --exit
-  echo offline | mainspring expose --tag '"sensor"'        for each such object that is observed
+  echo 30 | mainspring expose --tag '"timeout"'        for each such object that is observed
 
 Exit codes:
   0    the input has ended, with --exit
@@ -52,6 +55,23 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 }
 
 async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(), Error> {
+    let ((lines, mut newest), (done, ended)) = (watch::channel(Bytes::new()), oneshot::channel());
+    let max = args.exchange.state_max;
+    let reader = move || done.send(read(&lines, max));
+    thread::Builder::new().name("input".to_owned()).spawn(reader).map_err(Error::System)?;
+    let mut end = pin!(async {
+        let failed = |source| Error::File { name: "standard input".to_owned(), source };
+        ended.await.unwrap_or(Ok(())).map_err(failed)?;
+        if !args.exit {
+            future::pending::<()>().await;
+        }
+        exchange.settled().await;
+        Ok(())
+    });
+    // An exposer without a state would keep the object from the others.
+    if newest.changed().await.is_err() {
+        return end.await;
+    }
     let mut contract = match subject {
         Subject::Object(it) => {
             exchange.object_expose_contract(it).with_capacity(args.capacity).build().boxed()
@@ -60,26 +80,10 @@ async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<()
             exchange.tag_expose_contract(it).with_capacity(args.capacity).build().boxed()
         }
     };
-    let ((lines, mut newest), (done, ended)) = (watch::channel(None), oneshot::channel());
-    let max = args.exchange.state_max;
-    let reader = move || done.send(read(&lines, max));
-    thread::Builder::new().name("input".to_owned()).spawn(reader).map_err(Error::System)?;
-    let mut end = std::pin::pin!(async {
-        let failed = |source| Error::File { name: "standard input".to_owned(), source };
-        ended.await.unwrap_or(Ok(())).map_err(failed)?;
-        if !args.exit {
-            std::future::pending::<()>().await;
-        }
-        exchange.settled().await;
-        Ok(())
-    });
-    let (mut sinks, mut state) = (Vec::<ObjectStateSink>::new(), None);
-    let mut result = None;
+    let (mut sinks, mut state) = (Vec::<ObjectStateSink>::new(), state_of(&mut newest));
+    let mut has_ended = false;
+    // A sink refuses a line only when the sink has ended.
     loop {
-        // A sink refuses only when it has ended.
-        let offer = |sink: &ObjectStateSink, state: &Option<ObjectState>| {
-            state.as_ref().is_none_or(|state| sink.publish(state.clone()).is_ok())
-        };
         tokio::select! {
             biased;
             sink = contract.next() => {
@@ -87,21 +91,25 @@ async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<()
                 if sinks.len() == sinks.capacity() {
                     sinks.retain(|sink| !sink.has_ended());
                 }
-                sinks.extend(Some(sink).filter(|sink| offer(sink, &state)));
+                sinks.extend(sink.publish(state.clone()).is_ok().then_some(sink));
             }
             Ok(()) = newest.changed() => {
-                let line = newest.borrow_and_update().clone();
-                state = line.map(|line| state_of(&line));
-                sinks.retain(|sink| offer(sink, &state));
+                state = state_of(&mut newest);
+                sinks.retain(|sink| sink.publish(state.clone()).is_ok());
             }
             // One more turn, for a sink or a line that has come together with the end.
-            ended = &mut end, if result.is_none() => result = Some(ended),
-            () = std::future::ready(()), if result.is_some() => return result.unwrap_or(Ok(())),
+            ended = &mut end, if !has_ended => has_ended = ended.map(|()| true)?,
+            () = future::ready(()), if has_ended => break,
         }
     }
+    if sinks.is_empty() {
+        writeln!(io::stderr(), "note: the last line was not sent: no observer, or another exposer")
+            .ok();
+    }
+    Ok(())
 }
 
-fn read(newest: &watch::Sender<Option<bytes::Bytes>>, max: usize) -> io::Result<()> {
+fn read(newest: &watch::Sender<Bytes>, max: usize) -> io::Result<()> {
     let (mut lines, mut is_first) = (Lines::new(io::stdin().lock(), max), true);
     while let Some(line) = lines.next_line()? {
         let mut text = line.strip_suffix(b"\r").unwrap_or(&line);
@@ -111,13 +119,14 @@ fn read(newest: &watch::Sender<Option<bytes::Bytes>>, max: usize) -> io::Result<
         if text.len() > max {
             return Err(io::Error::other(format!("a line is longer than {max} bytes")));
         }
-        newest.send_replace(Some(line.slice_ref(text)));
+        newest.send_replace(line.slice_ref(text));
     }
     Ok(())
 }
 
-fn state_of(line: &[u8]) -> ObjectState {
-    ObjectState::new(line.to_vec().into()).with_format([if is_json(line) {
+fn state_of(newest: &mut watch::Receiver<Bytes>) -> ObjectState {
+    let line = newest.borrow_and_update().clone();
+    ObjectState::new(line.to_vec().into()).with_format([if is_json(&line) {
         "JSON"
     } else {
         "text"

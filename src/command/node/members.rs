@@ -34,8 +34,10 @@ pub(crate) struct Args {
 
 const AFTER_HELP: &str = "\
 Columns:
-  behind  messages that the subscriber has not handled. A subscriber that stays behind holds up the
-          senders of the topic on that node
+  sent      messages that have left for the subscriber
+  a second  the same, in the last second
+  behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
+            behind blocks the senders of the topic on that node
 
 Exit codes:
   0    the tables were printed
@@ -57,28 +59,46 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
     if stats.is_empty() {
         return Err(Error::Alone);
     }
-    let is_live = !args.once && io::stdout().is_terminal();
-    let (mut sent, mut last, mut lines) = (HashMap::new(), Instant::now(), 0);
+    let (mut sent, mut last) = (HashMap::new(), Instant::now());
+    if args.once || !io::stdout().is_terminal() {
+        return write!(io::stdout(), "{}", tables(&stats, &mut sent, INTERVAL))
+            .map_err(Error::Output);
+    }
     loop {
-        let text = tables(&stats, &mut sent, last.elapsed());
-        last = Instant::now();
-        let mut out = io::stdout().lock();
-        // Back to the first line of the last tables, and clear what is below.
-        let clear = if lines > 0 { format!("\x1b[{lines}A\x1b[J") } else { String::new() };
-        write!(out, "{clear}{text}").and_then(|()| out.flush()).map_err(Error::Output)?;
-        drop(out);
-        if !is_live {
-            return Ok(());
-        }
-        lines = text.lines().count();
-        // Ends early if the node does.
-        node.events().recv_timeout(INTERVAL).ok();
+        let passed = std::mem::replace(&mut last, Instant::now()).elapsed();
+        let text = if stats.is_empty() {
+            Error::Alone.to_string()
+        } else {
+            tables(&stats, &mut sent, passed)
+        };
+        draw(&text).map_err(Error::Output)?;
+        std::thread::sleep(INTERVAL);
         stats = others(node);
     }
 }
 
+/// Replaces the screen with as much of a text as fits. A line loses whole words, so no number is cut.
+fn draw(text: &str) -> io::Result<()> {
+    let size = ratatui::crossterm::terminal::size().ok().filter(|size| size.0 > 0 && size.1 > 0);
+    let (columns, rows) = size.map_or((80, 24), |size| (usize::from(size.0), usize::from(size.1)));
+    let (shown, mut out) = (rows.saturating_sub(2), io::stdout().lock());
+    write!(out, "\x1b[H")?;
+    for line in text.lines().take(shown).map(str::trim_end) {
+        let fitting = match line.char_indices().nth(columns - 1) {
+            Some((end, _)) => format!("{}…", &line[..line[..end].rfind(' ').unwrap_or(0)]),
+            None => line.to_owned(),
+        };
+        writeln!(out, "{fitting}\x1b[K")?;
+    }
+    match text.lines().count().saturating_sub(shown) {
+        0 => write!(out, "\x1b[J\nCtrl-C ends. ")?,
+        more => writeln!(out, "\x1b[J{more} more lines: see --once")?,
+    }
+    out.flush()
+}
+
 /// Waits until all nodes that the others know have answered.
-fn find_others(node: &Node) -> Vec<NodeStats> {
+pub(super) fn find_others(node: &Node) -> Vec<NodeStats> {
     let began = Instant::now();
     let mut events = node.events();
     loop {

@@ -69,8 +69,10 @@ impl ExchangeArgs {
         offer: HomeOffer,
         command: impl AsyncFnOnce(&Exchange) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().build().map_err(Error::System)?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .map_err(Error::System)?;
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
         let builder =
             Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max.get());

@@ -1,7 +1,8 @@
 //! `mainspring observe`: prints the states of an object, or of all objects with a tag.
 
-use std::io::{self, Write};
-use std::num::NonZeroUsize;
+use std::io::{self, IsTerminal, Write};
+use std::pin::Pin;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use mainspring::object::{Exchange, HomeOffer, ObjectDescriptor, ObjectState, ObjectStateStream};
@@ -27,8 +28,8 @@ pub(crate) struct Args {
     json: bool,
 
     /// End after this many states
-    #[arg(short, long, value_name = "N")]
-    count: Option<NonZeroUsize>,
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
 
     #[command(flatten)]
     exchange: ExchangeArgs,
@@ -63,17 +64,22 @@ async fn observe(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(
         }
         Subject::Tag(tag) => (exchange.tag_observe_contract(tag).build().boxed(), true),
     };
-    let mut states = streams.flat_map_unordered(None, |stream: ObjectStateStream| {
+    let states = streams.flat_map_unordered(None, |stream: ObjectStateStream| {
         let (object, mut last) = (stream.descriptor().clone(), None);
         stream.map(move |state| {
             (object.clone(), last.replace(state.version) != Some(state.version), state)
         })
     });
-    let mut left = args.count.map_or(usize::MAX, NonZeroUsize::get);
+    let mut states = states.peekable();
+    let first = tokio::time::timeout(Duration::from_secs(3), Pin::new(&mut states).peek());
+    if first.await.is_err() && io::stderr().is_terminal() {
+        writeln!(io::stderr(), "note: waiting for an exposer; see `mainspring objects`").ok();
+    }
+    let mut left = args.count.unwrap_or(u64::MAX);
     while left > 0
         && let Some((object, is_new, state)) = states.next().await
     {
-        left -= usize::from(is_new);
+        left -= u64::from(is_new);
         let line = match (args.json, is_new) {
             (true, _) => json_line(&object, &state),
             (false, true) if names_objects => {

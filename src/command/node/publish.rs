@@ -11,13 +11,14 @@ use bytes::Bytes;
 use clap::builder::RangedU64ValueParser;
 use clap::{ArgAction, value_parser};
 use indicatif::ProgressBar;
-use mainspring::node::{Topic, Undelivered};
+use mainspring::node::{Node, Topic, Undelivered};
 use mainspring::{Broadcaster, Engine, GroupTarget, Outbox, Receiver};
 use parking_lot::Mutex;
 
 use super::connection::{Connection, ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::lines::Lines;
+use super::members::find_others;
 use crate::command::digits::group_digits;
 use crate::command::route::{By, KeyField, Rule, parse_delimiter};
 
@@ -98,6 +99,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let key = args.key.map(|field| KeyField { field, delimiter: args.delimiter.clone() });
     let by = args.by.or_else(|| key.is_none().then_some(By::Broadcast));
     let rule = Rule::new(by, key).map_err(|error| Error::Usage(error.to_string()))?;
+    // A wrong name is reported before the wait for subscribers. Opening could block: the file may be a pipe.
+    for path in args.files.iter().filter(|path| *path != Path::new("-")) {
+        path.metadata()
+            .map_err(|source| Error::File { name: path.display().to_string(), source })?;
+    }
     let undelivered = args.undelivered.as_deref().map(create).transpose()?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Exit)?;
@@ -111,7 +117,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             writeln!(io::stderr(), "error: {error}").ok();
         }
     });
-    wait_for_subscribers(&topic, args);
+    wait_for_subscribers(&connection.node, &topic, args);
     let sent = send_files(args, &engine, &topic, &rule);
     // What was sent before an error is sent all the same.
     topic.flush().wait();
@@ -128,7 +134,7 @@ fn create(path: &Path) -> Result<(String, File), Error> {
     }
 }
 
-fn wait_for_subscribers(topic: &Topic<Bytes>, args: &Args) {
+fn wait_for_subscribers(node: &Node, topic: &Topic<Bytes>, args: &Args) {
     let mut waiting = topic.wait_for_subscribers(args.wait_for);
     let found = waiting.wait_timeout(PATIENCE).unwrap_or_else(|| {
         if !args.quiet {
@@ -139,6 +145,12 @@ fn wait_for_subscribers(topic: &Topic<Bytes>, args: &Args) {
     });
     // Only what ends the command early ends the wait, too.
     found.unwrap_or_else(|_| Connection::wait_for_exit());
+    if args.wait_for > 0 {
+        // Subscribers that run already get the first line, too, however late their nodes connect.
+        let topics = find_others(node).into_iter().flat_map(|node| node.topics);
+        let running = topics.filter(|it| it.name == args.topic).map(|it| it.subscriptions).sum();
+        topic.wait_for_subscribers(running).wait_timeout(PATIENCE);
+    }
 }
 
 // ── sending ────────────────────────────────────────────────────────────────────────────────────────────────

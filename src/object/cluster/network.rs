@@ -167,9 +167,10 @@ impl Network {
                     Ok(found) = violation.wait_for(Option::is_some) => *found,
                 };
                 if let Some(violation) = violation {
-                    // Of two nodes, the newcomer is the one that is refused.
-                    let has_asked = matches!(violation, Violation::OtherLimit(..))
-                        && self.core.id.life() > peer.id.life();
+                    // A newcomer is refused by a cluster that works, and not by another newcomer.
+                    let has_asked =
+                        matches!(violation, Violation::OtherLimit { has_home: true, .. })
+                            && self.core.id.life() > peer.id.life();
                     let reason = Refusal::Objects(violation.to_string());
                     return self.core.tell(&Event::Refused {
                         address: peer.address,

@@ -96,7 +96,7 @@ impl Status {
             ("contracts_max", [own.contracts_max, self.limits.contracts_max]),
         ] {
             if values[0] != values[1] {
-                return Err(Violation::OtherLimit(name, values));
+                return Err(Violation::OtherLimit { name, values, has_home: self.has_home });
             }
         }
         // There has to be a next term.
@@ -173,7 +173,14 @@ pub enum Violation {
     /// The peer asks without reading the answers.
     Unread,
     /// The nodes have different values for a setting.
-    OtherLimit(&'static str, [usize; 2]),
+    OtherLimit {
+        /// The setting.
+        name: &'static str,
+        /// Its values, here and at the peer.
+        values: [usize; 2],
+        /// Whether the peer belongs to a cluster that works.
+        has_home: bool,
+    },
 }
 
 impl fmt::Display for Violation {
@@ -184,7 +191,7 @@ impl fmt::Display for Violation {
             Self::TooLarge => "a state is beyond the limit",
             Self::TooManyContracts => "the other node has too many contracts",
             Self::Unread => "the other node does not read",
-            Self::OtherLimit(name, [here, there]) => {
+            Self::OtherLimit { name, values: [here, there], .. } => {
                 return write!(f, "{name} is {here} here, and {there} at the other node");
             }
         })

@@ -14,6 +14,21 @@ pub trait ObjectStreamExt: Stream + Sized {
     ///
     /// Each future gets `context` on loan, and the call returns it at the end.
     ///
+    /// ```
+    /// # use futures_util::{SinkExt, StreamExt};
+    /// # use mainspring::object::*;
+    /// async fn count_seconds(sink: ObjectStateSink) {
+    ///     let (states, params) = sink.split();
+    ///     let counting = params.for_each_till_next(states, |mut states, _| async move {
+    ///         for second in 0_u64.. {
+    ///             states.send(ObjectState::new(second).json_serialize()).await.ok();
+    ///             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    ///         }
+    ///     });
+    ///     drop(counting.await); // when the sink has ended
+    /// }
+    /// ```
+    ///
     /// # Panics
     ///
     /// If the loan of the context outlives the future that it was given to.

@@ -120,6 +120,15 @@ fn three_processes_may_start_in_any_order() {
 }
 
 #[test]
+fn a_publisher_reaches_all_subscribers_that_run_already() {
+    let (user, names) = (User::new(), ["one", "two", "three"]);
+    let _subscribers = names.map(|name| Running(user.start(&["subscribe", "lines"], name)));
+    assert_ended(&user.publish(&["lines", "--wait-for", "3"], "first"), 0, "");
+    assert_ended(&user.publish(&["lines"], "second"), 0, "");
+    assert_eq!(names.map(|name| user.lines(name)), [["first", "second"]; 3]);
+}
+
+#[test]
 fn an_interrupted_subscriber_leaves_and_the_publisher_knows() {
     let user = User::new();
     let mut command = user.command(&["subscribe", "lines", "--name", "reader"]);
