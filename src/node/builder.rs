@@ -330,6 +330,7 @@ impl Builder {
             topics: Registry::default(),
             events,
             last_stats: OnceLock::new(),
+            joining: watch::Sender::new(()),
             links: watch::Sender::new(0),
             ended: watch::Sender::new(false),
         });
@@ -343,14 +344,19 @@ impl Builder {
                 let (home, cluster) = (home.clone(), core.cluster.clone());
                 let is_there =
                     move || home.living(&cluster).is_ok_and(|living| living.contains(&found));
-                core.spawn(keep_joined(core.clone(), found.to_string(), is_there));
+                core.spawn(keep_joined(
+                    core.clone(),
+                    found.to_string(),
+                    core.joining.subscribe(),
+                    is_there,
+                ));
             }
         }
         core.spawn(core.gossip.clone().run_timers());
         core.spawn(accept(core.clone()));
         core.spawn(dial_members(core.clone(), wishes));
         for address in join {
-            core.spawn(keep_joined(core.clone(), address, || true));
+            core.spawn(keep_joined(core.clone(), address, core.joining.subscribe(), || true));
         }
         Ok(node)
     }

@@ -46,6 +46,8 @@ pub(crate) struct Core {
     pub(super) last_stats: OnceLock<Vec<TopicStats>>,
     /// How many links have yet to end.
     pub(super) links: watch::Sender<usize>,
+    /// Each address to join holds a receiver of this until it has been dialled once.
+    pub(crate) joining: watch::Sender<()>,
     /// The node has ended.
     pub(super) ended: watch::Sender<bool>,
 }

@@ -215,6 +215,13 @@ impl CellGuard<'_> {
         }
     }
 
+    /// Makes a live state stale. A stale one keeps its reason.
+    pub(super) fn lose_home(&mut self, now: Instant) {
+        if self.last().is_some_and(|state| state.freshness.is_live()) {
+            self.make_stale(StaleReason::HomeLost, now);
+        }
+    }
+
     /// Drops the state.
     pub(super) fn clear(&mut self) {
         if self.last().is_some() {

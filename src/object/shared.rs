@@ -114,3 +114,11 @@ impl Shared {
         Some(next.saturating_duration_since(table.now))
     }
 }
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        if let Some((thread, _)) = &self.inner.get_mut().timer {
+            thread.unpark();
+        }
+    }
+}

@@ -169,3 +169,27 @@ fn a_hundred_thousand_objects_re_elected_at_once() {
     assert_eq!(sinks.len(), 100_000);
     drop(standby);
 }
+
+#[test]
+fn objects_that_wait_for_a_limit_take_turns() {
+    let (exchange, mut pass) = with_time();
+    let mut exposer = exchange.tag_expose_contract("tag").with_limit(1).build();
+    let _observers = observe_many(&exchange, 20);
+    for _ in 0..20 {
+        let _sink = take_over(&mut exposer);
+        pass(50);
+    }
+    assert!(exchange.snapshot().objects.iter().all(|object| object.state.is_some()));
+}
+
+#[test]
+fn an_exposer_without_capacity_hands_over_when_another_comes_below_its_limit() {
+    let (exchange, mut pass) = with_time();
+    let mut other = exchange.tag_expose_contract("tag").with_limit(1).build();
+    let first = observe_many(&exchange, 1);
+    let (_observer, (leaving, sink)) = (observe(&exchange), expose(&exchange));
+    leaving.set_capacity(0);
+    drop(first);
+    pass(100);
+    assert!(take_over(&mut other).len() == 1 && sink.has_ended());
+}

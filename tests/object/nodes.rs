@@ -102,3 +102,14 @@ fn two_nodes_with_different_limits_name_the_cause_at_both_ends() {
     let second = nodes[0].0.tag_observe_contract(1).try_build();
     assert_eq!(second.unwrap_err(), ContractError::TooMany { max: 1 });
 }
+
+#[test]
+fn a_home_whose_engine_is_closed_gives_up_its_office() {
+    let (_folder, [(home, _), (_from, from), (node, to)]) = cluster();
+    let ((_observer, mut stream), (_exposer, sink)) = (observe(&to), expose(&from));
+    let _closing = home.engine().close(Duration::ZERO);
+    sink.publish(state(1)).unwrap();
+    assert_eq!(wait(&mut stream).unwrap().version.term, 2);
+    drop(node);
+    assert_eq!(wait(&mut stream).unwrap().freshness.reason(), Some(StaleReason::HomeLost));
+}

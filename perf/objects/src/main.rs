@@ -1,7 +1,7 @@
 //! `cargo perf objects`: shared objects beside hakuban's. The argument is how many rounds, 5 by default.
 //!
-//! `both/trials.rs` is compiled once for each library. Each trial runs in a process of its own, so that its memory is its
-//! own. The libraries take turns; the table has the medians, and the median of the ratios of a round.
+//! `both/trials.rs` is compiled once for each library. Each trial runs in a process of its own, so that its memory is
+//! its own. The libraries take turns; the table has the medians, and the median of the ratios of a round.
 
 mod ours;
 #[cfg(feature = "hakuban")]

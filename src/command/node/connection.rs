@@ -163,6 +163,13 @@ impl Connection {
         spawned.map(drop).map_err(Error::System)
     }
 
+    /// Blocks for good if another thread is ending the process.
+    pub(super) fn halt_if_exiting(&self) {
+        if self.on_end == OnEarlyEnd::Exit && self.early_end.lock().is_some() {
+            Self::wait_for_exit();
+        }
+    }
+
     /// Sets what is done after the node has left, if the process exits early.
     pub(super) fn before_exit(&self, work: impl FnOnce() + Send + 'static) {
         *self.before_exit.lock() = Some(Box::new(work));
@@ -177,9 +184,7 @@ impl Connection {
 
     /// Leaves the cluster. Returns what has ended the command early, if anything did.
     pub(super) fn end(self, within: Duration) -> Result<(), Error> {
-        if self.on_end == OnEarlyEnd::Exit && self.early_end.lock().is_some() {
-            Self::wait_for_exit();
-        }
+        self.halt_if_exiting();
         self.node.leave(within).wait();
         self.early_end.lock().take().map_or(Ok(()), Err)
     }

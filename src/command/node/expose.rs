@@ -25,7 +25,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
 
-    /// End with the input. Observers that are there get the last line, unless another exposer is elected
+    /// End with the input. Observers that are reading get the last line, unless another exposer is elected
     #[arg(long)]
     exit: bool,
 
@@ -51,7 +51,7 @@ Exit codes:
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let subject = args.subject.parse()?;
-    args.exchange.run(HomeOffer::IfAlone, async |exchange| expose(args, subject, exchange).await)
+    args.exchange.run(HomeOffer::IfAlone, async |exchange, _| expose(args, subject, exchange).await)
 }
 
 async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(), Error> {

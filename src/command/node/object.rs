@@ -3,7 +3,7 @@
 use mainspring::Engine;
 use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor, TagDescriptor};
 
-use super::connection::{ConnectionArgs, OnEarlyEnd};
+use super::connection::{Connection, ConnectionArgs, OnEarlyEnd};
 use super::error::Error;
 
 /// Which objects a command is about.
@@ -67,7 +67,7 @@ impl ExchangeArgs {
     pub(super) fn run(
         &self,
         offer: HomeOffer,
-        command: impl AsyncFnOnce(&Exchange) -> Result<(), Error>,
+        command: impl AsyncFnOnce(&Exchange, &Connection) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
@@ -76,7 +76,8 @@ impl ExchangeArgs {
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
         let builder =
             Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max.get());
-        let done = runtime.block_on(command(&builder.home(offer).of(&connection.node)));
+        let done =
+            runtime.block_on(command(&builder.home(offer).of(&connection.node), &connection));
         // The last state may be large.
         connection.end(std::time::Duration::from_secs(10)).and(done)
     }

@@ -29,7 +29,7 @@ Exit codes:
   3    the other nodes refuse this one";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    args.exchange.run(HomeOffer::Never, async |exchange| {
+    args.exchange.run(HomeOffer::Never, async |exchange, _| {
         let snapshot = exchange.cluster_snapshot().await.ok_or(Error::NoHome)?;
         write!(io::stdout(), "{}", tables(&snapshot)).map_err(Error::Output)
     })

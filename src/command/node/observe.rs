@@ -9,6 +9,7 @@ use mainspring::object::{Exchange, HomeOffer, ObjectDescriptor, ObjectState, Obj
 use serde::de::IgnoredAny;
 use serde_json::json;
 
+use super::connection::Connection;
 use super::error::Error;
 use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use crate::command::json::write_text;
@@ -54,10 +55,17 @@ Exit codes:
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let subject = args.subject.parse()?;
-    args.exchange.run(HomeOffer::IfAlone, async |exchange| observe(args, subject, exchange).await)
+    args.exchange.run(HomeOffer::IfAlone, async |exchange, connection| {
+        observe(args, subject, exchange, connection).await
+    })
 }
 
-async fn observe(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(), Error> {
+async fn observe(
+    args: &Args,
+    subject: Subject,
+    exchange: &Exchange,
+    connection: &Connection,
+) -> Result<(), Error> {
     let (streams, names_objects) = match subject {
         Subject::Object(object) => {
             (exchange.object_observe_contract(object).build().boxed(), false)
@@ -79,6 +87,7 @@ async fn observe(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(
     while left > 0
         && let Some((object, is_new, state)) = states.next().await
     {
+        connection.halt_if_exiting(); // then all states become stale
         left -= u64::from(is_new);
         let line = match (args.json, is_new) {
             (true, _) => json_line(&object, &state),

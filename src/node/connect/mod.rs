@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, Incoming};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::node::core::Core;
@@ -94,12 +94,16 @@ fn jitter(pause: Duration) -> Duration {
 pub(super) async fn keep_joined(
     core: Arc<Core>,
     address: String,
+    joining: watch::Receiver<()>,
     is_there: impl Fn() -> bool + Send,
 ) {
     let (mut pause, mut silent_since, mut told) = (PAUSE_MIN, now(), None);
+    let mut joining = Some(joining);
     loop {
         let mut dialled = core.address;
-        match dial_any(&core, &address, &mut dialled).await {
+        let result = dial_any(&core, &address, &mut dialled).await;
+        drop(joining.take());
+        match result {
             Ok(id) | Err(DialError::Connected(id)) => {
                 if let Some(peer) = core.peers.get(&id.name) {
                     peer.over().await;

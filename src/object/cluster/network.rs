@@ -29,6 +29,8 @@ const SNAPSHOT: u8 = 3;
 
 /// The pause before a link is opened again, and before a snapshot is asked for again.
 const PAUSE: Duration = Duration::from_millis(50);
+/// A node without an exchange never sends its status.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3);
 const SNAPSHOT_MAX: usize = 256 << 20;
 
@@ -41,6 +43,7 @@ pub(in crate::object) struct Network {
     neighbours: Mutex<Slab<Arc<Neighbour>>>,
     deadline: watch::Sender<Option<Instant>>,
     answered: watch::Sender<u64>,
+    peers_heard: watch::Sender<usize>,
     has_left: watch::Sender<bool>,
 }
 
@@ -91,6 +94,7 @@ impl Network {
                 site: Mutex::new(site),
                 neighbours: Mutex::default(),
                 answered: watch::Sender::new(0),
+                peers_heard: watch::Sender::new(0),
                 has_left: watch::Sender::new(false),
             });
             core.spawn(network.clone().keep_time());
@@ -103,13 +107,25 @@ impl Network {
         let result = work(&mut site);
         self.deadline.send_if_modified(|it| std::mem::replace(it, site.deadline()) != *it);
         self.answered.send_if_modified(|it| std::mem::replace(it, site.answered()) != *it);
-        if site.has_left() {
-            self.has_left.send_replace(true);
+        if site.deadline().is_some() {
+            self.peers_heard.send_replace(site.peers_heard());
+        }
+        if site.has_left() && !self.has_left.send_replace(true) {
+            self.shared.with(Table::close);
         }
         result
     }
 
     async fn keep_time(self: Arc<Self>) {
+        // The discovery does not end while a node that may be the home has yet to answer.
+        self.core.joining.closed().await;
+        let mut peers_heard = self.peers_heard.subscribe();
+        let all_heard = async {
+            while self.neighbours.lock().len() > *peers_heard.borrow_and_update() {
+                peers_heard.changed().await.ok();
+            }
+        };
+        timeout(STATUS_TIMEOUT, all_heard).await.ok();
         let mut deadline = self.deadline.subscribe();
         while let Ok(Some(at)) = deadline.wait_for(Option::is_some).await.map(|it| *it) {
             sleep_until(at.into()).await;

@@ -32,8 +32,8 @@ pub(super) struct Session {
     undeclared: BTreeSet<ContractId>,
     /// The versions that the member has from before.
     versions: HashMap<ObjectDescriptor, DataVersion>,
-    /// How many sinks and states the member has named since it attached.
-    named: usize,
+    /// The sinks that the member has from before.
+    claims: BTreeSet<(ContractId, ObjectDescriptor)>,
     /// The ping that waits for its answer.
     ping: Option<u64>,
     feeds: BTreeMap<Channel, Feed>,
@@ -90,7 +90,7 @@ impl Session {
             offers: Agenda::new(link),
             undeclared: BTreeSet::new(),
             versions: HashMap::new(),
-            named: 0,
+            claims: BTreeSet::new(),
             ping: None,
             feeds: BTreeMap::new(),
             feed_of: HashMap::new(),
@@ -120,19 +120,25 @@ impl Session {
             (Frame::Declare(id, target, terms), _) => self.declare(id, target, terms)?,
             (Frame::Withdraw(id), _) => self.withdraw(id),
             // Without these hints the home elects anew, and sends the whole state.
-            (Frame::Claim(..) | Frame::Have(..), _) if self.named >= self.most() => {}
+            (Frame::Claim(..) | Frame::Have(..), _)
+                if self.claims.len() + self.versions.len() >= self.most() => {}
             (Frame::Claim(id, object), Phase::Listening) => {
-                self.named += 1;
+                self.claims.insert((id, object.clone()));
                 if let Some(proxy) = self.contracts.get(&id) {
                     self.shared.with(|table| table.claim(proxy.contract.id, object));
                 }
             }
             (Frame::Have(object, version), Phase::Listening) => {
-                self.named += 1;
                 self.versions.insert(object, version);
             }
             (Frame::Ready, Phase::Listening) => {
                 std::mem::take(&mut self.undeclared).into_iter().for_each(|id| self.withdraw(id));
+                // A sink with a state and without a claim was dropped during the break.
+                let claims = std::mem::take(&mut self.claims);
+                self.grants.retain(|_, it| {
+                    it.accepted.is_none()
+                        || claims.contains(&(it.contract, it.sink.descriptor().clone()))
+                });
                 self.phase = Phase::Answering;
             }
             (Frame::Ping(ping), _) => self.ping = Some(ping),
@@ -153,10 +159,10 @@ impl Session {
     }
 
     fn attach(&mut self, attachment: u64, out: &mut Vec<u8>) {
-        (self.phase, self.named) = (Phase::Listening, 0);
+        self.phase = Phase::Listening;
         self.undeclared = self.contracts.keys().copied().collect();
         // The contracts yield new streams for the dropped ones.
-        (self.feeds, self.feed_of, self.versions) = Default::default();
+        (self.feeds, self.feed_of, self.versions, self.claims) = Default::default();
         self.transfer = Transfer::new(&self.shared, attachment, &self.link);
         Frame::Attached(attachment).write(out);
     }
@@ -193,23 +199,23 @@ impl Session {
             if grant.sink.publish(state).is_ok() {
                 grant.accepted = Some(version);
             }
-        } else if let Some(feed) = self.feeds.get(&channel).filter(|_| version.office() < office) {
-            // A state of an earlier home, which survives in the member.
-            let now = self.shared.now();
-            let freshness = state.freshness.stale(StaleReason::ExposerLost, now);
-            let state = ObjectState { freshness, ..state };
-            feed.stream.leased.cell.lock(&mut WakeUps::default()).merge(
-                &self.shared.engine,
-                state,
-                now,
-            );
+        } else if let Some(feed) = self.feeds.get(&channel) {
+            // A state that has survived only in the member. It must lie before all states to come.
+            let (engine, now) = (&self.shared.engine, self.shared.now());
+            let is_past = (version.office(), version.number) <= (office, engine.clock().now());
+            let mut wake_ups = WakeUps::default();
+            let mut cell = feed.stream.leased.cell.lock(&mut wake_ups);
+            if is_past && cell.last().is_none_or(|last| !last.freshness.is_live()) {
+                let freshness = state.freshness.stale(StaleReason::ExposerLost, now);
+                cell.merge(engine, ObjectState { freshness, ..state }, now);
+            }
         }
     }
 
     // ── to the member ──────────────────────────────────────────────────────────────────────────────────────
 
     /// Writes the next batch. A home that still gathers cannot say yet what has ended.
-    pub(super) fn write(&mut self, office: Office, is_gathering: bool, out: &mut Vec<u8>) {
+    pub(super) fn write(&mut self, is_gathering: bool, out: &mut Vec<u8>) {
         // Sinks from before the member attached get new channels.
         while let Some(entry) = self.grants.first_entry()
             && !self.transfer.is_open(*entry.key())
@@ -217,11 +223,17 @@ impl Session {
             let Grant { sink, contract, accepted, .. } = entry.remove();
             self.grant(sink, contract, accepted, out);
         }
+        // Ends come before offers, so that a contract at its limit has a place for its next sink.
+        let mut round = self.transfer.round(out);
+        while let Some(channel) = self.transfer.next_due(&mut round, out) {
+            self.poll_feed(channel, out);
+            self.poll_grant(channel, out);
+        }
         let full = out.len() + BATCH;
         while out.len() < full
             && let Some(id) = self.offers.take()
         {
-            self.take_offer(id, office, out);
+            self.take_offer(id, out);
         }
         if !is_gathering && out.len() < full {
             if self.phase == Phase::Answering {
@@ -232,11 +244,6 @@ impl Session {
                 Frame::Ping(ping).write(out);
             }
         }
-        let mut round = self.transfer.round(out);
-        while let Some(channel) = self.transfer.next_due(&mut round, out) {
-            self.poll_feed(channel, out);
-            self.poll_grant(channel, out);
-        }
     }
 
     /// Whether the member was sent all states.
@@ -244,14 +251,14 @@ impl Session {
         self.transfer.is_idle() && self.feeds.values().all(|feed| feed.stream.has_read_all())
     }
 
-    fn take_offer(&mut self, id: ContractId, office: Office, out: &mut Vec<u8>) {
+    fn take_offer(&mut self, id: ContractId, out: &mut Vec<u8>) {
         let Some(Proxy { contract, observes, waker }) = self.contracts.get(&id) else { return };
         let Poll::Ready(Some(leased)) = contract.poll_lease(&Context::from_waker(waker)) else {
             return;
         };
         self.offers.add(id);
         if *observes {
-            self.feed(ObjectStateStream::new(leased), office, out);
+            self.feed(ObjectStateStream::new(leased), out);
         } else {
             self.grant(ObjectStateSink::new(leased), id, None, out);
         }
@@ -262,14 +269,14 @@ impl Session {
         (self.channels, self.transfer.open(self.channels, None))
     }
 
-    fn feed(&mut self, stream: ObjectStateStream, office: Office, out: &mut Vec<u8>) {
+    fn feed(&mut self, stream: ObjectStateStream, out: &mut Vec<u8>) {
         let object = stream.descriptor().clone();
         if let Some(feed) = self.feed_of.get(&object).and_then(|it| self.feeds.get_mut(it)) {
             feed.spares.retain(|spare| !spare.leased.lease.is_over());
             return feed.spares.push(stream);
         }
         let (known, own) = (self.versions.remove(&object), stream.current().map(|it| it.version));
-        let wants_state = known > own && known.is_some_and(|known| known.office() < office);
+        let wants_state = known > own;
         let (channel, waker) = self.open_channel();
         self.feed_of.insert(object.clone(), channel);
         self.feeds.insert(channel, Feed { stream, spares: Vec::new(), known, waker });

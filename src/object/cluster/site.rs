@@ -156,6 +156,11 @@ impl Site {
         self.peers.get(&key).is_some_and(|peer| peer.link.is_some())
     }
 
+    /// How many connected peers have sent their status.
+    pub(super) fn peers_heard(&self) -> usize {
+        self.peers.values().filter_map(Peer::status).count()
+    }
+
     /// The home, if it is a peer.
     pub(super) fn home(&self) -> Option<u64> {
         if let Seat::At(key, _) = self.seat { Some(key) } else { None }
@@ -185,9 +190,16 @@ impl Site {
         self.wake_links();
     }
 
+    /// A node whose engine is closed can write no state. It must not stay the home.
+    fn leave_if_closed(&mut self) {
+        if !self.is_leaving && self.shared.engine.is_closed() {
+            self.leave();
+        }
+    }
+
     /// Whether all peers have answered the goodbye, by the end of their streams.
     pub fn has_left(&self) -> bool {
-        self.is_leaving && self.peers.values().all(|peer| peer.status().is_none())
+        self.is_leaving && self.peers_heard() == 0
     }
 
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
@@ -214,6 +226,7 @@ impl Site {
 
     /// Handles bytes of a peer's stream. After an error, the caller [removes](Self::remove) the peer.
     pub fn handle_stream(&mut self, key: u64, bytes: &[u8]) -> Result<(), Violation> {
+        self.leave_if_closed();
         let Some(link) = self.link(key) else { return Ok(()) };
         let mut arrived = std::mem::take(&mut link.partial);
         arrived.extend_from_slice(bytes);
@@ -290,11 +303,12 @@ impl Site {
     /// Returns what is to be sent to a peer next. To be called only when the stream has taken what came before: until
     /// then, newer states replace older ones.
     pub fn transmit(&mut self, key: u64) -> Option<Transmit> {
+        self.leave_if_closed();
         let Peer { link, session, .. } = self.peers.get_mut(&key)?;
         let link = link.as_mut().filter(|link| !link.has_said_bye)?;
         let (large, is_done) = match (&mut self.seat, session) {
             (Seat::Here, Some(session)) if session.phase >= Phase::Answering => {
-                session.write(self.office, self.deadline.is_some(), &mut link.out);
+                session.write(self.deadline.is_some(), &mut link.out);
                 (session.transfer.next_large(), self.is_leaving && session.is_idle())
             }
             (Seat::At(home, Some(uplink)), _) if *home == key => {

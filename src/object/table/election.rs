@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{LOCAL, Record, Role, Table, Target, Terms};
+use super::{LOCAL, Record, Role, Table, Tag, Target, Terms};
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::lease::{ContractId, Key, Lease};
 use crate::object::state::{ObjectState, StaleReason};
@@ -58,6 +58,14 @@ impl Record {
     }
 }
 
+impl Tag {
+    /// The objects that wait take turns, so none is overtaken for ever.
+    fn next_unserved(&mut self) -> Option<Key> {
+        self.served = *self.unserved.range(self.served + 1..).chain(&self.unserved).next()?;
+        Some(self.served)
+    }
+}
+
 impl Table {
     pub(super) fn elect(&mut self, key: Key) {
         let (now, mut waits) = (self.now, self.take_waits(key));
@@ -82,7 +90,8 @@ impl Table {
             }
             waits.warm_up = (self.object(key).sinks.len() == 2).then(|| now + WARM_UP);
         }
-        self.set_unserved(key, is_observed && self.object(key).sinks.is_empty());
+        let last = self.object(key).sinks.last().map(|lease| self.contract(lease.contract.key));
+        self.set_unserved(key, is_observed && last.is_none_or(|record| record.capacity() == 0));
         self.put_waits(key, waits);
     }
 
@@ -96,7 +105,7 @@ impl Table {
             f64::from(self.load(record) + u32::from(!is_counted)) / f64::from(record.capacity())
         };
         let is_needed = exposer.is_none_or(|exposer| exposer.capacity() == 0);
-        let candidates = self.contracts_of(key).filter(|record| {
+        let candidates = self.exposers_of(key).filter(|record| {
             record.capacity() > 0
                 && record.is_below_limit()
                 && waits.pause_of(record.id).is_none_or(|until| is_needed && until <= self.now)
@@ -122,7 +131,7 @@ impl Table {
         *load = load.strict_add_signed(change);
     }
 
-    fn set_unserved(&mut self, key: Key, is_unserved: bool) {
+    pub(super) fn set_unserved(&mut self, key: Key, is_unserved: bool) {
         for name in self.objects[key as usize].cell.descriptor.tag_texts() {
             let Some(tag) = self.tags.get_mut(name) else { continue };
             _ = if is_unserved { tag.unserved.insert(key) } else { tag.unserved.remove(&key) };
@@ -194,16 +203,20 @@ impl Table {
     /// Gives waiting objects to the contracts that have come below their limits. To be called after each change.
     pub(in crate::object) fn serve_waiting(&mut self) {
         while let Some(id) = self.freed.pop() {
-            let mut from = 0;
-            while let Role::Home(_) = self.role
-                && let Some(record) = self.find_contract(id)
-                && record.is_below_limit()
-                && record.capacity() > 0
-                && let Target::Tag(tag) = &record.target
-                && let Some(&object) = self.tags[tag].unserved.range(from..).next()
-            {
-                self.review(object);
-                from = object + 1;
+            let Some(Record { target: Target::Tag(name), .. }) = self.find_contract(id) else {
+                continue;
+            };
+            let name = name.clone();
+            for _ in 0..self.tags[&name].unserved.len() {
+                let record = self.contract(id.key);
+                if record.is_below_limit()
+                    && record.capacity() > 0
+                    && let Some(object) = self.tags.get_mut(&name).and_then(Tag::next_unserved)
+                {
+                    self.review(object);
+                } else {
+                    break;
+                }
             }
         }
     }

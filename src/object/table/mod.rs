@@ -62,6 +62,12 @@ pub(super) enum Terms {
     Hold,
 }
 
+impl Terms {
+    fn exposes(self) -> bool {
+        matches!(self, Self::Expose { .. })
+    }
+}
+
 /// What the table decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
@@ -100,7 +106,7 @@ pub(super) struct Table {
 
 struct Object {
     cell: Arc<Cell>,
-    /// The contracts that name this object.
+    /// The contracts that name this object, the expose contracts first.
     contracts: SmallVec<[Key; 4]>,
     streams: SmallVec<[Arc<Lease>; 2]>,
     /// The exposer, then its successor.
@@ -112,8 +118,10 @@ struct Object {
 struct Tag {
     contracts: Vec<Key>,
     objects: BTreeSet<Key>,
-    /// The objects that are observed and have no exposer.
+    /// The objects that are observed and need an exposer.
     unserved: BTreeSet<Key>,
+    /// The one of them that had the last turn.
+    served: Key,
 }
 
 /// A contract.
@@ -173,7 +181,8 @@ impl Table {
         let target = match target {
             Target::Object(descriptor) => {
                 let object = self.find_or_create(descriptor);
-                self.object_mut(object).contracts.push(key);
+                let contracts = &mut self.object_mut(object).contracts;
+                contracts.insert(if terms.exposes() { 0 } else { contracts.len() }, key);
                 Target::Object(object)
             }
             Target::Tag(tag) => {
@@ -261,9 +270,20 @@ impl Table {
 
     /// The contracts for an object and for its tags.
     fn contracts_of(&self, object: Key) -> impl Iterator<Item = &Record> {
-        let Object { cell, contracts, .. } = self.object(object);
-        let of_tags = cell.descriptor.tag_texts().flat_map(|tag| &self.tags[tag].contracts);
-        contracts.iter().chain(of_tags).map(|key| self.contract(*key))
+        let own = self.object(object).contracts.iter().map(|key| self.contract(*key));
+        own.chain(self.tag_contracts_of(object))
+    }
+
+    /// The expose contracts among them. The object's own observers cost no time.
+    fn exposers_of(&self, object: Key) -> impl Iterator<Item = &Record> {
+        let own = self.object(object).contracts.iter().map(|key| self.contract(*key));
+        let exposes = |record: &&Record| record.terms.exposes();
+        own.take_while(exposes).chain(self.tag_contracts_of(object).filter(exposes))
+    }
+
+    fn tag_contracts_of(&self, object: Key) -> impl Iterator<Item = &Record> {
+        let tags = self.object(object).cell.descriptor.tag_texts();
+        tags.flat_map(|tag| &self.tags[tag].contracts).map(|key| self.contract(*key))
     }
 
     // ── objects ────────────────────────────────────────────────────────────────────────────────────────────
@@ -394,7 +414,11 @@ impl Table {
         if std::mem::replace(&mut self.role, Role::Closed) == Role::Closed {
             return;
         }
-        self.all_objects().into_iter().for_each(|object| self.end_leases(object, |_| true));
+        for key in self.all_objects() {
+            self.end_sinks(key, |_| true);
+            self.objects[key as usize].cell.lock(&mut self.wake_ups).lose_home(self.now);
+            self.end_leases(key, |_| true);
+        }
         self.contracts.iter_mut().for_each(|(_, record)| self.wake_ups.add(record.waker.take()));
     }
 }

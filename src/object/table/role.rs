@@ -140,15 +140,14 @@ impl Table {
         }
         for key in self.all_objects() {
             self.take_waits(key);
+            self.set_unserved(key, false);
             let object = &self.objects[key as usize];
             let mut cell = object.cell.lock(&mut self.wake_ups);
             for lease in object.sinks.iter().filter(|_| was_home) {
                 self.serial += 1;
                 lease.begin_posting(self.serial, cell.last().filter(|_| cell.is_written_by(lease)));
             }
-            if cell.last().is_some_and(|state| state.freshness.is_live()) {
-                cell.make_stale(StaleReason::HomeLost, self.now);
-            }
+            cell.lose_home(self.now);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use super::{Running, User, assert_ended, send_signal, text};
@@ -82,4 +82,17 @@ fn mistakes_with_objects_end_in_a_message() {
     assert_ended(&user.run(&["objects"]), 1, "error: no node with objects was found\n");
     let (mut exposer, _) = start(&user, "expose 1 --state-max 3", "long\n");
     assert_eq!(exposer.0.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn an_exposer_that_exits_waits_for_a_home_that_answers_late() {
+    let user = User::new();
+    let (home, lines) = start(&user, "observe 1", "");
+    wait_until_shown(&user, "none");
+    send_signal(&home.0, "STOP");
+    let (_exposer, output) = start(&user, "expose 1 --exit", "late");
+    // Its output would close if it ended.
+    assert_eq!(output.recv_timeout(Duration::from_secs(1)), Err(RecvTimeoutError::Timeout));
+    send_signal(&home.0, "CONT");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "late");
 }

@@ -236,3 +236,26 @@ fn two_partitions_swap_members_repeatedly() {
         );
     }
 }
+
+#[test]
+fn a_sink_that_is_dropped_during_a_break_has_resigned() {
+    for mut cluster in clusters() {
+        cluster.disconnect(1);
+        cluster.node(1).writers.get_mut(&0).unwrap().sinks.clear();
+        cluster.run(2.0);
+        assert_eq!(*cluster.last(3, 0).data, b"b");
+    }
+}
+
+#[test]
+fn an_observer_that_returns_to_its_home_has_kept_the_last_state_for_all() {
+    for mut cluster in clusters() {
+        cluster.blind.insert((0, 3));
+        cluster.nodes.values_mut().for_each(|node| node.writers.clear());
+        cluster.run(2.0);
+        cluster.blind.clear();
+        cluster.observe(0, 0);
+        cluster.run(2.0);
+        assert_eq!(cluster.story(0), "a?");
+    }
+}
