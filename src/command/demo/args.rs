@@ -49,7 +49,8 @@ Receivers:
 Columns:
   depth        messages that were sent and not received
   lag          messages that have a sequence number and were not received
-  behind       how many sequence numbers, of all receivers, its progress is behind the clock
+  clock        the receiver has handled all its messages up to this sequence number
+  behind       how far that is behind the engine's clock in the first line
   stalls       how often a sender had to wait for a free slot
 
 The check covers every message and every clock event that was received:

@@ -9,6 +9,11 @@ use comfy_table::{LineStyle, Table, presets};
 use super::check::{Verdict, Violation};
 use crate::command::digits::group_digits;
 
+const ALL_HELD: &str = "
+
+Every message was checked: none was lost, none came twice or out of order, and
+no receiver's clock passed a message that was still to come.";
+
 pub(super) fn print(verdict: &Verdict, elapsed: Duration) -> io::Result<()> {
     writeln!(io::stdout(), "{}", text(verdict, elapsed))
 }
@@ -31,6 +36,9 @@ fn text(verdict: &Verdict, elapsed: Duration) -> String {
          {rate} messages/s\n\n{}",
         table.trim_fmt()
     );
+    if verdict.first_violation().is_none() {
+        text += ALL_HELD;
+    }
     for (promise, Violation { first, times }) in verdict.violations() {
         text += &format!("\n\n{} is broken, {times} times. First: {first}", promise.name());
     }

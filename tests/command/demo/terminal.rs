@@ -27,19 +27,25 @@ struct Terminal {
     output: Vec<u8>,
 }
 
+/// Returns the user's and the program's end of a new pseudoterminal.
+pub(crate) fn open_terminal() -> (File, OwnedFd) {
+    let user_end = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+    grantpt(&user_end).unwrap();
+    unlockpt(&user_end).unwrap();
+    let name = ptsname(&user_end, Vec::new()).unwrap();
+    let program_end = open(&*name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap();
+    let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
+    tcsetwinsize(&program_end, size).unwrap();
+    (user_end.into(), program_end)
+}
+
 impl Terminal {
     fn start() -> Self {
-        let user_end = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-        grantpt(&user_end).unwrap();
-        unlockpt(&user_end).unwrap();
-        let name = ptsname(&user_end, Vec::new()).unwrap();
-        let demo_end = open(&*name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap();
-        let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
-        tcsetwinsize(&demo_end, size).unwrap();
+        let (user_end, demo_end) = open_terminal();
         let stdio = || Stdio::from(demo_end.try_clone().unwrap());
         let mut command = demo(&["--seconds", "300"]);
         let child = command.stdin(stdio()).stdout(stdio()).stderr(stdio()).spawn().unwrap();
-        Self { user_end: File::from(user_end), demo_end, child, output: Vec::new() }
+        Self { user_end, demo_end, child, output: Vec::new() }
     }
 
     /// Reads until the output contains `wanted`.
@@ -74,7 +80,7 @@ fn assert_ends_by(end: impl FnOnce(&mut Terminal)) {
     assert!(!terminal.echoes(), "the demo reads single keys");
     end(&mut terminal);
     // The last word of the report.
-    terminal.read_until("memberships");
+    terminal.read_until("to come.");
     while !terminal.text().ends_with('\n') {
         terminal.read_more();
     }

@@ -49,7 +49,9 @@ pub(super) struct ReceiverFigures {
     pub(super) messages_per_second: f64,
     pub(super) depth: u64,
     pub(super) lag: u64,
-    /// How far its progress is behind the clock.
+    /// Its progress: it has handled all its messages up to this sequence number.
+    pub(super) clock: u64,
+    /// How far that is behind the engine's clock.
     pub(super) behind: u64,
 }
 
@@ -120,13 +122,15 @@ impl<'a> Sampler<'a> {
         let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;
         let receivers = meters.receivers().into_iter().zip(found).enumerate();
         let receivers = receivers.map(|(index, (meter, (found, progress)))| {
+            // The progress is read later than the engine's clock, and has no bound once the receiver has ended.
+            let clock = progress.map_or(now.clock, |progress| progress.now().get().min(now.clock));
             let figures = found.map(|found| ReceiverFigures {
                 received: found.received,
                 messages_per_second: rate(now.received[index], before.received[index]),
                 depth: found.depth,
                 lag: found.lag,
-                behind: progress
-                    .map_or(0, |progress| now.clock.saturating_sub(progress.now().get())),
+                clock,
+                behind: now.clock - clock,
             });
             ReceiverRow { name: meter.name, figures, joined: meter.joined() }
         });

@@ -1,20 +1,24 @@
 //! Draws a sample as a table with two curves.
 //!
-//! It needs 80 columns and 24 lines. A larger terminal gets empty lines between the parts, and taller curves.
+//! It needs 80 columns and 24 lines. A larger terminal gets empty lines between the parts, and taller curves. A
+//! narrower one loses whole columns and figures, from the right: a number without some of its digits is a wrong number.
 
 use ratatui::Frame;
 use ratatui::layout::{Alignment, Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Cell, Paragraph, Row, Sparkline, Table};
+use ratatui::widgets::{Paragraph, Row, Sparkline, Table};
 
 use super::sampler::{ReceiverFigures, ReceiverRow, Sample, SenderRow};
 use crate::command::digits::group_digits;
 
+const LEGEND: &str =
+    "Watch `slow`: its clock trails the others, and only its own senders wait (◀).";
+
 /// The lag that fills the bar of a receiver.
 const FULL_BAR_LAG: u64 = 128;
 /// The width of that bar.
-const BAR_WIDTH: usize = 12;
+const BAR_WIDTH: usize = 6;
 /// A curve has one line, and up to so many more.
 const EXTRA_CURVE_LINES: usize = 7;
 
@@ -42,36 +46,31 @@ pub(super) fn draw_table(sample: &Sample, frame: &mut Frame<'_>) {
         Constraint::Fill(1),
     ])
     .areas(area);
-    frame.render_widget(Paragraph::new(vec![title(sample), engine(sample)]), top);
+    frame.render_widget(Paragraph::new(vec![title(sample, area.width), Line::from(LEGEND)]), top);
     draw_curves(sample, frame, curve);
-    frame.render_widget(receiver_table(&sample.receivers), receivers);
-    frame.render_widget(sender_table(&sample.senders), senders);
+    frame.render_widget(receiver_table(&sample.receivers, area.width), receivers);
+    frame.render_widget(sender_table(&sample.senders, area.width), senders);
 }
 
-fn title(sample: &Sample) -> Line<'static> {
-    let left = sample.left.as_secs_f64();
-    Line::from(vec![
-        Span::styled("mainspring demo", BOLD),
-        Span::raw(format!("   {left:.1} s left")),
-        Span::styled("   q ends it, and the check follows", DIM),
-    ])
-}
-
-fn engine(sample: &Sample) -> Line<'static> {
-    let figure = |value: String| Span::styled(value, BOLD);
-    Line::from(vec![
-        Span::raw("clock "),
-        figure(group_digits(sample.clock)),
-        Span::raw("  "),
-        figure(rounded(sample.messages_per_second)),
-        Span::raw(" messages/s  "),
-        figure(rounded(sample.passes_per_second)),
-        Span::raw(" passes/s, "),
-        figure(format!("{:.1}", sample.messages_per_pass)),
-        Span::raw(" each  "),
-        figure(rounded(sample.kicks_per_second)),
-        Span::raw(" kicks/s"),
-    ])
+/// The name, and as many of the engine's figures as fit.
+fn title(sample: &Sample, width: u16) -> Line<'static> {
+    let passes = rounded(sample.passes_per_second);
+    let parts = [
+        Span::styled(format!("  clock {}", group_digits(sample.clock)), BOLD),
+        Span::raw(format!("  {} messages/s", rounded(sample.messages_per_second))),
+        Span::raw(format!("  {:.1} s left", sample.left.as_secs_f64())),
+        Span::styled("  q ends", DIM),
+        Span::raw(format!("  {passes} passes/s, {:.1} each", sample.messages_per_pass)),
+        Span::raw(format!("  {} requests/s", rounded(sample.kicks_per_second))),
+    ];
+    let mut line = Line::from(Span::styled("mainspring demo", BOLD));
+    for part in parts {
+        if line.width() + part.width() > usize::from(width) {
+            break;
+        }
+        line.push_span(part);
+    }
+    line
 }
 
 /// Draws the two curves side by side, each after its name.
@@ -89,6 +88,9 @@ fn draw_curves(sample: &Sample, frame: &mut Frame<'_>, area: Rect) {
         (lag, Alignment::Right, lag_name, &sample.lags, lags, LAG),
     ];
     for (name, alignment, at, points, curve, style) in curves {
+        if name.len() > usize::from(at.width) {
+            continue;
+        }
         let last_line = Rect { y: at.bottom().saturating_sub(1), height: at.height.min(1), ..at };
         frame.render_widget(Paragraph::new(name).style(DIM).alignment(alignment), last_line);
         let from = points.len().saturating_sub(usize::from(curve.width));
@@ -96,57 +98,64 @@ fn draw_curves(sample: &Sample, frame: &mut Frame<'_>, area: Rect) {
     }
 }
 
-fn receiver_table(rows: &[ReceiverRow]) -> Table<'static> {
-    let titles = ["receiver", "received", "messages/s", "depth", "lag", "behind", ""];
-    let widths = [13, 11, 10, 6, 7, 10, 12].map(Constraint::Length);
+fn receiver_table(rows: &[ReceiverRow], width: u16) -> Table<'static> {
+    let titles = ["receiver", "clock", "behind", "received", "messages/s", "depth", "lag", ""];
     let rows = rows.iter().map(|row| {
         let name = name_with_joins(row.name, row.joined);
         let Some(figures) = row.figures else {
-            return Row::new([name, "-".to_owned()].map(|text| Cell::from(text).style(DIM)));
+            return vec![Line::styled(name, DIM), Line::styled("-", DIM).right_aligned()];
         };
-        let ReceiverFigures { received, messages_per_second, depth, lag, behind } = figures;
-        let figures = [
-            group_digits(received),
-            rounded(messages_per_second),
-            group_digits(depth),
-            group_digits(lag),
-        ];
-        let cells = std::iter::once(Cell::from(name))
-            .chain(figures.into_iter().map(right))
-            .chain([right(group_digits(behind)), Cell::from(Span::styled(bar(lag), LAG))]);
-        Row::new(cells)
+        let ReceiverFigures { received, messages_per_second, depth, lag, clock, behind } = figures;
+        let figures = [clock, behind, received, messages_per_second.round() as u64, depth, lag];
+        cells(name, &figures, [Line::styled(bar(lag), LAG)])
     });
-    Table::new(rows, widths).header(header(titles))
+    table(titles, [13, 11, 9, 11, 10, 6, 6, 1], rows.collect(), width)
 }
 
-fn sender_table(rows: &[SenderRow]) -> Table<'static> {
+fn sender_table(rows: &[SenderRow], width: u16) -> Table<'static> {
     let titles = ["sender", "sent", "messages/s", "depth", "stalls", "to", ""];
-    let widths = [13, 11, 10, 6, 7, 16, 11].map(Constraint::Length);
     let rows = rows.iter().map(|row| {
         let name = name_with_joins(row.name, row.joined);
-        let figures = [row.sent, row.messages_per_second as u64, row.depth, row.stalls]
-            .map(group_digits)
-            .map(right);
+        let figures = [row.sent, row.messages_per_second as u64, row.depth, row.stalls];
         let blocked_by = row.blocked_by.as_ref().map_or(String::new(), |by| format!("◀ {by}"));
-        let cells = std::iter::once(Cell::from(name))
-            .chain(figures)
-            .chain([Cell::from(row.to), Cell::from(Span::styled(blocked_by, BLOCKED))]);
-        Row::new(cells)
+        cells(name, &figures, [Line::from(row.to), Line::styled(blocked_by, BLOCKED)])
     });
-    Table::new(rows, widths).header(header(titles))
+    table(titles, [13, 11, 10, 6, 7, 16, 1], rows.collect(), width)
 }
 
-fn header<const N: usize>(titles: [&'static str; N]) -> Row<'static> {
-    // All other columns are numbers.
-    let cell = |title| match title {
-        "receiver" | "sender" | "to" | "" => Cell::from(title),
-        number => right(number.to_owned()),
-    };
-    Row::new(titles.map(cell)).style(HEADER)
+fn cells<const N: usize>(
+    name: String,
+    figures: &[u64],
+    rest: [Line<'static>; N],
+) -> Vec<Line<'static>> {
+    let figures = figures.iter().map(|&figure| Line::from(group_digits(figure)).right_aligned());
+    [Line::from(name)].into_iter().chain(figures).chain(rest).collect()
 }
 
-fn right(text: String) -> Cell<'static> {
-    Cell::from(Line::from(text).right_aligned())
+/// Makes a table of the columns that fit whole. The last column has no number, and takes the space that is left.
+fn table<const N: usize>(
+    titles: [&'static str; N],
+    widths_min: [usize; N],
+    rows: Vec<Vec<Line<'static>>>,
+    width: u16,
+) -> Table<'static> {
+    let mut free = usize::from(width);
+    let mut widths = Vec::new();
+    for (index, min) in widths_min.into_iter().enumerate() {
+        let cells = rows.iter().filter_map(|row| row.get(index)).map(Line::width);
+        let needed = if index + 1 == N { free.max(min) } else { cells.fold(min, usize::max) };
+        if needed > free {
+            break;
+        }
+        widths.push(Constraint::Length(needed as u16));
+        free = free.saturating_sub(needed + 1);
+    }
+    let titles = titles.map(|title| match title {
+        "receiver" | "sender" | "to" => Line::from(title),
+        number => Line::from(number).right_aligned(),
+    });
+    let row = |cells: Vec<Line<'static>>| Row::new(cells.into_iter().take(widths.len()));
+    Table::new(rows.into_iter().map(row), &widths).header(row(titles.into()).style(HEADER))
 }
 
 /// Appends how often it has joined, if more than once.
@@ -173,11 +182,13 @@ mod tests {
     use ratatui::backend::TestBackend;
 
     use super::super::sampler::{ReceiverFigures, ReceiverRow, Sample, SenderRow};
-    use super::{bar, draw_table};
+    use super::{LEGEND, bar, draw_table};
 
     fn receiver(name: &'static str, received: u64, lag: u64, joined: u64) -> ReceiverRow {
         let (messages_per_second, depth, behind) = (received as f64 / 8.0, lag + 2, lag * 1000);
-        let figures = Some(ReceiverFigures { received, messages_per_second, depth, lag, behind });
+        let clock = 99_999_999 - behind;
+        let figures =
+            Some(ReceiverFigures { received, messages_per_second, depth, lag, clock, behind });
         ReceiverRow { name, figures, joined }
     }
 
@@ -240,19 +251,15 @@ mod tests {
     fn small_and_large_terminals_show_everything() {
         for (width, height) in [(80, 24), (120, 40), (200, 60)] {
             let lines = screen(width, height);
-            assert_eq!(lines[0], "mainspring demo   5.4 s left   q ends it, and the check follows");
-            assert_eq!(
-                lines[1],
-                "clock 99,999,999  1,234,567 messages/s  45,678 passes/s, 27.0 each  12,345 kicks/s"
-                    .chars()
-                    .take(usize::from(width))
-                    .collect::<String>()
-                    .trim_end()
-            );
+            let title = "demo  clock 99,999,999  1,234,567 messages/s  5.4 s left  q ends";
+            assert!(lines[0].contains(title), "{lines:#?}");
+            assert_eq!(lines[0].contains("45,678 passes/s, 27.0 each"), width > 80);
+            assert_eq!(lines[1], LEGEND);
+            assert_eq!(words(&lines, "receiver ")[1], "clock");
             let slow = words(&lines, "slow ");
-            assert_eq!(slow, ["slow", "12,800", "1,600", "98", "96", "96,000", "█████████"]);
+            assert_eq!(slow[1..], ["99,903,999", "96,000", "12,800", "1,600", "98", "96", "████▌"]);
             let audit = words(&lines, "audit ");
-            assert_eq!(audit[..6], ["audit", "99,999,999", "12,500,000", "3", "1", "1,000"]);
+            assert_eq!(audit[1..7], ["99,998,999", "1,000", "99,999,999", "12,500,000", "3", "1"]);
             assert_eq!(words(&lines, "guest ×12"), ["guest", "×12", "-"]);
             let eager = words(&lines, "eager ");
             assert_eq!(eager, ["eager", "12,900", "1,234", "64", "321", "slow", "◀", "slow"]);
@@ -276,8 +283,21 @@ mod tests {
     }
 
     #[test]
+    fn a_narrow_terminal_shows_a_number_whole_or_not_at_all() {
+        let wide = screen(200, 24);
+        for width in 1..=100 {
+            for (line, whole) in screen(width, 24).iter().zip(&wide) {
+                for number in line.split(' ').filter(|word| word.contains(char::is_numeric)) {
+                    assert!(whole.split(' ').any(|word| word == number), "{width}: {line}");
+                }
+            }
+        }
+        assert_eq!(words(&screen(25, 24), "slow "), ["slow", "99,903,999"]);
+    }
+
+    #[test]
     fn a_bar_shows_any_lag_and_has_a_maximum() {
-        assert_eq!([bar(0), bar(1), bar(64)], ["", "▏", "██████"]);
-        assert_eq!([bar(128), bar(u64::MAX)], ["█".repeat(12), "█".repeat(12)]);
+        assert_eq!([bar(0), bar(1), bar(64)], ["", "▏", "███"]);
+        assert_eq!([bar(128), bar(u64::MAX)], ["█".repeat(6), "█".repeat(6)]);
     }
 }
