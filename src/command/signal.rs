@@ -1,7 +1,7 @@
 //! The signals that end a command in order.
 //!
 //! A second signal of the same kind has its default effect at once. A run needs that if its output is a pipe that is no
-//! longer read: it could never end in order.
+//! longer read: it could never end in order. SIGHUP is the exception: a terminal that closes may cause two.
 
 use std::fmt;
 use std::io;
@@ -9,34 +9,49 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Signal {
+    Hangup,
     Interrupt,
     Terminate,
 }
 
 impl Signal {
-    pub(crate) fn exit_code(self) -> u8 {
+    fn number(self) -> libc::c_int {
         match self {
-            Self::Interrupt => 130,
-            Self::Terminate => 143,
+            Self::Hangup => SIGHUP,
+            Self::Interrupt => SIGINT,
+            Self::Terminate => SIGTERM,
         }
     }
 
-    /// Returns a socket that becomes readable at the first signal of this kind. The second one has its default effect.
+    pub(crate) fn exit_code(self) -> u8 {
+        128 + self.number() as u8
+    }
+
+    /// Whether the process ignores the signal, as it does SIGHUP under `nohup`.
+    #[allow(unsafe_code, reason = "neither std nor signal-hook reads the action of a signal")]
+    pub(crate) fn is_ignored(self) -> bool {
+        // SAFETY: `sigaction` is a C struct of integers and nullable pointers, so all zeros are a valid value.
+        let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+        // SAFETY: without a new action the call only writes the current one to `action`, which is valid for that.
+        let result = unsafe { libc::sigaction(self.number(), std::ptr::null(), &raw mut action) };
+        result == 0 && action.sa_sigaction == libc::SIG_IGN
+    }
+
+    /// Returns a socket that becomes readable at the first signal of this kind.
     pub(crate) fn catch(self) -> io::Result<UnixStream> {
-        let signal = match self {
-            Self::Interrupt => SIGINT,
-            Self::Terminate => SIGTERM,
-        };
+        let signal = self.number();
         let (ours, handlers) = UnixStream::pair()?;
-        let seen = Arc::new(AtomicBool::new(false));
-        // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
-        flag::register_conditional_default(signal, Arc::clone(&seen))?;
-        flag::register(signal, seen)?;
+        if signal != SIGHUP {
+            let seen = Arc::new(AtomicBool::new(false));
+            // Handlers run in the order of their registration: the first signal finds the flag unset, and sets it.
+            flag::register_conditional_default(signal, Arc::clone(&seen))?;
+            flag::register(signal, seen)?;
+        }
         low_level::pipe::register(signal, handlers)?;
         Ok(ours)
     }
@@ -45,6 +60,7 @@ impl Signal {
 impl fmt::Display for Signal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::Hangup => "hung up",
             Self::Interrupt => "interrupted",
             Self::Terminate => "terminated",
         })

@@ -1,13 +1,18 @@
-//! The arguments of `mainspring route`, and the memory plan that follows from them.
+//! The arguments of `mainspring route`, and what follows from them.
 
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
+use std::thread;
 
 use clap::builder::RangedU64ValueParser;
-use clap::{ArgAction, value_parser};
+use clap::{ArgAction, ArgGroup, value_parser};
 
-use super::distribute::{By, KeyField, Rule};
+use super::distribute::{By, Column, KeyField, Rule, Selector};
 use super::error::Error;
 use super::format::Format;
+use super::split::{Splitter, Syntax, Table, TableOptions};
+use super::warning::Warnings;
 
 const MIB: u64 = 1 << 20;
 
@@ -15,32 +20,30 @@ const MIB: u64 = 1 << 20;
 const CHUNK_MIN: usize = 4 << 10;
 const CHUNK_MAX: usize = 256 << 10;
 
-/// Slots of all lanes together, and the bounds for one lane. A slot has some 32 bytes.
-const SLOTS: usize = 1 << 19;
-const LANE_MIN: usize = 16;
-const LANE_MAX: usize = 1024;
-
-/// Bytes of all write buffers together, and the bounds for one.
-const WRITE_BUFFERS: usize = 8 << 20;
-const WRITE_BUFFER_MIN: usize = 8 << 10;
+/// Bytes of all write buffers together, and of one at most.
+const WRITE_BUFFERS: usize = 32 << 20;
 const WRITE_BUFFER_MAX: usize = 256 << 10;
+/// Half of what a pipe holds: the command still has lines while the next write waits.
+const COMMAND_BUFFER: usize = 32 << 10;
 
-/// Number the lines of files in one order and distribute them to receivers.
+/// One reader cannot keep more threads busy with files. Threads that feed commands mostly wait.
+const FILE_THREADS_MAX: usize = 4;
+const COMMAND_THREADS_MAX: usize = 8;
+
+/// Split lines or CSV records by a key: equal keys reach the same file or command, in order.
 ///
-/// Every line is a message. It gets the next sequence number: 1, 2, 3 and so on over all files. It
-/// goes to one receiver, or to all. A receiver writes `seq, file, line number, text`. The lines of
-/// a file keep their order.
+/// Every line gets the next sequence number: 1, 2, 3 and so on over all files. It goes to one
+/// receiver, or to all. The lines of a file keep their order. An input may be gzip, zstd or UTF-16.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
+#[command(group(ArgGroup::new("table").args(["csv", "tsv"])))]
+#[command(group(ArgGroup::new("fields").args(["key", "csv", "tsv"]).multiple(true)))]
 pub(crate) struct Args {
-    /// Files to read; `-` is standard input
-    #[arg(required = true, value_name = "FILE", value_parser = value_parser!(PathBuf))]
-    pub(super) files: Vec<PathBuf>,
+    /// Files to read; `-` is standard input [default with any option: standard input, if no terminal]
+    #[arg(value_name = "FILE", value_parser = value_parser!(PathBuf))]
+    files: Vec<PathBuf>,
 
-    /// Number of receivers: each has a file in DIR; without --out they share standard output
-    ///
-    /// Each receiver with a file is a thread. On standard output one thread writes the lines of all
-    /// receivers, in the order of their sequence numbers.
+    /// Number of receivers: each has a file in DIR or a command; otherwise they share standard output
     #[arg(short = 'n', long, value_name = "N", default_value = "1",
           value_parser = RangedU64ValueParser::<usize>::new().range(1..=1024))]
     pub(super) receivers: usize,
@@ -49,16 +52,40 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "RULE")]
     pub(super) by: Option<By>,
 
-    /// The field whose hash selects the receiver, counted from 1
+    /// The fields whose hash selects the receiver: numbers from 1, or names of columns, as 2,5
     ///
-    /// Lines with equal keys go to the same receiver. If a line lacks the field, its key is empty.
-    #[arg(short, long, value_name = "FIELD",
-          value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
-    pub(super) key: Option<usize>,
+    /// Lines with equal keys go to the same receiver. If a line lacks a field, the field is empty.
+    #[arg(short, long, value_name = "FIELD", action = ArgAction::Set, value_delimiter = ',',
+          value_parser = Column::parse)]
+    key: Vec<Column>,
 
     /// The character between fields (`\t` is a tab) [default: any number of spaces and tabs]
-    #[arg(short, long, value_name = "C", requires = "key", value_parser = parse_delimiter)]
-    pub(super) delimiter: Option<String>,
+    #[arg(short, long, value_name = "C", requires = "fields", value_parser = parse_delimiter)]
+    delimiter: Option<String>,
+
+    /// Read CSV with quoted fields; without --delimiter, comma, semicolon, tab and | are recognized
+    #[arg(long)]
+    csv: bool,
+
+    /// Read tab-separated records with quoted fields
+    #[arg(long, conflicts_with = "delimiter")]
+    tsv: bool,
+
+    /// Repeat the first record in every output [default if --key names a column]
+    #[arg(long, requires = "table")]
+    header: bool,
+
+    /// Leave out the first N lines of each table, such as a title above the header
+    #[arg(long, value_name = "N", requires = "table")]
+    skip: Option<u64>,
+
+    /// Feed each receiver's lines to a shell command; {} is the receiver's number, from 1
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["out", "force"])]
+    pub(super) exec: Option<OsString>,
+
+    /// Feed the other commands to the end if one fails; its lines are dropped
+    #[arg(long, requires = "exec", conflicts_with = "out")]
+    pub(super) keep_going: bool,
 
     /// Directory for the outputs, receiver-0001.tsv and so on [default: standard output]
     #[arg(short, long, value_name = "DIR")]
@@ -68,11 +95,15 @@ pub(crate) struct Args {
     #[arg(short, long, requires = "out", action = ArgAction::SetTrue)]
     pub(super) force: bool,
 
-    /// How a line is written
-    #[arg(long, value_name = "FORMAT", default_value = "tsv")]
-    pub(super) format: Format,
+    /// How a line is written [default: plain with --exec, --csv and --tsv, otherwise tsv]
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<Format>,
 
-    /// Show only errors: no progress and no summary
+    /// Read the files one after the other, so that the same input gives the same outputs
+    #[arg(long)]
+    in_order: bool,
+
+    /// Show only errors: no progress, no warnings and no summary
     #[arg(short, long, action = ArgAction::SetTrue)]
     pub(super) quiet: bool,
 
@@ -98,18 +129,24 @@ Distribution (--by):
                stays the same.
   round-robin  The receivers take turns, over all files. Their line counts differ by at most one.
   broadcast    Every line goes to every receiver with one sequence number: all outputs are equal.
-               With more than one receiver it needs --out. The slowest output limits the speed.
+               With more than one receiver it needs --out or --exec. The slowest limits the speed.
 
 Output (--format):
-  tsv   Sequence number, file, line number and text, separated by tabs. The text comes last and is
-        unchanged. In a file name, tab, newline, return and backslash are \\t, \\n, \\r and \\\\.
-  json  {\"seq\":1,\"file\":\"a.log\",\"line\":1,\"text\":\"...\"}, one object per line.
-        A line that is not UTF-8 has \"base64\" instead of \"text\".
-        A file name that is not UTF-8 has \"file_base64\" instead of \"file\".
+  plain  The lines as they were, without a byte order mark. UTF-16 becomes UTF-8.
+  tsv    Sequence number, file, line number and text, separated by tabs. The text comes last and is
+         unchanged. In a file name, tab, newline, return and backslash are \\t, \\n, \\r and \\\\.
+  json   {\"seq\":1,\"file\":\"a.log\",\"line\":1,\"text\":\"...\"}, one object per line.
+         A line that is not UTF-8 has \"base64\" instead of \"text\".
+         A file name that is not UTF-8 has \"file_base64\" instead of \"file\".
 
   The sequence numbers are one order over all files. The lines of one file keep their order. Lines
-  of different files are in the order in which they were read, which differs from run to run.
+  of different files are in the order in which they were read; only --in-order fixes that.
   Sequence numbers rise in each output, also if several receivers share standard output.
+
+Commands (--exec):
+  /bin/sh runs COMMAND once for each receiver, with the lines on its standard input. {} and
+  $MAINSPRING_RECEIVER are the receiver's number, from 1 to $MAINSPRING_RECEIVERS. The standard
+  output of the commands is passed on in whole lines.
 
 Summary, at the end, on standard error:
   messages, bytes  lines in the receiver's output, and their length in the input files
@@ -118,22 +155,26 @@ Summary, at the end, on standard error:
   total            what was written; a broadcast counts each line once for each receiver
 
 Examples:
+  mainspring route -n 8 -k customer --csv -o parts orders.csv      CSV files, each with the header
+  mainspring route -n 4 -k 1 --exec './worker --shard {}' *.log    four processes
+  zcat old.gz | mainspring route -n 4 -k 2 --exec 'gzip > part-{}.gz'
   mainspring route a.log b.log                          number both files, to standard output
   mainspring route -n 4 --key 1 --out parts *.log       four files; equal first words share a file
-  mainspring route -n 2 -k 3 -d , -o parts users.csv    by the third column
+  mainspring route -n 2 -k 3,4 -d : -o parts users      by the third and fourth field
   mainspring route -n 3 --by broadcast -o copies *.log  three files, each with all lines
   mainspring route -n 4 -k 1 *.log > all.tsv            one file, with a summary for each of four
   tail -f app.log | mainspring route - --format json    each line as it arrives
 
 Exit codes:
   0    every line was written
-  1    a file cannot be read or written, or a line is longer than --max-line. The run stops there,
-       and the summary shows what is in the outputs. Or the written lines are not the lines that
-       were sent, which would be a bug in mainspring
+  1    a file cannot be read or written, an input is refused, or a command fails or ends early.
+       The run stops there, and the summary shows what is in the outputs. Or the written lines are
+       not the lines that were sent, which would be a bug in mainspring
   2    wrong usage
+  129  hung up (SIGHUP)
   130  interrupted (Ctrl-C)
-  143  terminated (SIGTERM). After either signal the lines that were already read are still written;
-       a second signal ends the run at once
+  143  terminated (SIGTERM). After each signal the lines that were already read are still written;
+       a second Ctrl-C or SIGTERM ends the run at once
   141  the reader of standard output has closed it, as `head` does. There is no summary, because it
        is not known how much the reader took";
 
@@ -146,39 +187,99 @@ pub(super) struct MemoryPlan {
     pub(super) chunk: usize,
     /// Bytes of all buffers that the pool lends.
     pub(super) pool: usize,
-    /// Slots of one lane.
-    pub(super) lane: usize,
     /// Bytes of an output's write buffer.
     pub(super) write_buffer: usize,
 }
 
 impl Args {
-    pub(super) fn rule(&self) -> Result<Rule, Error> {
-        let key = self.key.map(|field| KeyField { field, delimiter: self.delimiter.clone() });
-        let rule = Rule::new(self.by, key)?;
-        if matches!(rule, Rule::Broadcast) && self.shares_stdout() {
-            return Err(Error::BroadcastWithoutOut { receivers: self.receivers });
+    /// The inputs. A bare `mainspring route`, or one at a terminal, is a question and must not wait for lines.
+    pub(super) fn paths(&self) -> Result<Vec<PathBuf>, Error> {
+        let has_option = std::env::args_os().skip(2).any(|argument| argument != "--");
+        match self.files[..] {
+            [] if has_option && !io::stdin().is_terminal() => Ok(vec!["-".into()]),
+            [] => Err(Error::NoInput),
+            _ => Ok(self.files.clone()),
         }
-        Ok(rule)
     }
 
-    /// Whether several receivers write to standard output.
-    pub(super) fn shares_stdout(&self) -> bool {
-        self.out.is_none() && self.receivers > 1
+    pub(super) fn splitter(&self, warnings: Warnings) -> Result<Splitter, Error> {
+        let rule = Rule::new(self.by, (!self.key.is_empty()).then(|| self.key.clone()))?;
+        if matches!(rule, Rule::Broadcast) && self.outputs() < self.receivers {
+            return Err(Error::BroadcastWithoutOut { receivers: self.receivers });
+        }
+        let syntax = if self.csv || self.tsv {
+            Syntax::Table(Table::new(self.table_options()?, warnings.clone()))
+        } else {
+            Syntax::Lines(self.key.iter().map(|it| self.key_field(it)).collect::<Result<_, _>>()?)
+        };
+        let (selector, max_line) = (Selector::new(rule, self.receivers), self.max_line as usize);
+        Ok(Splitter { syntax, selector, max_line, needs_text: self.needs_text(), warnings })
+    }
+
+    fn key_field(&self, column: &Column) -> Result<KeyField, Error> {
+        match column.number() {
+            Some(field) => Ok(KeyField { field, delimiter: self.delimiter.clone() }),
+            None => Err(Error::NameWithoutTable { column: column.to_string() }),
+        }
+    }
+
+    fn table_options(&self) -> Result<TableOptions, Error> {
+        let separator = match self.delimiter.as_deref().map(str::as_bytes) {
+            None => self.tsv.then_some(b'\t'),
+            Some(&[byte]) if !matches!(byte, b'"' | b'\r') => Some(byte),
+            Some(_) => return Err(Error::TableDelimiter),
+        };
+        let (has_header, skip) = (self.has_header(), self.skip.unwrap_or(0));
+        Ok(TableOptions { separator, has_header, skip, key: self.key.clone() })
+    }
+
+    pub(super) fn has_header(&self) -> bool {
+        self.header || self.key.iter().any(|column| column.number().is_none())
+    }
+
+    /// Whether an input that is not text is refused.
+    pub(super) fn needs_text(&self) -> bool {
+        self.csv || self.tsv || self.exec.is_some() || self.format == Some(Format::Plain)
+    }
+
+    pub(super) fn format(&self) -> Format {
+        let default = if self.needs_text() { Format::Plain } else { Format::Tsv };
+        self.format.unwrap_or(default)
+    }
+
+    /// The extension of the output files. `output/directory.rs` knows an earlier run by these.
+    pub(super) fn extension(&self) -> &'static str {
+        match self.format() {
+            Format::Json => "jsonl",
+            Format::Plain if self.csv => "csv",
+            Format::Plain if !self.tsv => "txt",
+            Format::Plain | Format::Tsv => "tsv",
+        }
+    }
+
+    /// Standard output is one output for all receivers.
+    fn outputs(&self) -> usize {
+        if self.out.is_some() || self.exec.is_some() { self.receivers } else { 1 }
+    }
+
+    pub(super) fn writer_threads(&self) -> usize {
+        // The reader has one core.
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let for_files = (cores - 1).clamp(1, FILE_THREADS_MAX);
+        self.outputs().min(if self.exec.is_some() { COMMAND_THREADS_MAX } else { for_files })
     }
 
     /// Each open input may keep a partial line of up to one chunk. At most half of `--memory` is for these, and the
     /// pool lends the rest. If `--memory` is very small, fewer inputs are open than `--open` allows.
     pub(super) fn memory_plan(&self) -> MemoryPlan {
         let memory = self.memory as usize;
-        let open_inputs = self.open.min(self.files.len()).min(memory / (2 * CHUNK_MIN)).max(1);
+        let open = if self.in_order { 1 } else { self.open };
+        let open_inputs = open.min(self.files.len()).min(memory / (2 * CHUNK_MIN)).max(1);
         let chunk = (memory / (2 * open_inputs)).clamp(CHUNK_MIN, CHUNK_MAX);
         let pool = memory - open_inputs * chunk;
-        let slots = (SLOTS / (open_inputs * self.receivers)).clamp(LANE_MIN, LANE_MAX);
-        let lane = 1 << slots.ilog2();
-        let outputs = if self.shares_stdout() { 1 } else { self.receivers };
-        let write_buffer = (WRITE_BUFFERS / outputs).clamp(WRITE_BUFFER_MIN, WRITE_BUFFER_MAX);
-        MemoryPlan { open_inputs, chunk, pool, lane, write_buffer }
+        let largest = if self.exec.is_some() { COMMAND_BUFFER } else { WRITE_BUFFER_MAX };
+        let write_buffer = largest.min(1 << (WRITE_BUFFERS / self.outputs()).ilog2());
+        MemoryPlan { open_inputs, chunk, pool, write_buffer }
     }
 }
 

@@ -1,29 +1,27 @@
 //! The memory in which lines travel: a pool of buffers with a limit in bytes.
 //!
 //! ```text
-//!  BufferPool ──take()──▶ Buffer ──filled──▶ Chunk ◀─┬─ Line ──▶ receiver 1 ─┐ dropping the last line
-//!   ▲                   (the sender reads)           └─ Line ──▶ receiver 2 ─┤ returns the buffer
-//!   └────────────────────────────────────────────────────────────────────────┘
+//!  BufferPool ──take()──▶ Buffer ──filled──▶ Chunk ──▶ writer threads ─┐ dropping the chunk
+//!   ▲                                                                  │ returns the buffer
+//!   └──────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The pool lends no more than its limit. The sender waits until enough bytes have come back. It is the only thread
+//! The pool lends no more than its limit. The reader waits until enough bytes have come back. It is the only thread
 //! that takes buffers, so the capacity that it has found stays free.
 //!
-//! *That wait always ends.* The sender holds only the buffer that it fills; it has sent every line of every other
-//! chunk. Receivers get these lines without the sender's help, and need no buffer to write them. So all other buffers
-//! come back. A broadcast is the exception: there the sender has to drop what the receivers have passed (see
+//! *That wait always ends.* The reader holds only the buffer that it fills; it has sent every line of every other
+//! chunk. The writer threads need no buffer to write them. So all other buffers come back (see
 //! `distribute/distributor.rs`). A line that is larger than the limit is read when no other buffer is out.
 //!
 //! The pool keeps buffers of the usual size, and reuses the one that came back last: it is still in the cache, and its
 //! pages are mapped. Lent and kept buffers together stay within the limit.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Lends buffers up to a limit of bytes.
 #[derive(Debug)]
 pub(super) struct BufferPool {
     state: Mutex<PoolState>,
-    returned: Condvar,
     /// In bytes.
     limit: usize,
     buffer_size: usize,
@@ -37,7 +35,7 @@ struct PoolState {
     kept: Vec<Vec<u8>>,
 }
 
-/// A buffer that the sender reads into.
+/// A buffer that the reader reads into.
 #[derive(Debug)]
 pub(super) struct Buffer {
     /// Initialized in its whole length, so that `read` can take any part of it.
@@ -47,10 +45,10 @@ pub(super) struct Buffer {
     pool: Arc<BufferPool>,
 }
 
-/// Bytes that the sender is going to take from the pool.
+/// Bytes that the reader is going to take from the pool.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BufferRequest {
-    /// What the sender holds already.
+    /// What the reader holds already.
     held: usize,
     additional: usize,
 }
@@ -59,7 +57,7 @@ impl BufferPool {
     /// Lends buffers of `buffer_size` bytes, up to `limit` bytes together, but at least one.
     pub(super) fn new(limit: usize, buffer_size: usize) -> Arc<Self> {
         let state = Mutex::new(PoolState { lent: 0, kept: Vec::new() });
-        Arc::new(Self { state, returned: Condvar::new(), limit, buffer_size })
+        Arc::new(Self { state, limit, buffer_size })
     }
 
     /// Takes a buffer of the usual size. The caller has waited for the capacity.
@@ -86,14 +84,6 @@ impl BufferPool {
         self.lock().has_capacity(request, self.limit)
     }
 
-    /// Blocks until enough buffers have come back.
-    pub(super) fn wait_for_capacity(&self, request: BufferRequest) {
-        let mut state = self.lock();
-        while !state.has_capacity(request, self.limit) {
-            state = self.returned.wait(state).unwrap_or_else(PoisonError::into_inner);
-        }
-    }
-
     /// Frees kept buffers that exceed the limit.
     fn trim(&self, mut state: MutexGuard<'_, PoolState>) {
         let free = self.limit.saturating_sub(state.lent) / self.buffer_size;
@@ -109,8 +99,6 @@ impl BufferPool {
         if bytes.len() == self.buffer_size {
             state.kept.push(bytes);
         }
-        drop(state);
-        self.returned.notify_one();
     }
 
     fn lock(&self) -> MutexGuard<'_, PoolState> {
@@ -133,9 +121,10 @@ impl Buffer {
         self.filled += bytes.len();
     }
 
-    /// Where the next bytes of the file go: at most one read of the usual size.
+    /// Where the next bytes of the file go: at most one read of the usual size, and half of it in a long line.
     pub(super) fn unfilled(&mut self) -> &mut [u8] {
-        let end = self.bytes.len().min(self.filled + self.pool.buffer_size);
+        let usual = self.pool.buffer_size;
+        let end = self.bytes.len().min(usual.max(self.filled + usual / 2));
         &mut self.bytes[self.filled..end]
     }
 
@@ -165,11 +154,6 @@ impl Buffer {
         self.pool.trim(state);
         self.bytes.reserve_exact(additional);
         self.bytes.resize(held + additional, 0);
-    }
-
-    /// Keeps the first `len` of the filled bytes.
-    pub(super) fn truncate(&mut self, len: usize) {
-        self.filled = len;
     }
 }
 

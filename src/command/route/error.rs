@@ -5,7 +5,9 @@
 
 use std::fmt;
 use std::io;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
+use std::process::ExitStatus;
 
 use mainspring::Seq;
 
@@ -21,6 +23,30 @@ pub(crate) enum Error {
     BroadcastWithoutOut { receivers: usize },
     /// `-` is given more than once, but there is only one standard input.
     StdinTwice,
+    /// No file is given, and standard input does not stand in.
+    NoInput,
+    /// `--key` names a column, but the input is no table.
+    NameWithoutTable { column: String },
+    /// A `--delimiter` that cannot separate the fields of a table.
+    TableDelimiter,
+    /// The run needs more open files than the system allows.
+    FileLimit { needed: u64, limit: u64 },
+    /// The process was started without standard output.
+    ClosedStdout,
+    /// An input that is no lines of text.
+    NotText { name: String, why: &'static str },
+    /// A column of the key that the header lacks.
+    NoColumn { name: String, column: String, header: Excerpt },
+    /// A column of the key whose name the header has several times.
+    ColumnTwice { name: String, column: String, header: Excerpt },
+    /// A header that differs from that of the input `first`.
+    OtherHeader { name: String, header: Excerpt, first: String, expected: Excerpt },
+    /// A quote that opens a field which no quote ends.
+    Quote { name: String, line: u64 },
+    /// The command of the receiver with this number.
+    Command { receiver: usize, failure: CommandFailure },
+    /// The reader has stopped for an output, whose own error has the message.
+    OutputFailed,
     /// An input that cannot be opened.
     Open { name: String, source: io::Error },
     /// An input that is a directory.
@@ -34,14 +60,14 @@ pub(crate) enum Error {
     /// An input that cannot be read further.
     Read { name: String, source: io::Error },
     /// A line that is longer than `--max-line`.
-    LineTooLong { name: String, line: u64, limit: u64 },
+    LineTooLong { name: String, line: u64, limit: u64, is_table: bool },
     /// An output that cannot be written, mostly because the disk is full.
     Write { name: String, source: io::Error },
     /// The reader of standard output has closed it.
     ClosedPipe { quiet: bool },
-    /// SIGINT or SIGTERM.
+    /// SIGINT, SIGTERM or SIGHUP.
     Signal(Signal),
-    /// The system refused a thread, a pair of sockets or a signal handler.
+    /// The system refused a thread, a process, a pair of sockets or a signal handler.
     System { what: &'static str, source: io::Error },
     /// The engine refused a receiver or sender, or ended before the run did.
     Engine(String),
@@ -49,12 +75,88 @@ pub(crate) enum Error {
     LineCount { name: String, sent: u64, messages: u64, last: Seq },
 }
 
+/// How a command of `--exec` has failed.
+#[derive(Debug)]
+pub(crate) enum CommandFailure {
+    Status(ExitStatus),
+    /// It reported success, but left lines unread.
+    EndedEarly,
+    /// It printed a line that is longer than `--max-line`.
+    LineTooLong,
+    /// Standard output has failed, and has an error of its own.
+    OutputLost,
+    Io(io::Error),
+}
+
+/// The start of a line, for a message. Control characters are escaped, so that an input cannot steer the terminal.
+#[derive(Debug)]
+pub(crate) struct Excerpt(Box<str>);
+
+impl Excerpt {
+    const BYTES_MAX: usize = 200;
+
+    pub(super) fn of(line: &[u8]) -> Self {
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let start = String::from_utf8_lossy(&line[..line.len().min(Self::BYTES_MAX)]);
+        let more = if line.len() > Self::BYTES_MAX { "…" } else { "" };
+        Self(format!("`{}{more}`", printable(&start)).into())
+    }
+}
+
+/// Escapes the control characters in `text`.
+pub(super) fn printable(text: &str) -> String {
+    let show = |c: char| if c.is_control() { c.escape_debug().collect() } else { c.to_string() };
+    text.chars().map(show).collect()
+}
+
+impl fmt::Display for Excerpt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl From<io::Error> for CommandFailure {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+impl fmt::Display for CommandFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status(status) => match (status.code(), status.signal()) {
+                (Some(code), _) => write!(f, "failed with exit code {code}"),
+                (None, signal) => write!(f, "was ended by signal {}", signal.unwrap_or(0)),
+            },
+            Self::EndedEarly => write!(f, "ended early, lines unread"),
+            Self::LineTooLong => write!(f, "printed a line over --max-line"),
+            Self::OutputLost => write!(f, "lost its output"),
+            Self::Io(error) => write!(f, "cannot be watched: {error}"),
+        }
+    }
+}
+
 impl Error {
+    pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> Self {
+        move |source| Self::System { what, source }
+    }
+
+    /// The error for a failed write to standard output.
+    pub(super) fn of_stdout(source: io::Error, quiet: bool) -> Self {
+        match source.kind() {
+            io::ErrorKind::BrokenPipe => Self::ClosedPipe { quiet },
+            _ => Self::Write { name: "standard output".to_owned(), source },
+        }
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::HashWithoutKey
             | Self::KeyWithoutHash { .. }
             | Self::BroadcastWithoutOut { .. }
+            | Self::NoInput
+            | Self::NameWithoutTable { .. }
+            | Self::TableDelimiter
             | Self::StdinTwice => 2,
             Self::ClosedPipe { .. } => 141,
             Self::Signal(signal) => signal.exit_code(),
@@ -62,9 +164,14 @@ impl Error {
         }
     }
 
-    /// Whether no message is printed: with `--quiet`, a closed standard output is no news.
+    /// Whether no message is printed: another error has the cause, or `--quiet` makes a closed pipe no news.
     pub(crate) fn is_silent(&self) -> bool {
-        matches!(self, Self::ClosedPipe { quiet: true })
+        matches!(
+            self,
+            Self::ClosedPipe { quiet: true }
+                | Self::OutputFailed
+                | Self::Command { failure: CommandFailure::OutputLost, .. }
+        )
     }
 }
 
@@ -84,7 +191,51 @@ impl fmt::Display for Error {
                  give --out DIR, or leave --receivers at 1"
             ),
             Self::StdinTwice => write!(f, "standard input (-) is given more than once"),
-            Self::Open { name, source } if is_out_of_files(source) => {
+            Self::NoInput => write!(
+                f,
+                "no input: give a FILE, or - for standard input; `mainspring route --help` has \
+                 examples"
+            ),
+            Self::NameWithoutTable { column } => write!(
+                f,
+                "--key {column} names a column: give --csv or --tsv, or the number of a field"
+            ),
+            Self::TableDelimiter => write!(
+                f,
+                "the --delimiter of a table is one ASCII character, and no quote or line end"
+            ),
+            Self::FileLimit { needed, limit } => write!(
+                f,
+                "the run needs {needed} open files, and the limit is {limit}: give fewer \
+                 --receivers or a smaller --open, or raise `ulimit -n`"
+            ),
+            Self::ClosedStdout => write!(f, "standard output is closed"),
+            Self::NotText { name, why } => write!(f, "{name}: is not text in lines; {why}"),
+            Self::NoColumn { name, column, header } => write!(
+                f,
+                "{name}: no column {column} in the header {header}: check --key and --delimiter, \
+                 or give --skip N for N lines above the header"
+            ),
+            Self::ColumnTwice { name, column, header } => write!(
+                f,
+                "{name}: several columns are called {column} in the header {header}: give the \
+                 number of one, with --header"
+            ),
+            Self::OtherHeader { name, header, first, expected } => {
+                write!(f, "{name}: the header {header} differs from {expected} of {first}")
+            }
+            Self::Quote { name, line } => write!(
+                f,
+                "{name}: line {line}: a quote opens a field, and no quote ends it. If quotes are \
+                 ordinary text here, give --delimiter instead of --csv or --tsv"
+            ),
+            Self::Command { receiver, failure } => {
+                write!(f, "receiver {receiver}: the command {failure}")
+            }
+            Self::OutputFailed => write!(f, "an output has failed"),
+            Self::Open { name, source } | Self::Read { name, source }
+                if is_out_of_files(source) =>
+            {
                 write!(f, "{name}: {source}: give a smaller --open, or raise `ulimit -n`")
             }
             Self::Open { name, source } | Self::Read { name, source } => {
@@ -102,8 +253,9 @@ impl fmt::Display for Error {
                 first.display()
             ),
             Self::Prepare { path, source } => write!(f, "{}: {source}", path.display()),
-            Self::LineTooLong { name, line, limit } => {
-                write!(f, "{name}: line {line} is longer than --max-line, {limit} bytes")
+            Self::LineTooLong { name, line, limit, is_table } => {
+                let hint = if *is_table { "; a closing quote may be missing" } else { "" };
+                write!(f, "{name}: line {line} is longer than --max-line, {limit} bytes{hint}")
             }
             Self::Write { name, source } => write!(f, "{name}: {source}"),
             Self::ClosedPipe { .. } => write!(f, "standard output: closed by its reader"),

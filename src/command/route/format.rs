@@ -1,10 +1,10 @@
-//! The output formats: how a line is written as `seq, file, line number, text`.
+//! The output formats: a line as it was, or as `seq, file, line number, text`.
 //!
 //! *TSV* writes the text last and unchanged, with any bytes, tabs too. Only the file name is escaped (`\t`, `\n`, `\r`,
 //! `\\`), so the first three tabs always separate the columns.
 //!
 //! *JSON* writes one object a line. A JSON string holds only UTF-8. So a line that is not UTF-8 has `base64` instead of
-//! `text`, and such a file name has `file_base64` instead of `file`.
+//! `text`, and such a file name has `file_base64` instead of `file`. The CR of a CRLF is left out.
 //!
 //! The file's column is the same for all lines of a file and is made once.
 
@@ -24,17 +24,11 @@ pub(crate) enum Format {
     Tsv,
     /// One JSON object per line
     Json,
+    /// The lines as they were
+    Plain,
 }
 
 impl Format {
-    /// The extension of output files.
-    pub(super) fn extension(self) -> &'static str {
-        match self {
-            Self::Tsv => "tsv",
-            Self::Json => "jsonl",
-        }
-    }
-
     /// What stands between the sequence number and the line number of each line of `file`.
     pub(super) fn file_column(self, file: &OsStr) -> Vec<u8> {
         let mut column = Vec::new();
@@ -62,34 +56,40 @@ impl Format {
                 }
                 column.extend(b"\",\"line\":");
             }
+            Self::Plain => {}
         }
         column
     }
 
     /// Passes `line` to `put`, piece by piece.
-    pub(super) fn write(self, seq: Seq, line: &Line, put: &mut impl FnMut(&[u8])) {
+    #[inline]
+    pub(super) fn write(self, seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
         match self {
             Self::Tsv => write_tsv(seq, line, put),
             Self::Json => write_json(seq, line, put),
+            Self::Plain => {
+                put(line.text);
+                put(b"\n");
+            }
         }
     }
 }
 
-fn write_tsv(seq: Seq, line: &Line, put: &mut impl FnMut(&[u8])) {
+fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
     write_number(seq.get(), put);
-    put(&line.source().column);
-    write_number(line.number(), put);
+    put(&line.source.column);
+    write_number(line.number, put);
     put(b"\t");
-    put(line.text());
+    put(line.text);
     put(b"\n");
 }
 
-fn write_json(seq: Seq, line: &Line, put: &mut impl FnMut(&[u8])) {
+fn write_json(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
     put(b"{\"seq\":");
     write_number(seq.get(), put);
-    put(&line.source().column);
-    write_number(line.number(), put);
+    put(&line.source.column);
+    write_number(line.number, put);
     put(b",");
-    write_text(line.text(), put);
+    write_text(line.text.strip_suffix(b"\r").unwrap_or(line.text), put);
     put(b"}\n");
 }

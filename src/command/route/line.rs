@@ -1,7 +1,7 @@
-//! The message of a run: one line of a file.
+//! The message of a run: one line of a file, or one record of a table.
 //!
-//! A [`Line`] is a range in a [`Chunk`], which all lines of that part of the file share. So a message has 24 bytes, and
-//! its text is copied only when a receiver writes it.
+//! A [`Message`] has a [`Span`] in a [`Chunk`], so the text is copied only when it is written. Every writer thread sees
+//! every message, in order. So only the first message of a chunk carries the chunk, and no line counts a reference.
 
 use std::sync::Arc;
 
@@ -16,66 +16,50 @@ pub(super) struct SourceFile {
     pub(super) column: Vec<u8>,
 }
 
-/// Some complete lines of one file.
+/// Adjacent lines of one file.
 #[derive(Debug)]
 pub(super) struct Chunk {
-    buffer: Buffer,
-    source: Arc<SourceFile>,
-    /// The line number of the first one, counted from 1.
-    first_line: u64,
+    pub(super) buffer: Buffer,
+    pub(super) source: Arc<SourceFile>,
+    /// The number of its messages.
+    pub(super) lines: usize,
+}
+
+/// Where a line is in its chunk, and where it goes. `--max-line` keeps chunks far below 4 GiB.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Span {
+    pub(super) start: u32,
+    pub(super) end: u32,
+    /// The line number in the file.
+    pub(super) number: u64,
+    /// The index of the receiver. `None` stands for all receivers.
+    pub(super) receiver: Option<u32>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Line {
-    chunk: Arc<Chunk>,
-    start: u32,
-    end: u32,
-    /// Its place in the chunk, counted from 0.
-    index: u32,
+pub(super) struct Message {
+    /// The chunk that begins with this line.
+    pub(super) chunk: Option<Arc<Chunk>>,
+    pub(super) span: Span,
+}
+
+/// A line as an output needs it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Line<'a> {
+    pub(super) source: &'a SourceFile,
+    /// Counted from 1.
+    pub(super) number: u64,
+    /// Without the line feed, but with the CR of a CRLF.
+    pub(super) text: &'a [u8],
+    /// The last line of a file may have no line end.
+    pub(super) has_line_end: bool,
 }
 
 impl Chunk {
-    /// The first `len` bytes of `buffer` are complete lines.
-    pub(super) fn new(
-        mut buffer: Buffer,
-        len: usize,
-        source: &Arc<SourceFile>,
-        first_line: u64,
-    ) -> Arc<Self> {
-        buffer.truncate(len);
-        Arc::new(Self { buffer, source: Arc::clone(source), first_line })
-    }
-
-    pub(super) fn bytes(&self) -> &[u8] {
-        self.buffer.filled()
-    }
-
-    /// The line in `start..end`, with its place in the chunk, counted from 0.
-    pub(super) fn line(self: &Arc<Self>, start: usize, end: usize, index: usize) -> Line {
-        // `--max-line` keeps buffers far below 4 GiB.
-        let [start, end, index] = [start, end, index].map(|place| place as u32);
-        Line { chunk: Arc::clone(self), start, end, index }
-    }
-}
-
-impl Line {
-    /// Its bytes, without the line end.
-    pub(super) fn text(&self) -> &[u8] {
-        &self.chunk.bytes()[self.start as usize..self.end as usize]
-    }
-
-    /// Its line number in the file, counted from 1.
-    pub(super) fn number(&self) -> u64 {
-        self.chunk.first_line + u64::from(self.index)
-    }
-
-    pub(super) fn source(&self) -> &SourceFile {
-        &self.chunk.source
-    }
-
-    /// The length in the file, with the line end. The last line of a file may have none.
-    pub(super) fn len_in_file(&self) -> u64 {
-        let line_end = usize::from((self.end as usize) < self.chunk.bytes().len());
-        (self.text().len() + line_end) as u64
+    #[inline]
+    pub(super) fn line(&self, span: Span) -> Line<'_> {
+        let (bytes, end) = (self.buffer.filled(), span.end as usize);
+        let text = &bytes[span.start as usize..end];
+        Line { source: &self.source, number: span.number, text, has_line_end: end < bytes.len() }
     }
 }

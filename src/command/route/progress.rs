@@ -1,7 +1,7 @@
 //! The progress bar: bytes, messages per second, and the clock.
 //!
 //! Only the bytes are counted for it. Sequence numbers are dense, so the engine's clock is the number of messages. The
-//! sender counts the bytes in a second bar, which is never drawn: so it never waits for the terminal. The main thread
+//! reader counts the bytes in a second bar, which is never drawn: so it never waits for the terminal. Another thread
 //! copies that count to the visible bar.
 
 use std::io::{self, IsTerminal};
@@ -10,6 +10,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use mainspring::Clock;
+
+use super::args::Args;
+use super::output::is_stdout_a_pipe;
+use super::warning::Warnings;
 
 /// The time between two updates.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,40 +24,48 @@ const RATE_WINDOW: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct ProgressDisplay {
     bar: ProgressBar,
-    /// Never drawn: the sender counts here.
+    /// Never drawn: the reader counts here.
     bytes_read: ProgressBar,
     clock: Clock,
     /// Where the current measurement of the rate began: the time and the clock.
     since: (Instant, u64),
     rate: f64,
+    quiet: bool,
 }
 
 impl ProgressDisplay {
-    /// `bytes` is the size of all inputs, if known. The bar is hidden if standard error is not a terminal, or if the
-    /// lines themselves go to a terminal.
-    pub(super) fn new(quiet: bool, to_stdout: bool, bytes: Option<u64>, clock: Clock) -> Self {
-        let is_visible =
-            !quiet && io::stderr().is_terminal() && !(to_stdout && io::stdout().is_terminal());
+    /// `bytes` is the size of all inputs, if known. The bar is hidden if standard error is not a terminal, or if
+    /// other text may appear there: the lines, or the output of a pipeline or of the commands.
+    pub(super) fn new(args: &Args, bytes: Option<u64>, clock: Clock) -> Self {
+        let is_shared = is_stdout_a_pipe()
+            || args.exec.is_some()
+            || (args.out.is_none() && io::stdout().is_terminal());
+        let is_visible = !args.quiet && io::stderr().is_terminal() && !is_shared;
         let bar = if is_visible { bar(bytes) } else { ProgressBar::hidden() };
         let since = (Instant::now(), 0);
-        Self { bar, bytes_read: ProgressBar::hidden(), clock, since, rate: 0.0 }
+        Self { bar, bytes_read: ProgressBar::hidden(), clock, since, rate: 0.0, quiet: args.quiet }
     }
 
-    /// Waits for the end of the run. Returns earlier if the bar needs an update.
-    pub(super) fn wait(&self, ended: &mpsc::Receiver<()>) -> Result<(), RecvTimeoutError> {
-        if self.bar.is_hidden() {
-            ended.recv().map_err(|_| RecvTimeoutError::Disconnected)
-        } else {
-            ended.recv_timeout(UPDATE_INTERVAL)
+    /// Updates the bar until `ended` closes, and then removes it.
+    pub(super) fn show_until(mut self, ended: &mpsc::Receiver<()>) {
+        while !self.bar.is_hidden()
+            && ended.recv_timeout(UPDATE_INTERVAL) == Err(RecvTimeoutError::Timeout)
+        {
+            self.update();
         }
+        self.bar.finish_and_clear();
     }
 
-    /// The counter for the sender.
-    pub(super) fn bytes_read(&self) -> ProgressBar {
+    pub(super) fn warnings(&self) -> Warnings {
+        Warnings((!self.quiet).then(|| self.bar.clone()))
+    }
+
+    /// The counter for the reader.
+    pub(super) fn counter(&self) -> ProgressBar {
         self.bytes_read.clone()
     }
 
-    pub(super) fn update(&mut self) {
+    fn update(&mut self) {
         let (then, before) = self.since;
         let (now, seq) = (Instant::now(), self.clock.now().get());
         let passed = now.duration_since(then);
@@ -65,10 +77,6 @@ impl ProgressDisplay {
         }
         self.bar.set_message(format!("{:.0} messages/s, clock {seq}", self.rate));
         self.bar.set_position(self.bytes_read.position());
-    }
-
-    pub(super) fn finish(self) {
-        self.bar.finish_and_clear();
     }
 }
 

@@ -1,15 +1,15 @@
-//! Ends a run early, and lets the sender wait for inputs.
+//! Ends a run early, and lets the reader wait for inputs.
 //!
 //! ```text
 //!  Ctrl-C   ──▶ socket ─┐
-//!  SIGTERM  ──▶ socket ─┼─ poll ──▶ the sender: the only place where a run stops
+//!  TERM, HUP ─▶ socket ─┼─ poll ──▶ the reader: the only place where a run stops
 //!  a failed output ─────┤
 //!  inputs that may block┘
 //! ```
 //!
 //! A signal handler may do next to nothing, and a thread that blocks in `read` notices no flag. So each reason to stop
-//! is a socket that becomes readable. The sender polls these sockets together with the inputs that may block, before it
-//! reads any of them. When the sender stops, its outboxes close, and that wakes the receivers.
+//! is a socket that becomes readable. The reader polls these sockets together with the inputs that may block, before it
+//! reads any of them. When the reader stops, its broadcaster closes, and that wakes the writer threads.
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -17,23 +17,17 @@ use std::os::unix::net::UnixStream;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use super::error::Error;
 use crate::command::signal::Signal;
 
-/// Why the sender has to stop.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum StopReason {
-    Signal(Signal),
-    /// An output failed. The report of its receiver has the error.
-    OutputFailed,
-}
-
-/// Polls the reasons to stop, together with inputs. The sender has it.
+/// Polls the reasons to stop, together with inputs. The reader has it.
 #[derive(Debug)]
 pub(super) struct StopListener {
-    reasons: [(StopReason, UnixStream); 3],
+    signals: Vec<(Signal, UnixStream)>,
+    output_failed: UnixStream,
 }
 
-/// Tells the sender that an output has failed. The receivers share it.
+/// Tells the reader that an output has failed. The outputs share it.
 #[derive(Debug)]
 pub(super) struct StopNotifier(UnixStream);
 
@@ -47,23 +41,35 @@ pub(super) enum Blocking {
 impl StopListener {
     /// Installs the signal handlers: from now on the first signal no longer ends the process.
     pub(super) fn new() -> io::Result<(Self, StopNotifier)> {
-        let (failed, notifier) = UnixStream::pair()?;
+        let (output_failed, notifier) = UnixStream::pair()?;
         notifier.set_nonblocking(true)?;
-        let reasons = [
-            (StopReason::Signal(Signal::Interrupt), Signal::Interrupt.catch()?),
-            (StopReason::Signal(Signal::Terminate), Signal::Terminate.catch()?),
-            (StopReason::OutputFailed, failed),
-        ];
-        Ok((Self { reasons }, StopNotifier(notifier)))
+        // `nohup` and a shell's `&` protect a process by letting it ignore these two.
+        let heeded = [Signal::Interrupt, Signal::Hangup].into_iter().filter(|it| !it.is_ignored());
+        let signals = heeded.chain([Signal::Terminate]).map(|signal| Ok((signal, signal.catch()?)));
+        let signals = signals.collect::<io::Result<_>>()?;
+        Ok((Self { signals, output_failed }, StopNotifier(notifier)))
     }
 
-    /// Returns for each of `inputs` whether a read would return at once. A reason to stop takes precedence.
+    /// Returns a signal that has arrived.
+    pub(super) fn signal(&self) -> Option<Signal> {
+        match self.poll(std::iter::empty(), Blocking::No) {
+            Err(Error::Signal(signal)) => Some(signal),
+            _ => None,
+        }
+    }
+
+    /// Returns the index of the first of `inputs` whose read would return at once. A reason to stop takes precedence.
     pub(super) fn poll<'a>(
         &'a self,
         inputs: impl Iterator<Item = BorrowedFd<'a>>,
         blocking: Blocking,
-    ) -> Result<io::Result<Vec<bool>>, StopReason> {
-        let stops = self.reasons.iter().map(|(_, stream)| stream.as_fd());
+    ) -> Result<Option<usize>, Error> {
+        let stops = self
+            .signals
+            .iter()
+            .map(|(_, socket)| socket)
+            .chain([&self.output_failed])
+            .map(AsFd::as_fd);
         let mut fds: Vec<PollFd<'_>> =
             stops.chain(inputs).map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         let timeout = match blocking {
@@ -75,23 +81,26 @@ impl StopListener {
                 Ok(_) => break,
                 // The signal has made its socket readable: poll again.
                 Err(rustix::io::Errno::INTR) => {}
-                Err(error) => return Ok(Err(error.into())),
+                Err(error) => return Err(Error::system("waiting for input")(error.into())),
             }
         }
         // Any event counts, errors too: the next read returns at once and reports them.
         let mut ready = fds.iter().map(|fd| !fd.revents().is_empty());
-        for (reason, _) in &self.reasons {
+        for (signal, _) in &self.signals {
             if ready.next() == Some(true) {
-                return Err(*reason);
+                return Err(Error::Signal(*signal));
             }
         }
-        Ok(Ok(ready.collect()))
+        if ready.next() == Some(true) {
+            return Err(Error::OutputFailed);
+        }
+        Ok(ready.position(|is_ready| is_ready))
     }
 }
 
 impl StopNotifier {
     pub(super) fn notify(&self) {
-        // The write fails if the socket is full of earlier notifications, or if the sender has ended. Neither needs
+        // The write fails if the socket is full of earlier notifications, or if the reader has ended. Neither needs
         // another one.
         (&self.0).write_all(&[1]).ok();
     }

@@ -169,3 +169,35 @@ fn a_rule_that_does_not_fit_the_key_is_wrong_usage() {
         }
     }
 }
+
+#[test]
+fn each_of_a_thousand_receivers_has_its_lines_in_order() {
+    let workspace = Workspace::new();
+    workspace.write("a", lines("a", 50_000));
+    let run = workspace.shell("ulimit -Sn 64; route -n 1000 -k 2 -o out a").succeeds();
+    let rows = workspace.rows("out");
+    assert_eq!((rows.len(), summary_in(&run.stderr).len()), (50_000, 1001));
+    assert_dense(&rows);
+    assert_in_order(&rows);
+    assert!(workspace.texts("out").iter().all(|text| !text.is_empty()));
+}
+
+#[test]
+fn in_order_numbers_the_lines_in_the_order_of_the_arguments() {
+    let workspace = Workspace::new();
+    let [a, b, c] = ["a", "b", "c"].map(|file| {
+        workspace.write(file, lines(file, 5000));
+        lines(file, 5000)
+    });
+    let run = workspace.shell("gzip c; cat a | route --in-order --format plain -n 3 c.gz - b");
+    assert!(run.succeeds().stdout == (c + &a + &b).as_bytes());
+}
+
+#[test]
+fn a_key_that_no_line_has_is_reported_with_the_first_line() {
+    let workspace = Workspace::new();
+    workspace.write("a", "id;customer\x1b[2J\n1;anna\n");
+    let run = workspace.shell("route -d , -n 4 -k 2 a");
+    run.warns("no line has a value in field 2").warns("`id;customer\\u{1b}[2J`");
+    assert!(workspace.shell("route -q -d , -k 2 a").succeeds().stderr.is_empty());
+}

@@ -5,7 +5,9 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::{Arc, Once};
 
+use signal_hook::consts::{SIGHUP, SIGINT};
 use tempfile::TempDir;
 
 /// A line of an output.
@@ -24,6 +26,14 @@ pub(crate) struct Workspace(TempDir);
 
 impl Workspace {
     pub(crate) fn new() -> Self {
+        // Under `nohup` or `&` the command would inherit ignored signals. It does not inherit a handler.
+        static HEED_SIGNALS: Once = Once::new();
+        HEED_SIGNALS.call_once(|| {
+            for signal in [SIGINT, SIGHUP] {
+                signal_hook::flag::register_conditional_default(signal, Arc::new(true.into()))
+                    .unwrap();
+            }
+        });
         Self(TempDir::new().unwrap())
     }
 
@@ -61,6 +71,36 @@ impl Workspace {
         self.command(args).output().unwrap()
     }
 
+    /// A shell script in which `route` and `mainspring` are the command. It ends after two minutes at the latest.
+    pub(crate) fn script(&self, script: &str) -> Command {
+        let script =
+            format!(r#"mainspring() {{ "$0" "$@"; }}; route() {{ "$0" route "$@"; }}; {script}"#);
+        let mut command = Command::new("timeout");
+        command.args(["-s", "KILL", "120", "sh", "-c", &script, env!("CARGO_BIN_EXE_mainspring")]);
+        command.current_dir(self.0.path()).stdin(Stdio::null());
+        command
+    }
+
+    pub(crate) fn shell(&self, script: &str) -> Output {
+        self.script(script).output().unwrap()
+    }
+
+    /// The texts of all files in `dir`, in the order of their names.
+    pub(crate) fn texts(&self, dir: &str) -> Vec<String> {
+        let entries = fs::read_dir(self.path(dir)).unwrap();
+        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        paths.sort();
+        paths.iter().map(|path| text(&fs::read(path).unwrap())).collect()
+    }
+
+    /// Routes `input` with `options`, expects no warning, and returns the texts of the outputs.
+    pub(crate) fn parts(&self, options: &str, input: impl AsRef<[u8]>) -> Vec<String> {
+        self.write("in", input);
+        let stderr = text(&self.shell(&format!("route -f -o out {options} in")).succeeds().stderr);
+        assert!(!stderr.contains("warning"), "{stderr}");
+        self.texts("out")
+    }
+
     /// Reads the outputs in `dir`, and returns all lines by sequence number.
     pub(crate) fn rows(&self, dir: &str) -> Vec<Row> {
         let mut rows = Vec::new();
@@ -80,6 +120,9 @@ impl Workspace {
 /// Checks how a run ended, and returns its output.
 pub(crate) trait AssertStatus {
     fn succeeds(&self) -> Output;
+    fn warns(&self, message: &str) -> Output {
+        self.fails(0, "warning: ").fails(0, message)
+    }
     fn fails(&self, code: i32, message: &str) -> Output;
 }
 
@@ -102,6 +145,10 @@ impl AssertStatus for Output {
 /// Makes `count` lines with the file's name, the line's index and one of 97 keys.
 pub(crate) fn lines(file: &str, count: usize) -> String {
     (0..count).map(|nth| format!("{file} {nth} user-{}\n", nth % 97)).collect()
+}
+
+pub(crate) fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
 
 pub(crate) fn start(command: &mut Command) -> Child {

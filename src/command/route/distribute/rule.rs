@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 
-use super::selector::KeyField;
+use super::key::KeyField;
 use crate::command::route::error::Error;
 
 /// The argument of `--by`.
@@ -18,15 +18,15 @@ pub(crate) enum By {
 
 /// `--by` and `--key` together.
 #[derive(Debug)]
-pub(crate) enum Rule {
-    Hash(KeyField),
+pub(crate) enum Rule<Key = KeyField> {
+    Hash(Key),
     RoundRobin,
     Broadcast,
 }
 
-impl Rule {
+impl<Key> Rule<Key> {
     /// Without `--by`, a key means `hash`, and no key means `round-robin`.
-    pub(crate) fn new(by: Option<By>, key: Option<KeyField>) -> Result<Self, Error> {
+    pub(crate) fn new(by: Option<By>, key: Option<Key>) -> Result<Self, Error> {
         match (by, key) {
             (None | Some(By::Hash), Some(key)) => Ok(Self::Hash(key)),
             (None | Some(By::RoundRobin), None) => Ok(Self::RoundRobin),

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::vec;
 
-use crate::command::route::error::Error;
+use crate::command::route::error::{Error, printable};
 use crate::command::route::format::Format;
 use crate::command::route::line::SourceFile;
 
@@ -36,6 +36,8 @@ pub(crate) struct Input {
 pub(crate) struct Inputs {
     opened: VecDeque<Input>,
     unopened: vec::IntoIter<PathBuf>,
+    /// The inputs that can be read twice.
+    regular_files: Vec<PathBuf>,
     format: Format,
     /// The size of all inputs, if all of them are regular files.
     bytes: Option<u64>,
@@ -57,6 +59,7 @@ impl Inputs {
             return Err(Error::StdinTwice);
         }
         let mut opened = VecDeque::new();
+        let mut regular_files = Vec::new();
         let mut bytes = Some(0);
         for (nth, path) in paths.iter().enumerate() {
             let metadata = if nth < max_open {
@@ -67,6 +70,12 @@ impl Inputs {
                 try_to_open(path)?
             };
             protected.refuse(path, &metadata)?;
+            // On some systems `/dev/stdin` and `/dev/fd/3` share their position with the first descriptor.
+            let is_descriptor =
+                is_stdin(path) || path == "/dev/stdin" || path.starts_with("/dev/fd");
+            if metadata.is_file() && !is_descriptor {
+                regular_files.push(path.clone());
+            }
             let size = metadata.is_file().then_some(metadata.len());
             bytes = bytes.zip(size).map(|(sum, size)| sum + size);
         }
@@ -74,7 +83,13 @@ impl Inputs {
         if !opened.is_empty() {
             unopened.nth(opened.len() - 1);
         }
-        Ok(Self { opened, unopened, format, bytes })
+        Ok(Self { opened, unopened, regular_files, format, bytes })
+    }
+
+    /// Opens each regular file a second time, one after the other.
+    pub(crate) fn reopen_files(&self) -> impl Iterator<Item = Result<Input, Error>> + use<> {
+        let format = self.format;
+        self.regular_files.clone().into_iter().map(move |path| Ok(open(&path, format)?.0))
     }
 
     /// Returns the next input, open. This fails if the file has disappeared since it was tried.
@@ -149,5 +164,5 @@ fn is_stdin(path: &Path) -> bool {
 }
 
 fn name(path: &Path) -> String {
-    if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
+    if is_stdin(path) { "standard input".to_owned() } else { printable(&path.to_string_lossy()) }
 }

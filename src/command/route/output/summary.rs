@@ -6,16 +6,31 @@ use std::time::Duration;
 
 use comfy_table::{CellAlignment, LineStyle, Table, presets};
 use mainspring::Seq;
+use ratatui::text::Span;
 
-use super::receiver::OutputReport;
-use super::writer::ReceiverTotals;
+use super::writer::{OutputReport, ReceiverTotals};
+
+/// The columns of a terminal that the table may fill.
+const WIDTH: usize = 80;
 
 /// Writes the table. A closed standard error is no error of the run.
 pub(crate) fn print_summary(reports: &[OutputReport], elapsed: Duration) {
     let mut table = Table::new();
     let line = LineStyle::none().fill('─').junction('─');
     table.load_style(presets::NOTHING.header_separator(line));
-    table.set_header(["receiver", "messages", "bytes", "last seq", "clock", "output"]);
+    let titles = ["receiver", "messages", "bytes", "last seq", "clock", "output"];
+    table.set_header(titles);
+    let total = Total::of(reports);
+    let last_row = [
+        "total".to_owned(),
+        total.messages.to_string(),
+        total.bytes.to_string(),
+        last(total.last),
+        total.clock.get().to_string(),
+    ];
+    // The totals are the longest figures. Each cell has a space on both sides, and one stands between two cells.
+    let figures = last_row.iter().zip(titles).map(|(cell, title)| cell.len().max(title.len()) + 3);
+    let name_width = WIDTH.saturating_sub(figures.sum::<usize>() + 2);
     for (index, (report, totals)) in rows(reports).enumerate() {
         table.add_row([
             (index + 1).to_string(),
@@ -23,24 +38,25 @@ pub(crate) fn print_summary(reports: &[OutputReport], elapsed: Duration) {
             totals.bytes.to_string(),
             last(totals.last),
             report.clock.get().to_string(),
-            report.output.clone(),
+            shorten(&report.output, name_width),
         ]);
     }
-    let total = Total::of(reports);
-    table.add_row([
-        "total".to_owned(),
-        total.messages.to_string(),
-        total.bytes.to_string(),
-        last(total.last),
-        total.clock.get().to_string(),
-        total.rate(elapsed),
-    ]);
+    table.add_row(last_row);
     for index in 1..5 {
         if let Some(column) = table.column_mut(index) {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    writeln!(io::stderr(), "{}", table.trim_fmt()).ok();
+    writeln!(io::stderr(), "{}\n {}", table.trim_fmt(), total.rate(elapsed)).ok();
+}
+
+/// Keeps the end of a name that needs more than `width` columns.
+fn shorten(name: &str, width: usize) -> String {
+    if Span::raw(name).width() <= width {
+        return name.to_owned();
+    }
+    let mut ends = name.char_indices().map(|(at, _)| &name[at..]);
+    format!("…{}", ends.find(|&end| Span::raw(end).width() < width).unwrap_or_default())
 }
 
 /// The totals of each receiver, with the report of its output.

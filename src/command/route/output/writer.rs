@@ -5,37 +5,57 @@
 //! byte. A successful write sets `written` to `buffered`.
 //!
 //! A write may fail in the middle of a line. The file is then truncated to `written`, and the summary shows its totals.
-//! Standard output cannot be truncated: there the summary shows what has certainly been written.
+//! A pipe cannot be truncated: there the summary shows what has certainly been written.
 //!
 //! After a failure the writer ignores all further lines, so the caller need not check each of them.
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::time::{Duration, Instant};
 
 use mainspring::Seq;
 
+use crate::command::route::args::Args;
 use crate::command::route::error::Error;
 use crate::command::route::format::Format;
 use crate::command::route::line::Line;
-
-/// The longest time that a line waits in the buffer.
-const FLUSH_AFTER: Duration = Duration::from_millis(50);
+use crate::command::route::stop::StopNotifier;
 
 #[derive(Debug)]
-pub(crate) struct OutputWriter {
-    file: File,
-    name: String,
-    is_stdout: bool,
+pub(crate) enum Output {
+    /// All receivers share it.
+    Stdout(File),
+    /// With its name.
+    File(File, String),
+    /// The standard input of a command.
+    Command(File),
+}
+
+#[derive(Debug)]
+pub(crate) struct OutputWriter<'a> {
+    output: Output,
+    format: Format,
     buffer: Vec<u8>,
     buffer_size: usize,
+    /// The buffer is full at this length. The output then ends at a multiple of `buffer_size`: whole pages are cheaper.
+    limit: usize,
     /// Bytes that the system has taken.
     position: u64,
     buffered: Checkpoint,
     written: Checkpoint,
-    /// When the buffer has to be flushed. Set when no further line is ready.
-    flush_at: Option<Instant>,
     failure: Option<io::Error>,
+    stop: &'a StopNotifier,
+}
+
+/// What an output has at the end of a run.
+#[derive(Debug)]
+pub(crate) struct OutputReport {
+    /// Its name, or how its command ended.
+    pub(crate) output: String,
+    /// One for each receiver whose lines it has.
+    pub(crate) totals: Vec<ReceiverTotals>,
+    /// The output has every line for its receivers up to this sequence number.
+    pub(crate) clock: Seq,
+    pub(crate) error: Option<Error>,
 }
 
 /// A place between two lines of an output.
@@ -56,118 +76,117 @@ pub(crate) struct ReceiverTotals {
     pub(crate) last: Option<Seq>,
 }
 
-impl OutputWriter {
-    /// Standard output may have the lines of several receivers.
-    pub(crate) fn stdout(file: File, buffer_size: usize, receivers: usize) -> Self {
-        Self::new(file, "standard output".to_owned(), true, buffer_size, receivers)
-    }
-
-    pub(crate) fn file(file: File, name: String, buffer_size: usize) -> Self {
-        Self::new(file, name, false, buffer_size, 1)
-    }
-
-    fn new(
-        file: File,
-        name: String,
-        is_stdout: bool,
-        buffer_size: usize,
-        receivers: usize,
+impl<'a> OutputWriter<'a> {
+    /// The output begins with `header`, which has the sequence number 0 and is not counted.
+    pub(crate) fn new(
+        output: Output,
+        args: &Args,
+        header: Option<Line<'_>>,
+        stop: &'a StopNotifier,
     ) -> Self {
+        let receivers = if matches!(output, Output::Stdout(_)) { args.receivers } else { 1 };
         let start =
             || Checkpoint { totals: vec![ReceiverTotals::default(); receivers], position: 0 };
-        Self {
-            file,
-            name,
-            is_stdout,
+        let (format, buffer_size) = (args.format(), args.memory_plan().write_buffer);
+        let mut writer = Self {
+            output,
+            format,
             buffer: Vec::with_capacity(buffer_size),
             buffer_size,
+            limit: buffer_size,
             position: 0,
             buffered: start(),
             written: start(),
-            flush_at: None,
             failure: None,
+            stop,
+        };
+        if let Some(header) = header {
+            writer.put_line(Seq::ZERO, &header);
         }
+        writer
     }
 
-    /// Writes a line of the receiver with this index.
-    pub(crate) fn write_line(&mut self, receiver: usize, seq: Seq, line: &Line, format: Format) {
-        format.write(seq, line, &mut |bytes| self.put(bytes));
+    /// Writes a line of the receiver with this index among those of the output.
+    pub(super) fn write_line(&mut self, receiver: usize, seq: Seq, line: &Line<'_>) {
+        self.put_line(seq, line);
         let totals = &mut self.buffered.totals[receiver];
         totals.messages += 1;
-        totals.bytes += line.len_in_file();
+        totals.bytes += line.text.len() as u64 + u64::from(line.has_line_end);
         totals.last = Some(seq);
+    }
+
+    #[inline]
+    fn put_line(&mut self, seq: Seq, line: &Line<'_>) {
+        self.format.write(seq, line, &mut |bytes| self.put(bytes));
         self.buffered.position = self.position + self.buffer.len() as u64;
     }
 
     #[inline]
     fn put(&mut self, bytes: &[u8]) {
-        if bytes.len() <= self.buffer_size - self.buffer.len() {
+        if bytes.len() <= self.limit - self.buffer.len() {
             self.buffer.extend_from_slice(bytes);
         } else {
-            self.flush_and_put(bytes);
+            self.put_and_flush(bytes);
         }
-    }
-
-    pub(crate) fn flush(&mut self) {
-        self.flush_at = None;
-        let buffer = std::mem::take(&mut self.buffer);
-        self.write(&buffer);
-        self.buffer = buffer;
-        self.buffer.clear();
-    }
-
-    /// Returns how long the caller may wait for more lines before it has to flush, or `None` if the buffer is empty.
-    /// The first call after a flush starts the time.
-    pub(crate) fn time_to_flush(&mut self) -> Option<Duration> {
-        if self.buffer.is_empty() {
-            return None;
-        }
-        let now = Instant::now();
-        let flush_at = *self.flush_at.get_or_insert(now + FLUSH_AFTER);
-        Some(flush_at.saturating_duration_since(now))
-    }
-
-    pub(crate) fn has_failed(&self) -> bool {
-        self.failure.is_some()
-    }
-
-    /// Flushes. Returns the output's name, what is in it, and the failure if there was one.
-    pub(crate) fn finish(mut self, quiet: bool) -> (String, Vec<ReceiverTotals>, Option<Error>) {
-        self.flush();
-        let error = self.failure.take().map(|source| {
-            if self.is_stdout && source.kind() == io::ErrorKind::BrokenPipe {
-                return Error::ClosedPipe { quiet };
-            }
-            // A device cannot be truncated. The error to report is the write's.
-            if !self.is_stdout {
-                self.file.set_len(self.written.position).ok();
-            }
-            Error::Write { name: self.name.clone(), source }
-        });
-        (self.name, self.written.totals, error)
     }
 
     #[cold]
-    fn flush_and_put(&mut self, bytes: &[u8]) {
-        self.flush();
-        if bytes.len() < self.buffer_size {
-            self.buffer.extend_from_slice(bytes);
-        } else {
-            self.write(bytes);
+    fn put_and_flush(&mut self, mut bytes: &[u8]) {
+        while let Some((fitting, rest @ [_, ..])) =
+            bytes.split_at_checked(self.limit - self.buffer.len())
+        {
+            self.buffer.extend_from_slice(fitting);
+            self.flush();
+            bytes = rest;
         }
+        self.buffer.extend_from_slice(bytes);
     }
 
-    fn write(&mut self, bytes: &[u8]) {
-        if self.failure.is_some() {
-            return;
-        }
-        match self.file.write_all(bytes) {
-            Ok(()) => {
-                self.position += bytes.len() as u64;
-                self.written.totals.copy_from_slice(&self.buffered.totals);
-                self.written.position = self.buffered.position;
+    pub(super) fn flush(&mut self) {
+        if self.failure.is_none() {
+            self.failure = self.write_buffer().err();
+            // The watcher of a command decides whether its failure stops the run.
+            if self.failure.is_some() && !matches!(self.output, Output::Command(_)) {
+                self.stop.notify();
             }
-            Err(error) => self.failure = Some(error),
         }
+        self.buffer.clear();
+    }
+
+    fn write_buffer(&mut self) -> io::Result<()> {
+        let (Output::Stdout(file) | Output::File(file, _) | Output::Command(file)) =
+            &mut self.output;
+        file.write_all(&self.buffer)?;
+        self.position += self.buffer.len() as u64;
+        self.limit = self.buffer_size - (self.position % self.buffer_size as u64) as usize;
+        self.written.totals.copy_from_slice(&self.buffered.totals);
+        self.written.position = self.buffered.position;
+        Ok(())
+    }
+
+    /// Flushes and closes the output. It was given all its lines up to `clock`.
+    pub(super) fn finish(mut self, clock: Seq, quiet: bool) -> OutputReport {
+        self.flush();
+        let Self { output, failure, written: Checkpoint { totals, position }, .. } = self;
+        // Lines are written in order. So after a failure the last one tells how far the output is complete.
+        let last_written = totals.iter().filter_map(|totals| totals.last).max();
+        let clock = if failure.is_none() { clock } else { last_written.unwrap_or(Seq::ZERO) };
+        let (output, error) = match output {
+            Output::Stdout(_) => {
+                ("standard output".to_owned(), failure.map(|error| Error::of_stdout(error, quiet)))
+            }
+            Output::File(file, name) => {
+                if failure.is_some() {
+                    // The error to report is the write's.
+                    file.set_len(position).ok();
+                }
+                (name.clone(), failure.map(|source| Error::Write { name, source }))
+            }
+            // The watcher replaces both if the command has failed.
+            Output::Command(_) => {
+                ("exit code 0".to_owned(), failure.map(Error::system("writing to a command")))
+            }
+        };
+        OutputReport { output, totals, clock, error }
     }
 }

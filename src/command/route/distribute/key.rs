@@ -1,0 +1,106 @@
+//! The fields of a key, and its hash.
+//!
+//! The hash is the same on every machine and in every version: FNV-1a over the key's bytes, mixed once more, and scaled
+//! to the number of receivers. So equal keys always go to the same output, as long as the number of receivers stays the
+//! same.
+
+use std::fmt;
+
+use memchr::{memchr, memmem};
+
+/// One entry of `--key`.
+#[derive(Clone, Debug)]
+pub(crate) enum Column {
+    /// Counted from 1.
+    Number(usize),
+    Name(String),
+}
+
+/// The field of a line that is its key.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyField {
+    /// Counted from 1.
+    pub(crate) field: usize,
+    /// Separates the fields. `None` stands for runs of spaces and tabs.
+    pub(crate) delimiter: Option<String>,
+}
+
+/// The hash of the fields that were added so far.
+pub(super) struct KeyHash(u64);
+
+impl Column {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        match text.trim().parse::<i128>() {
+            Ok(number @ 1..=1_000_000) => Ok(Self::Number(number as usize)),
+            Err(_) if !text.is_empty() => Ok(Self::Name(text.to_owned())),
+            _ => Err("give a number from 1 to 1000000, or the name of a column".to_owned()),
+        }
+    }
+
+    pub(crate) fn number(&self) -> Option<usize> {
+        match self {
+            Self::Number(number) => Some(*number),
+            Self::Name(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Column {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Number(number) => write!(f, "{number}"),
+            Self::Name(name) => write!(f, "`{name}`"),
+        }
+    }
+}
+
+impl KeyField {
+    /// Returns the bytes of the field, none if the line has too few fields. The CR of a CRLF belongs to the line end.
+    #[inline]
+    pub(crate) fn find<'a>(&self, text: &'a [u8]) -> &'a [u8] {
+        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        match self.delimiter.as_deref().map(str::as_bytes) {
+            None => text
+                .split(|byte| matches!(byte, b' ' | b'\t'))
+                .filter(|field| !field.is_empty())
+                .nth(self.field - 1)
+                .unwrap_or_default(),
+            Some(delimiter) => delimited(text, delimiter, self.field - 1),
+        }
+    }
+}
+
+fn delimited<'a>(mut text: &'a [u8], delimiter: &[u8], skip: usize) -> &'a [u8] {
+    let find = |text: &[u8]| match *delimiter {
+        [byte] => memchr(byte, text),
+        _ => memmem::find(text, delimiter),
+    };
+    for _ in 0..skip {
+        match find(text) {
+            Some(at) => text = &text[at + delimiter.len()..],
+            None => return &[],
+        }
+    }
+    &text[..find(text).unwrap_or(text.len())]
+}
+
+impl KeyHash {
+    pub(super) fn new() -> Self {
+        Self(0xcbf2_9ce4_8422_2325)
+    }
+
+    /// Adds the key's field with this index. A unit separator between two fields tells `ab, c` from `a, bc`.
+    #[inline]
+    pub(super) fn add(&mut self, index: usize, field: &[u8]) {
+        let step = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        let start = if index == 0 { self.0 } else { step(self.0, &0x1f) };
+        self.0 = field.iter().fold(start, step);
+    }
+
+    /// Maps all hashes evenly to `0..receivers`.
+    pub(super) fn receiver(self, receivers: u32) -> u32 {
+        // FNV-1a hardly changes the high bits for short keys, and the scaling uses these.
+        let mixed = (self.0 ^ (self.0 >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+        ((u128::from(mixed ^ (mixed >> 33)) * u128::from(receivers)) >> 64) as u32
+    }
+}

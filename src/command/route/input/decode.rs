@@ -1,0 +1,94 @@
+//! Unpacks gzip and zstd, and converts UTF-16 to UTF-8. Data that is damaged or cut off is an error.
+
+use std::fmt;
+use std::io::{self, BufRead, BufReader, Read, Write};
+
+use encoding_rs::{DecoderResult, Encoding};
+use flate2::bufread::MultiGzDecoder;
+use ruzstd::decoding::StreamingDecoder;
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+
+/// Bytes of one read or write: what a pipe holds.
+const PIECE: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Codec {
+    Gzip,
+    Zstd,
+    Utf16(&'static Encoding),
+}
+
+impl Codec {
+    /// Decodes all of `from`.
+    pub(super) fn decode(self, from: impl Read, mut to: impl Write) -> io::Result<()> {
+        let from = BufReader::with_capacity(PIECE, from);
+        let decoded = match self {
+            Self::Gzip => copy(MultiGzDecoder::new(from), &mut to),
+            Self::Zstd => zstd(from, &mut to),
+            Self::Utf16(encoding) => utf16(encoding, from, &mut to),
+        };
+        decoded.map_err(|error| io::Error::other(format!("cannot be read as {self}: {error}")))
+    }
+}
+
+impl fmt::Display for Codec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Gzip => "gzip",
+            Self::Zstd => "zstd",
+            Self::Utf16(encoding) => encoding.name(),
+        })
+    }
+}
+
+fn copy(from: impl Read, to: &mut impl Write) -> io::Result<()> {
+    io::copy(&mut BufReader::with_capacity(PIECE, from), to).map(drop)
+}
+
+/// A file has any number of frames. Parallel compressors put frames without text between them.
+fn zstd(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
+    use ReadFrameHeaderError::SkipFrame;
+    while !from.fill_buf()?.is_empty() {
+        match StreamingDecoder::new(&mut from) {
+            Ok(mut frame) => {
+                copy(&mut frame, to)?;
+                let stored = frame.decoder.get_checksum_from_data();
+                if stored.is_some() && stored != frame.decoder.get_calculated_checksum() {
+                    return Err(io::Error::other("the checksum is wrong"));
+                }
+            }
+            Err(FrameDecoderError::ReadFrameHeaderError(SkipFrame { length, .. })) => {
+                let length = u64::from(length);
+                if io::copy(&mut from.by_ref().take(length), &mut io::sink())? < length {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        }
+    }
+    Ok(())
+}
+
+fn utf16(
+    encoding: &'static Encoding,
+    mut from: impl BufRead,
+    to: &mut impl Write,
+) -> io::Result<()> {
+    let mut decoder = encoding.new_decoder_with_bom_removal();
+    let (mut text, mut position) = (vec![0; PIECE], 0);
+    loop {
+        let bytes = from.fill_buf()?;
+        let is_last = bytes.is_empty();
+        let (result, read, written) =
+            decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
+        from.consume(read);
+        position += read as u64;
+        to.write_all(&text[..written])?;
+        if let DecoderResult::Malformed(..) = result {
+            return Err(io::Error::other(format!("half a character before byte {position}")));
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}

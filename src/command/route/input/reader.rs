@@ -1,0 +1,211 @@
+//! Reads a chunk from each open input in turn.
+//!
+//! ```text
+//!  the first input that is ready ─▶ its partial line of the last chunk + what is read now
+//!    ▲                                             │
+//!    │                          [ complete lines ][ partial line ]
+//!    │                              │ a chunk          └─▶ kept for the input's next turn
+//!    └── new inputs replace ended ones
+//! ```
+//!
+//! Between two turns an input holds no buffer, only a partial line of at most a usual chunk. The memory plan in
+//! `args.rs` reserves that for each open input, beside the pool. A line that fills a chunk is read to its end at once,
+//! before any other input. Otherwise the partial lines of many inputs could fill the memory.
+//!
+//! Pipes and terminals are read only when they are ready, so a silent one does not block the other inputs. If no input
+//! is ready the reader waits in [`StopListener::poll`], which also returns at Ctrl-C.
+
+use std::collections::VecDeque;
+use std::os::fd::AsFd;
+use std::sync::Arc;
+
+use indicatif::ProgressBar;
+
+use super::files::{Input, Inputs};
+use super::stream::{Piece, TextStream};
+use crate::command::route::args::MemoryPlan;
+use crate::command::route::buffers::{Buffer, BufferPool};
+use crate::command::route::distribute::Distributor;
+use crate::command::route::error::Error;
+use crate::command::route::line::{Chunk, Line, Span};
+use crate::command::route::split::{Position, Splitter};
+use crate::command::route::stop::{Blocking, StopListener};
+
+pub(crate) struct Reader<'a> {
+    inputs: Inputs,
+    /// In the order of their next turns.
+    open: VecDeque<OpenInput>,
+    open_max: usize,
+    pool: Arc<BufferPool>,
+    splitter: Splitter,
+    distributor: Distributor,
+    stop: &'a StopListener,
+    bytes_read: ProgressBar,
+    /// The chunk that is read and not sent, and its lines.
+    chunk: Option<Chunk>,
+    spans: Vec<Span>,
+    /// What was wrong after the lines of the first chunk. It is reported when they are sent.
+    deferred: Option<Error>,
+}
+
+struct OpenInput {
+    stream: TextStream,
+    position: Position,
+    partial_line: Vec<u8>,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(
+        inputs: Inputs,
+        memory: MemoryPlan,
+        splitter: Splitter,
+        distributor: Distributor,
+        stop: &'a StopListener,
+        bytes_read: ProgressBar,
+    ) -> Self {
+        Self {
+            inputs,
+            open: VecDeque::new(),
+            open_max: memory.open_inputs,
+            pool: BufferPool::new(memory.pool, memory.chunk),
+            splitter,
+            distributor,
+            stop,
+            bytes_read,
+            chunk: None,
+            spans: Vec::new(),
+            deferred: None,
+        }
+    }
+
+    /// Reads the start of each regular file with `trial`, and sends nothing. That finds a wrong file or header.
+    pub(crate) fn try_files(&mut self, trial: Splitter) -> Result<(), Error> {
+        let splitter = std::mem::replace(&mut self.splitter, trial);
+        for input in self.inputs.reopen_files() {
+            let mut input = OpenInput::new(input?, None);
+            while self.chunk.take().is_none() && !input.position.is_at_end {
+                first_ready([&input].into_iter(), self.stop)?;
+                self.read_chunk(&mut input)?;
+            }
+        }
+        self.splitter = splitter;
+        Ok(())
+    }
+
+    /// Reads up to the header or the first line of the run, and sends nothing.
+    pub(crate) fn read_ahead(&mut self) -> Result<(), Error> {
+        while self.chunk.is_none() && self.header().is_none() {
+            match self.take_turn() {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) if self.chunk.is_some() => self.deferred = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn header(&self) -> Option<Line<'_>> {
+        self.splitter.header()
+    }
+
+    /// Sends the lines of all inputs. Returns how many were sent, and the reason if these are not all.
+    pub(crate) fn run(mut self) -> (u64, Option<Error>) {
+        let error = self.send_all().err();
+        self.splitter.finish();
+        (self.distributor.finish(), error)
+    }
+
+    fn send_all(&mut self) -> Result<(), Error> {
+        let mut has_more = self.deferred.take().map_or(Ok(true), Err);
+        loop {
+            // The lines before an error are sent, too.
+            if let Some(chunk) = self.chunk.take() {
+                self.distributor.send(chunk, &self.spans)?;
+            }
+            if !has_more? {
+                return Ok(());
+            }
+            has_more = self.take_turn();
+        }
+    }
+
+    /// Reads from the next input that is ready. Returns false if no input is left.
+    fn take_turn(&mut self) -> Result<bool, Error> {
+        while self.open.len() < self.open_max {
+            let Some(input) = self.inputs.next()? else { break };
+            self.open.push_back(OpenInput::new(input, Some(self.bytes_read.clone())));
+        }
+        if self.open.is_empty() {
+            return Ok(false);
+        }
+        let ready = first_ready(self.open.iter(), self.stop)?;
+        if let Some(mut input) = ready.and_then(|index| self.open.remove(index)) {
+            self.read_chunk(&mut input)?;
+            if !input.position.is_at_end {
+                self.open.push_back(input);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sets `chunk` if `input` has complete lines, also if an error follows them.
+    fn read_chunk(&mut self, input: &mut OpenInput) -> Result<(), Error> {
+        self.distributor.wait_for_capacity(&self.pool, self.pool.request())?;
+        let mut buffer = self.pool.take();
+        self.spans.clear();
+        let filled = self.fill(&mut buffer, input);
+        let (source, lines) = (Arc::clone(&input.position.source), self.spans.len());
+        self.chunk = (lines > 0).then_some(Chunk { buffer, source, lines });
+        filled
+    }
+
+    /// Reads once, or to the end of a line that fills the buffer.
+    ///
+    /// The buffer then grows, but each read stays small. So the bytes after that line fit into the next buffer.
+    fn fill(&mut self, buffer: &mut Buffer, input: &mut OpenInput) -> Result<(), Error> {
+        buffer.put(&input.partial_line);
+        loop {
+            if buffer.is_full() {
+                let growth = buffer.growth(self.splitter.max_line + Splitter::LINE_END_MAX);
+                self.distributor.wait_for_capacity(&self.pool, growth)?;
+                buffer.grow(growth);
+            }
+            let at = &mut input.position;
+            let failed = |source| Error::Read { name: at.source.name.clone(), source };
+            match input.stream.read(buffer.unfilled()).map_err(failed)? {
+                Piece::Text(read) => buffer.advance(read),
+                Piece::NotText(read, why) => {
+                    self.splitter.not_text(&at.source, why)?;
+                    buffer.advance(read);
+                }
+                Piece::End => at.is_at_end = true,
+            }
+            let text = buffer.filled();
+            let used = self.splitter.split(text, at, &mut self.spans)?;
+            if used > 0 || text.len() < self.pool.buffer_size() {
+                text[used..].clone_into(&mut input.partial_line);
+                return Ok(());
+            }
+            first_ready([&*input].into_iter(), self.stop)?;
+        }
+    }
+}
+
+impl OpenInput {
+    fn new(Input { source, file, may_block }: Input, counter: Option<ProgressBar>) -> Self {
+        let stream = TextStream::new(file, may_block, counter);
+        Self { stream, position: Position::new(source), partial_line: Vec::new() }
+    }
+}
+
+/// Returns the index of the first input whose read returns at once. Blocks only if every input may block.
+fn first_ready<'a>(
+    inputs: impl Iterator<Item = &'a OpenInput> + Clone,
+    stop: &'a StopListener,
+) -> Result<Option<usize>, Error> {
+    let file = inputs.clone().position(|input| !input.stream.may_block);
+    let blocking = if file.is_some() { Blocking::No } else { Blocking::Yes };
+    let pipes = inputs.take(file.unwrap_or(usize::MAX)).map(|input| input.stream.as_fd());
+    Ok(stop.poll(pipes, blocking)?.or(file))
+}

@@ -1,0 +1,91 @@
+//! A writer thread: takes all lines in batches, and writes those of its receivers.
+//!
+//! A few threads serve any number of receivers, so a thread wakes once for thousands of lines. An output is written
+//! when its buffer is full, and all outputs after a short delay. So a run at full speed writes large pieces, and with a
+//! slow input such as `tail -f` each line is written soon.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use mainspring::{Receiver, RecvTimeoutError, Seq, TryRecvError};
+
+use super::writer::{OutputReport, OutputWriter};
+use crate::command::route::line::{Chunk, Message};
+
+/// Lines that are taken at once.
+const BATCH: usize = 8 << 10;
+
+/// How long a line may wait in a buffer. Each output adds to it: flushing them all must take a small part of the time.
+const FLUSH_AFTER: Duration = Duration::from_millis(50);
+const FLUSH_AFTER_PER_OUTPUT: Duration = Duration::from_millis(1);
+
+pub(crate) struct WriterThread<'a> {
+    /// The indices of its receivers.
+    receivers: Range<usize>,
+    /// One for each of its receivers, or one that they share.
+    outputs: Vec<OutputWriter<'a>>,
+    /// The chunk of the next message, and how many of its lines are still to come.
+    chunk: Option<(Arc<Chunk>, usize)>,
+}
+
+impl<'a> WriterThread<'a> {
+    pub(crate) fn new(receivers: Range<usize>, outputs: Vec<OutputWriter<'a>>) -> Self {
+        Self { receivers, outputs, chunk: None }
+    }
+
+    /// Writes lines until the reader has ended.
+    pub(crate) fn run(mut self, mut messages: Receiver<Message>, quiet: bool) -> Vec<OutputReport> {
+        let delay = FLUSH_AFTER + FLUSH_AFTER_PER_OUTPUT * self.outputs.len() as u32;
+        while self.write_until(&mut messages, Instant::now() + delay) {
+            self.outputs.iter_mut().for_each(OutputWriter::flush);
+            // All buffers are empty, so this wait needs no limit.
+            let Ok(message) = messages.recv_ref() else { break };
+            self.write(message.seq(), &message);
+        }
+        let clock = messages.caught_up_to();
+        self.outputs.into_iter().map(|output| output.finish(clock, quiet)).collect()
+    }
+
+    /// Returns false if the reader has ended before `deadline`. The command sends no notices.
+    fn write_until(&mut self, messages: &mut Receiver<Message>, deadline: Instant) -> bool {
+        while let Some(timeout) = deadline.checked_duration_since(Instant::now()) {
+            match messages.try_recv_batch_ref(BATCH, |seq, message| self.write(seq, message)) {
+                Ok(_) => continue,
+                Err(TryRecvError::Empty) => {}
+                Err(TryRecvError::Closed | TryRecvError::Notice) => return false,
+            }
+            match messages.recv_ref_timeout(timeout) {
+                Ok(message) => self.write(message.seq(), &message),
+                Err(RecvTimeoutError::Timeout) => break,
+                Err(RecvTimeoutError::Closed | RecvTimeoutError::Notice) => return false,
+            }
+        }
+        true
+    }
+
+    #[inline]
+    fn write(&mut self, seq: Seq, Message { chunk, span }: &Message) {
+        if let Some(chunk) = chunk {
+            self.chunk = Some((Arc::clone(chunk), chunk.lines));
+        }
+        let (chunk, left) = self.chunk.as_mut().expect("a chunk comes with its first line");
+        match (span.receiver.map(|index| index as usize), &mut self.outputs[..]) {
+            (Some(index), _) if !self.receivers.contains(&index) => {}
+            (Some(index), [shared]) => {
+                shared.write_line(index - self.receivers.start, seq, &chunk.line(*span));
+            }
+            (Some(index), outputs) => {
+                outputs[index - self.receivers.start].write_line(0, seq, &chunk.line(*span));
+            }
+            (None, outputs) => {
+                outputs.iter_mut().for_each(|output| output.write_line(0, seq, &chunk.line(*span)));
+            }
+        }
+        *left -= 1;
+        if *left == 0 {
+            // The reader may wait for this buffer.
+            self.chunk = None;
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! What the tables of all inputs share. The first record of the run decides it, because the outputs mix all inputs.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use encoding_rs::WINDOWS_1252;
+
+use super::dialect::guess_separator;
+use super::record::Record;
+use crate::command::route::distribute::Column;
+use crate::command::route::error::{Error, Excerpt};
+use crate::command::route::line::{Line, SourceFile};
+use crate::command::route::warning::{Warning, Warnings};
+
+#[derive(Debug)]
+pub(crate) struct TableOptions {
+    /// `None` until the first input has shown it.
+    pub(crate) separator: Option<u8>,
+    pub(crate) has_header: bool,
+    /// Lines that are left out at the start of each input.
+    pub(crate) skip: u64,
+    pub(crate) key: Vec<Column>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Table {
+    pub(super) options: TableOptions,
+    /// The indices of the key's columns. Names are resolved when the header is read.
+    pub(super) key: Vec<usize>,
+    header: Option<Header>,
+    /// The number of fields in the first record.
+    width: Option<usize>,
+    is_ragged: bool,
+    warnings: Warnings,
+}
+
+#[derive(Debug)]
+struct Header {
+    source: Arc<SourceFile>,
+    number: u64,
+    text: Vec<u8>,
+    names: Vec<String>,
+}
+
+impl Table {
+    pub(crate) fn new(options: TableOptions, warnings: Warnings) -> Self {
+        let key = options.key.iter().filter_map(Column::number).map(|nth| nth - 1).collect();
+        Self { options, key, header: None, width: None, is_ragged: false, warnings }
+    }
+
+    pub(super) fn header(&self) -> Option<Line<'_>> {
+        let Header { source, number, text, .. } = self.header.as_ref()?;
+        Some(Line { source, number: *number, text, has_line_end: true })
+    }
+
+    /// Returns the separator of the run. If it is unknown, the record at the start of `text` decides.
+    pub(super) fn separator(&mut self, text: &[u8], line_end: u8, name: &str) -> u8 {
+        let key = &self.options.key;
+        *self.options.separator.get_or_insert_with(|| {
+            let (chosen, is_certain) = guess_separator(text, line_end);
+            // With the wrong separator a name is not found, but a number is.
+            if !is_certain && key.iter().any(|column| column.number().is_some()) {
+                let first = text.split(|&byte| byte == line_end).next().unwrap_or_default();
+                let (name, first) = (name.to_owned(), Excerpt::of(first));
+                self.warnings.print(&Warning::Separator { name, chosen, first });
+            }
+            chosen
+        })
+    }
+
+    /// Keeps the first header of the run, and compares each later one with it.
+    pub(super) fn add_header(
+        &mut self,
+        record: &Record<'_>,
+        source: &Arc<SourceFile>,
+        number: u64,
+    ) -> Result<(), Error> {
+        let names: Vec<_> = record.fields().map(|name| decode(name).into_owned()).collect();
+        let (name, header) = (source.name.clone(), Excerpt::of(record.text));
+        if let Some(first) = &self.header {
+            if first.names == names {
+                return Ok(());
+            }
+            let (first, expected) = (first.source.name.clone(), Excerpt::of(&first.text));
+            return Err(Error::OtherHeader { name, header, first, expected });
+        }
+        self.key.clear();
+        for wanted in &self.options.key {
+            let column = wanted.to_string();
+            match find(wanted, &names)[..] {
+                [index] => self.key.push(index),
+                [] => return Err(Error::NoColumn { name, column, header }),
+                _ => return Err(Error::ColumnTwice { name, column, header }),
+            }
+        }
+        if names.len() > 1 && names[1..].iter().all(String::is_empty) {
+            self.warnings.print(&Warning::Title { name, header });
+        }
+        self.width = Some(names.len());
+        let (source, text) = (Arc::clone(source), record.text.to_vec());
+        self.header = Some(Header { source, number, text, names });
+        Ok(())
+    }
+
+    /// Warns of the first record with more or fewer fields than the table: its key may be in another column.
+    pub(super) fn check_width(&mut self, record: &Record<'_>, name: &str, line: u64) {
+        let fields = record.fields().len();
+        if self.width == Some(fields) || self.is_ragged || record.is_blank() {
+            return;
+        }
+        let expected = *self.width.get_or_insert(fields);
+        if fields != expected {
+            self.is_ragged = true;
+            self.warnings.print(&Warning::Width { name: name.to_owned(), line, fields, expected });
+        }
+    }
+}
+
+/// Returns the indices that `column` can mean. If no name is equal, case and surrounding spaces do not count.
+fn find(column: &Column, names: &[String]) -> Vec<usize> {
+    let indices = 0..names.len();
+    let fold = |name: &str| name.trim().to_lowercase();
+    match column {
+        Column::Number(nth) => indices.filter(|at| at + 1 == *nth).collect(),
+        Column::Name(name) if names.contains(name) => {
+            indices.filter(|&at| names[at] == *name).collect()
+        }
+        Column::Name(name) => indices.filter(|&at| fold(&names[at]) == fold(name)).collect(),
+    }
+}
+
+/// A name on the command line is UTF-8, also if the file is Latin-1.
+fn decode(name: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(name)
+        .map_or_else(|_| WINDOWS_1252.decode_without_bom_handling(name).0, Cow::from)
+}

@@ -1,0 +1,71 @@
+//! Signs that an input is not read as the user means it. The run goes on.
+
+use std::fmt;
+use std::io::{self, Write};
+
+use indicatif::ProgressBar;
+
+use super::error::{Error, Excerpt};
+
+#[derive(Debug)]
+pub(super) enum Warning {
+    /// An input that is no lines of text, in a format that takes any bytes.
+    NotText(Error),
+    /// A field of the key that is missing or empty in every line.
+    NoKey { field: String, first: Excerpt },
+    /// Some keys are UTF-8 beyond ASCII, and others are not UTF-8.
+    MixedEncodings,
+    /// The first record has several possible separators, or none.
+    Separator { name: String, chosen: u8, first: Excerpt },
+    /// A header of which only the first cell is filled.
+    Title { name: String, header: Excerpt },
+    /// The first record that has another number of fields than the table.
+    Width { name: String, line: u64, fields: usize, expected: usize },
+}
+
+/// Prints warnings above the progress bar. The default prints nothing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Warnings(pub(super) Option<ProgressBar>);
+
+impl Warnings {
+    pub(super) fn print(&self, warning: &Warning) {
+        if let Some(bar) = &self.0 {
+            // A closed standard error is no error of the run.
+            bar.suspend(|| writeln!(io::stderr(), "warning: {warning}").ok());
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotText(error) => error.fmt(f),
+            Self::NoKey { field, first } => write!(
+                f,
+                "no line has a value in field {field} of the key: check --key and --delimiter. \
+                 The first line is {first}"
+            ),
+            Self::MixedEncodings => write!(
+                f,
+                "some keys are UTF-8 and others are not, so equal words may go to different \
+                 receivers: convert the inputs to one encoding"
+            ),
+            Self::Separator { name, chosen, first } => write!(
+                f,
+                "{name}: the separator of {first} is not certain, and {:?} is taken: give \
+                 --delimiter, or --skip if this line is a title",
+                char::from(*chosen)
+            ),
+            Self::Title { name, header } => write!(
+                f,
+                "{name}: the header {header} looks like a title: --skip N leaves out N lines above \
+                 the header"
+            ),
+            Self::Width { name, line, fields, expected } => write!(
+                f,
+                "{name}: line {line} has {fields} field(s), but the first record has {expected}: \
+                 check the quotes, --delimiter and --skip"
+            ),
+        }
+    }
+}
