@@ -1,0 +1,50 @@
+//! `mainspring completions` and `mainspring man`: the help texts in the forms that shells and `man` read.
+
+use std::io::{self, Write};
+
+use clap::Command;
+use clap::error::ErrorKind;
+use clap_complete::Shell;
+use clap_mangen::Man;
+
+/// Print the script with which a shell completes commands and options.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  mainspring completions bash > ~/.local/share/bash-completion/completions/mainspring
+  mainspring completions fish > ~/.config/fish/completions/mainspring.fish")]
+pub(crate) struct CompletionsArgs {
+    /// The shell that reads the script
+    shell: Shell,
+}
+
+/// Print a manual page.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  mainspring man route | man -l -
+  mainspring man > ~/.local/share/man/man1/mainspring.1")]
+pub(crate) struct ManArgs {
+    /// The command that the page explains [default: the overview]
+    command: Option<String>,
+}
+
+pub(crate) fn completions(args: &CompletionsArgs, mut cli: Command) -> io::Result<()> {
+    // `generate` panics if a write fails, so it writes to memory.
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut cli, "mainspring", &mut script);
+    io::stdout().write_all(&script)
+}
+
+pub(crate) fn man(args: &ManArgs, cli: Command) -> io::Result<()> {
+    let mut cli = cli.disable_help_subcommand(true);
+    cli.build();
+    let page = match &args.command {
+        None => cli,
+        Some(name) => cli.find_subcommand(name).cloned().unwrap_or_else(|| {
+            cli.error(ErrorKind::InvalidSubcommand, format!("there is no command {name:?}")).exit()
+        }),
+    };
+    let source = concat!("mainspring ", env!("CARGO_PKG_VERSION"));
+    Man::new(page).source(source).render(&mut io::stdout())
+}
