@@ -58,33 +58,47 @@ fn write_base64(text: &[u8], put: &mut impl FnMut(&[u8])) {
     }
 }
 
-pub(crate) fn write_number(mut number: u64, put: &mut impl FnMut(&[u8])) {
-    // The longest u64 has 20 digits.
-    let mut digits = [0; 20];
-    let mut start = digits.len();
-    while number >= 100 {
-        let pair = usize::try_from(number % 100).unwrap_or(0);
-        number /= 100;
-        start -= 2;
-        digits[start..start + 2].copy_from_slice(&PAIRS[pair]);
+/// Writes four digits at a time. Each piece has a constant length, so copying it is a store and no call.
+#[inline]
+pub(crate) fn write_number(number: u64, put: &mut impl FnMut(&[u8])) {
+    let digits = &FOUR_DIGITS[(number % 10_000) as usize];
+    match number {
+        0..10 => put(&digits[3..]),
+        10..100 => put(&digits[2..]),
+        100..1000 => put(&digits[1..]),
+        1000..10_000 => put(digits),
+        _ => {
+            write_number(number / 10_000, put);
+            put(digits);
+        }
     }
-    if number >= 10 {
-        start -= 2;
-        digits[start..start + 2].copy_from_slice(&PAIRS[number as usize]);
-    } else {
-        start -= 1;
-        digits[start] = b'0' + number as u8;
-    }
-    put(&digits[start..]);
 }
 
-/// `00` to `99`.
-const PAIRS: [[u8; 2]; 100] = {
-    let mut pairs = [[b'0'; 2]; 100];
+/// `0000` to `9999`.
+static FOUR_DIGITS: [[u8; 4]; 10_000] = {
+    const fn digit(n: usize) -> u8 {
+        b'0' + (n % 10) as u8
+    }
+    let mut table = [[0; 4]; 10_000];
     let mut n = 0;
-    while n < 100 {
-        pairs[n] = [b'0' + (n / 10) as u8, b'0' + (n % 10) as u8];
+    while n < table.len() {
+        table[n] = [digit(n / 1000), digit(n / 100), digit(n / 10), digit(n)];
         n += 1;
     }
-    pairs
+    table
 };
+
+#[cfg(test)]
+mod tests {
+    use super::write_number;
+
+    #[test]
+    fn numbers_of_every_length_are_written_in_decimal() {
+        let powers = (0..20).map(|exponent| 10_u64.pow(exponent));
+        for number in powers.flat_map(|power| [power - 1, power, u64::MAX / power]) {
+            let mut text = Vec::new();
+            write_number(number, &mut |piece| text.extend_from_slice(piece));
+            assert_eq!(text, number.to_string().as_bytes());
+        }
+    }
+}

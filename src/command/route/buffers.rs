@@ -6,22 +6,22 @@
 //!   └──────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The pool lends no more than its limit. The reader waits until enough bytes have come back. It is the only thread
-//! that takes buffers, so the capacity that it has found stays free.
+//! The pool lends no more than its limit. The reader waits until enough bytes have come back.
 //!
 //! *That wait always ends.* The reader holds only the buffer that it fills; it has sent every line of every other
-//! chunk. The writer threads need no buffer to write them. So all other buffers come back (see
-//! `distribute/distributor.rs`). A line that is larger than the limit is read when no other buffer is out.
+//! chunk. The writer threads need no buffer to write them. So all other buffers come back. A line that is larger
+//! than the limit is read when no other buffer is out.
 //!
 //! The pool keeps buffers of the usual size, and reuses the one that came back last: it is still in the cache, and its
 //! pages are mapped. Lent and kept buffers together stay within the limit.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// Lends buffers up to a limit of bytes.
 #[derive(Debug)]
 pub(super) struct BufferPool {
     state: Mutex<PoolState>,
+    returned: Condvar,
     /// In bytes.
     limit: usize,
     buffer_size: usize,
@@ -45,25 +45,16 @@ pub(super) struct Buffer {
     pool: Arc<BufferPool>,
 }
 
-/// Bytes that the reader is going to take from the pool.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct BufferRequest {
-    /// What the reader holds already.
-    held: usize,
-    additional: usize,
-}
-
 impl BufferPool {
     /// Lends buffers of `buffer_size` bytes, up to `limit` bytes together, but at least one.
     pub(super) fn new(limit: usize, buffer_size: usize) -> Arc<Self> {
         let state = Mutex::new(PoolState { lent: 0, kept: Vec::new() });
-        Arc::new(Self { state, limit, buffer_size })
+        Arc::new(Self { state, returned: Condvar::new(), limit, buffer_size })
     }
 
-    /// Takes a buffer of the usual size. The caller has waited for the capacity.
+    /// Takes a buffer of the usual size. Blocks until the pool has the capacity.
     pub(super) fn take(self: &Arc<Self>) -> Buffer {
-        let mut state = self.lock();
-        state.lent += self.buffer_size;
+        let mut state = self.lend(0, self.buffer_size);
         let kept = state.kept.pop();
         self.trim(state);
         let bytes = kept.unwrap_or_else(|| vec![0; self.buffer_size]);
@@ -75,13 +66,15 @@ impl BufferPool {
         self.buffer_size
     }
 
-    /// The request for one buffer of the usual size.
-    pub(super) fn request(&self) -> BufferRequest {
-        BufferRequest { held: 0, additional: self.buffer_size }
-    }
-
-    pub(super) fn has_capacity(&self, request: BufferRequest) -> bool {
-        self.lock().has_capacity(request, self.limit)
+    /// Waits until `additional` bytes are free, and counts them as lent. The reader has `held` bytes already.
+    fn lend(&self, held: usize, additional: usize) -> MutexGuard<'_, PoolState> {
+        // If no other buffer is out, the request may exceed the limit.
+        let is_short =
+            |state: &mut PoolState| state.lent > held && state.lent + additional > self.limit;
+        let state = self.returned.wait_while(self.lock(), is_short);
+        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        state.lent += additional;
+        state
     }
 
     /// Frees kept buffers that exceed the limit.
@@ -99,18 +92,13 @@ impl BufferPool {
         if bytes.len() == self.buffer_size {
             state.kept.push(bytes);
         }
+        drop(state);
+        self.returned.notify_one();
     }
 
     fn lock(&self) -> MutexGuard<'_, PoolState> {
         // A panic under the lock cannot leave the state half changed.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl PoolState {
-    fn has_capacity(&self, request: BufferRequest, limit: usize) -> bool {
-        // If no other buffer is out, the request may exceed the limit.
-        self.lent <= request.held || self.lent + request.additional <= limit
     }
 }
 
@@ -140,18 +128,11 @@ impl Buffer {
         &self.bytes[..self.filled]
     }
 
-    /// The request for what [`grow`](Self::grow) adds. The buffer will have at most `max` bytes.
-    pub(super) fn growth(&self, max: usize) -> BufferRequest {
+    /// Enlarges the buffer for a line that has not ended, to `max` bytes at most. Blocks until the pool has them.
+    pub(super) fn grow(&mut self, max: usize) {
         let held = self.bytes.len();
-        BufferRequest { held, additional: (held * 2).min(max) - held }
-    }
-
-    /// Enlarges the buffer for a line that has not ended yet. The caller has waited for the capacity.
-    pub(super) fn grow(&mut self, request: BufferRequest) {
-        let BufferRequest { held, additional } = request;
-        let mut state = self.pool.lock();
-        state.lent += additional;
-        self.pool.trim(state);
+        let additional = (held * 2).min(max) - held;
+        self.pool.trim(self.pool.lend(held, additional));
         self.bytes.reserve_exact(additional);
         self.bytes.resize(held + additional, 0);
     }

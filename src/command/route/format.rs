@@ -75,6 +75,7 @@ impl Format {
     }
 }
 
+#[inline]
 fn write_tsv(seq: Seq, line: &Line<'_>, put: &mut impl FnMut(&[u8])) {
     write_number(seq.get(), put);
     put(&line.source.column);

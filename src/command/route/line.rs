@@ -1,7 +1,7 @@
 //! The message of a run: one line of a file, or one record of a table.
 //!
-//! A [`Message`] has a [`Span`] in a [`Chunk`], so the text is copied only when it is written. Every writer thread sees
-//! every message, in order. So only the first message of a chunk carries the chunk, and no line counts a reference.
+//! The message is a [`Span`] in a [`Chunk`], so the text is copied only when it is written. Every writer thread sees
+//! every span, in order, and knows its chunk by counting. So no line holds a reference.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(super) struct SourceFile {
 pub(super) struct Chunk {
     pub(super) buffer: Buffer,
     pub(super) source: Arc<SourceFile>,
-    /// The number of its messages.
+    /// The number of its spans.
     pub(super) lines: usize,
 }
 
@@ -34,13 +34,6 @@ pub(super) struct Span {
     pub(super) number: u64,
     /// The index of the receiver. `None` stands for all receivers.
     pub(super) receiver: Option<u32>,
-}
-
-#[derive(Clone, Debug)]
-pub(super) struct Message {
-    /// The chunk that begins with this line.
-    pub(super) chunk: Option<Arc<Chunk>>,
-    pub(super) span: Span,
 }
 
 /// A line as an output needs it.

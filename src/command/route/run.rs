@@ -10,14 +10,14 @@ use std::panic;
 use std::sync::mpsc;
 use std::thread::{self, Scope, ScopedJoinHandle};
 
-use mainspring::{Engine, Receiver};
+use mainspring::Engine;
 
 use super::args::Args;
-use super::distribute::Distributor;
+use super::distribute::{Distributor, Feed};
 use super::error::Error;
 use super::file_limit;
 use super::input::{Inputs, ProtectedFiles, Reader};
-use super::line::{Line, Message};
+use super::line::Line;
 use super::output::{
     Commands, Directory, Output, OutputReport, OutputWriter, WriterThread, open_stdout,
 };
@@ -54,7 +54,7 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
     let (stop, notifier) = StopListener::new().map_err(Error::system("catching signals"))?;
     let engine = Engine::builder().capacity(LANE).build();
     let engine = engine.map_err(|error| Error::Engine(error.to_string()))?;
-    let (distributor, ends) = Distributor::new(&engine, args.writer_threads());
+    let (distributor, feeds) = Distributor::new(&engine, args.writer_threads());
     let progress = ProgressDisplay::new(args, inputs.bytes(), engine.clock());
     // The first line of a pipe may take long. The start waits for it only if it can change the outputs.
     let reads_ahead =
@@ -68,7 +68,7 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
         reader.read_ahead()?;
     }
 
-    let mut outcome = run_threads(args, destination, reader, ends, progress, &notifier)?;
+    let mut outcome = run_threads(args, destination, reader, feeds, progress, &notifier)?;
     // Ctrl-C also ends the commands, perhaps after the reader has ended.
     let is_noticed = matches!(outcome.errors[..], [Error::Signal(_), ..]);
     if !is_noticed && outcome.reports.iter().any(|report| report.error.is_some()) {
@@ -82,7 +82,7 @@ fn run_threads(
     args: &Args,
     destination: Destination<'_>,
     reader: Reader<'_>,
-    ends: Vec<Receiver<Message>>,
+    feeds: Vec<Feed>,
     progress: ProgressDisplay,
     stop: &StopNotifier,
 ) -> Result<Outcome, Error> {
@@ -108,7 +108,7 @@ fn run_threads(
                 }
             }
         }
-        let writers = start_writers(scope, args, outputs, reader.header(), ends, stop)?;
+        let writers = start_writers(scope, args, outputs, reader.header(), feeds, stop)?;
         // No message is sent: the channel closes at the end of the run.
         let (_running, ended) = mpsc::channel();
         spawn(scope, "progress", move || progress.show_until(&ended))?;
@@ -127,23 +127,25 @@ fn run_threads(
     Ok(outcome)
 }
 
-/// Starts a thread for each of `ends`, with an equal share of the receivers.
+/// Starts a thread for each of `feeds`, with an equal share of the receivers.
 fn start_writers<'scope>(
     scope: &'scope Scope<'scope, '_>,
     args: &'scope Args,
     outputs: Vec<Output>,
     header: Option<Line<'_>>,
-    ends: Vec<Receiver<Message>>,
+    feeds: Vec<Feed>,
     stop: &'scope StopNotifier,
 ) -> Result<Vec<ScopedJoinHandle<'scope, Vec<OutputReport>>>, Error> {
     let mut outputs = outputs.into_iter().map(|to| OutputWriter::new(to, args, header, stop));
-    let threads = ends.len();
-    let start = |(nth, messages)| {
+    let threads = feeds.len();
+    let start = |(nth, Feed { lines, chunks })| {
         let receivers = args.receivers * nth / threads..args.receivers * (nth + 1) / threads;
         let outputs = outputs.by_ref().take(receivers.len()).collect();
-        spawn(scope, "writer", || WriterThread::new(receivers, outputs).run(messages, args.quiet))
+        spawn(scope, "writer", || {
+            WriterThread::new(receivers, outputs, chunks).run(lines, args.quiet)
+        })
     };
-    ends.into_iter().enumerate().map(start).collect()
+    feeds.into_iter().enumerate().map(start).collect()
 }
 
 impl<'a> Destination<'a> {

@@ -15,10 +15,12 @@ pub(super) enum Warning {
     NoKey { field: String, first: Excerpt },
     /// Some keys are UTF-8 beyond ASCII, and others are not UTF-8.
     MixedEncodings,
-    /// The first record has several possible separators, or none.
+    /// The first record has several possible separators, or none, or only another than the run.
     Separator { name: String, chosen: u8, first: Excerpt },
-    /// A header of which only the first cell is filled.
+    /// A header in which at least half of the columns have no name.
     Title { name: String, header: Excerpt },
+    /// The first key of a table that begins or ends with white space.
+    Padded { name: String, line: u64, key: Excerpt },
     /// The first record that has another number of fields than the table.
     Width { name: String, line: u64, fields: usize, expected: usize },
 }
@@ -53,13 +55,18 @@ impl fmt::Display for Warning {
             Self::Separator { name, chosen, first } => write!(
                 f,
                 "{name}: the separator of {first} is not certain, and {:?} is taken: give \
-                 --delimiter, or --skip if this line is a title",
+                 --csv with --delimiter, or --skip if this line is a title",
                 char::from(*chosen)
             ),
             Self::Title { name, header } => write!(
                 f,
                 "{name}: the header {header} looks like a title: --skip N leaves out N lines above \
                  the header"
+            ),
+            Self::Padded { name, line, key } => write!(
+                f,
+                "{name}: line {line}: the spaces around {key} count, so this key differs from \
+                 the one without them"
             ),
             Self::Width { name, line, fields, expected } => write!(
                 f,

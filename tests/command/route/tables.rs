@@ -119,6 +119,9 @@ fn a_table_that_may_be_misread_is_reported() {
         ("a,a\n", "-k a", 1, "several columns are called `a`"),
         ("a,b\n", "-k 3 --header", 1, "no column 3"),
         ("a,b\n1,5,x\n", "-k b", 0, "line 2 has 3 field(s)"),
+        ("a, b\n1, x\n", "-k b", 0, "line 2: the spaces around ` x` count"),
+        ("Who,,What,\na,b,c,d\n", "-k 2 --header", 0, "looks like a title"),
+        ("anna,1\n", "-k 1 -d ';'", 0, "is not certain"),
         ("anna;3,50\n", "-k 1", 0, "is not certain"),
     ] {
         workspace.write("in", table);

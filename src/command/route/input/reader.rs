@@ -151,7 +151,6 @@ impl<'a> Reader<'a> {
 
     /// Sets `chunk` if `input` has complete lines, also if an error follows them.
     fn read_chunk(&mut self, input: &mut OpenInput) -> Result<(), Error> {
-        self.distributor.wait_for_capacity(&self.pool, self.pool.request())?;
         let mut buffer = self.pool.take();
         self.spans.clear();
         let filled = self.fill(&mut buffer, input);
@@ -167,9 +166,7 @@ impl<'a> Reader<'a> {
         buffer.put(&input.partial_line);
         loop {
             if buffer.is_full() {
-                let growth = buffer.growth(self.splitter.max_line + Splitter::LINE_END_MAX);
-                self.distributor.wait_for_capacity(&self.pool, growth)?;
-                buffer.grow(growth);
+                buffer.grow(self.splitter.max_line + Splitter::LINE_END_MAX);
             }
             let at = &mut input.position;
             let failed = |source| Error::Read { name: at.source.name.clone(), source };

@@ -5,13 +5,13 @@
 //! slow input such as `tail -f` each line is written soon.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use mainspring::{Receiver, RecvTimeoutError, Seq, TryRecvError};
 
 use super::writer::{OutputReport, OutputWriter};
-use crate::command::route::line::{Chunk, Message};
+use crate::command::route::line::{Chunk, Span};
 
 /// Lines that are taken at once.
 const BATCH: usize = 8 << 10;
@@ -25,38 +25,43 @@ pub(crate) struct WriterThread<'a> {
     receivers: Range<usize>,
     /// One for each of its receivers, or one that they share.
     outputs: Vec<OutputWriter<'a>>,
-    /// The chunk of the next message, and how many of its lines are still to come.
+    chunks: mpsc::Receiver<Arc<Chunk>>,
+    /// The chunk of the next span, and how many of its lines are still to come.
     chunk: Option<(Arc<Chunk>, usize)>,
 }
 
 impl<'a> WriterThread<'a> {
-    pub(crate) fn new(receivers: Range<usize>, outputs: Vec<OutputWriter<'a>>) -> Self {
-        Self { receivers, outputs, chunk: None }
+    pub(crate) fn new(
+        receivers: Range<usize>,
+        outputs: Vec<OutputWriter<'a>>,
+        chunks: mpsc::Receiver<Arc<Chunk>>,
+    ) -> Self {
+        Self { receivers, outputs, chunks, chunk: None }
     }
 
     /// Writes lines until the reader has ended.
-    pub(crate) fn run(mut self, mut messages: Receiver<Message>, quiet: bool) -> Vec<OutputReport> {
+    pub(crate) fn run(mut self, mut lines: Receiver<Span>, quiet: bool) -> Vec<OutputReport> {
         let delay = FLUSH_AFTER + FLUSH_AFTER_PER_OUTPUT * self.outputs.len() as u32;
-        while self.write_until(&mut messages, Instant::now() + delay) {
+        while self.write_until(&mut lines, Instant::now() + delay) {
             self.outputs.iter_mut().for_each(OutputWriter::flush);
             // All buffers are empty, so this wait needs no limit.
-            let Ok(message) = messages.recv_ref() else { break };
-            self.write(message.seq(), &message);
+            let Ok(span) = lines.recv_ref() else { break };
+            self.write(span.seq(), &span);
         }
-        let clock = messages.caught_up_to();
+        let clock = lines.caught_up_to();
         self.outputs.into_iter().map(|output| output.finish(clock, quiet)).collect()
     }
 
     /// Returns false if the reader has ended before `deadline`. The command sends no notices.
-    fn write_until(&mut self, messages: &mut Receiver<Message>, deadline: Instant) -> bool {
+    fn write_until(&mut self, lines: &mut Receiver<Span>, deadline: Instant) -> bool {
         while let Some(timeout) = deadline.checked_duration_since(Instant::now()) {
-            match messages.try_recv_batch_ref(BATCH, |seq, message| self.write(seq, message)) {
+            match lines.try_recv_batch_ref(BATCH, |seq, span| self.write(seq, span)) {
                 Ok(_) => continue,
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Closed | TryRecvError::Notice) => return false,
             }
-            match messages.recv_ref_timeout(timeout) {
-                Ok(message) => self.write(message.seq(), &message),
+            match lines.recv_ref_timeout(timeout) {
+                Ok(span) => self.write(span.seq(), &span),
                 Err(RecvTimeoutError::Timeout) => break,
                 Err(RecvTimeoutError::Closed | RecvTimeoutError::Notice) => return false,
             }
@@ -65,11 +70,12 @@ impl<'a> WriterThread<'a> {
     }
 
     #[inline]
-    fn write(&mut self, seq: Seq, Message { chunk, span }: &Message) {
-        if let Some(chunk) = chunk {
-            self.chunk = Some((Arc::clone(chunk), chunk.lines));
-        }
-        let (chunk, left) = self.chunk.as_mut().expect("a chunk comes with its first line");
+    fn write(&mut self, seq: Seq, span: &Span) {
+        let (chunk, left) = self.chunk.get_or_insert_with(|| {
+            let chunk = self.chunks.recv().expect("a chunk is sent before its lines");
+            let lines = chunk.lines;
+            (chunk, lines)
+        });
         match (span.receiver.map(|index| index as usize), &mut self.outputs[..]) {
             (Some(index), _) if !self.receivers.contains(&index) => {}
             (Some(index), [shared]) => {

@@ -107,6 +107,7 @@ impl<'a> OutputWriter<'a> {
     }
 
     /// Writes a line of the receiver with this index among those of the output.
+    #[inline]
     pub(super) fn write_line(&mut self, receiver: usize, seq: Seq, line: &Line<'_>) {
         self.put_line(seq, line);
         let totals = &mut self.buffered.totals[receiver];

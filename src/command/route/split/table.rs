@@ -31,6 +31,7 @@ pub(crate) struct Table {
     /// The number of fields in the first record.
     width: Option<usize>,
     is_ragged: bool,
+    is_padded: bool,
     warnings: Warnings,
 }
 
@@ -45,7 +46,15 @@ struct Header {
 impl Table {
     pub(crate) fn new(options: TableOptions, warnings: Warnings) -> Self {
         let key = options.key.iter().filter_map(Column::number).map(|nth| nth - 1).collect();
-        Self { options, key, header: None, width: None, is_ragged: false, warnings }
+        Self {
+            options,
+            key,
+            header: None,
+            width: None,
+            is_ragged: false,
+            is_padded: false,
+            warnings,
+        }
     }
 
     pub(super) fn header(&self) -> Option<Line<'_>> {
@@ -55,17 +64,19 @@ impl Table {
 
     /// Returns the separator of the run. If it is unknown, the record at the start of `text` decides.
     pub(super) fn separator(&mut self, text: &[u8], line_end: u8, name: &str) -> u8 {
-        let key = &self.options.key;
-        *self.options.separator.get_or_insert_with(|| {
-            let (chosen, is_certain) = guess_separator(text, line_end);
-            // With the wrong separator a name is not found, but a number is.
-            if !is_certain && key.iter().any(|column| column.number().is_some()) {
-                let first = text.split(|&byte| byte == line_end).next().unwrap_or_default();
-                let (name, first) = (name.to_owned(), Excerpt::of(first));
-                self.warnings.print(&Warning::Separator { name, chosen, first });
-            }
-            chosen
-        })
+        let (guess, is_certain) = guess_separator(text, line_end);
+        let first = text.split(|&byte| byte == line_end).next().unwrap_or_default();
+        let is_doubtful = match self.options.separator {
+            Some(known) => is_certain && guess != known && !first.contains(&known),
+            None => !is_certain,
+        };
+        let chosen = *self.options.separator.get_or_insert(guess);
+        // With the wrong separator a name is not found, but a number is.
+        if is_doubtful && self.options.key.iter().any(|column| column.number().is_some()) {
+            let (name, first) = (name.to_owned(), Excerpt::of(first));
+            self.warnings.print(&Warning::Separator { name, chosen, first });
+        }
+        chosen
     }
 
     /// Keeps the first header of the run, and compares each later one with it.
@@ -93,13 +104,26 @@ impl Table {
                 _ => return Err(Error::ColumnTwice { name, column, header }),
             }
         }
-        if names.len() > 1 && names[1..].iter().all(String::is_empty) {
+        // The first column has no name if it is the index of a data frame.
+        if 2 * names.iter().skip(1).filter(|name| name.is_empty()).count() >= names.len() {
             self.warnings.print(&Warning::Title { name, header });
         }
         self.width = Some(names.len());
         let (source, text) = (Arc::clone(source), record.text.to_vec());
         self.header = Some(Header { source, number, text, names });
         Ok(())
+    }
+
+    /// Warns of the first key with white space around it, as in `1, anna`.
+    pub(super) fn check_key(&mut self, record: &Record<'_>, name: &str, line: u64) {
+        let mut fields = self.key.iter().map(|&index| record.field(index));
+        if !self.is_padded
+            && let Some(field) = fields.find(|field| field.trim_ascii().len() < field.len())
+        {
+            self.is_padded = true;
+            let (name, key) = (name.to_owned(), Excerpt::of(field));
+            self.warnings.print(&Warning::Padded { name, line, key });
+        }
     }
 
     /// Warns of the first record with more or fewer fields than the table: its key may be in another column.
