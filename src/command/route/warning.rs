@@ -13,6 +13,8 @@ pub(super) enum Warning {
     NotText(Error),
     /// A field of the key that is missing or empty in every line.
     NoKey { field: String, first: Excerpt },
+    /// The first line of the run is a single field, and the key is a later one.
+    NoDelimiter { delimiter: String, first: Excerpt },
     /// Some keys are UTF-8 beyond ASCII, and others are not UTF-8.
     MixedEncodings,
     /// The first record has several possible separators, or none, or only another than the run.
@@ -46,6 +48,11 @@ impl fmt::Display for Warning {
                 f,
                 "no line has a value in field {field} of the key: check --key and --delimiter. \
                  The first line is {first}"
+            ),
+            Self::NoDelimiter { delimiter, first } => write!(
+                f,
+                "the first line has no {delimiter:?}, so it has no second field and no key: check \
+                 --delimiter. The line is {first}"
             ),
             Self::MixedEncodings => write!(
                 f,

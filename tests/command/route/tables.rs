@@ -74,6 +74,14 @@ fn separators_and_line_ends_change_no_key() {
 }
 
 #[test]
+fn decimal_commas_do_not_hide_a_wrong_delimiter() {
+    let workspace = Workspace::new();
+    workspace.write("in", SEMICOLONS);
+    let run = workspace.shell("route -d , -n 4 -k 2 in");
+    run.warns("no second field").warns("`id;customer;amount`");
+}
+
+#[test]
 fn several_columns_make_one_key() {
     let records = [("ab\x1fc", "c,1,ab\n"), ("a\x1fbc", "bc,2,a\n"), ("\x1fx", "x,3,\n")];
     assert_keys("--csv -k region,1", "customer,id,region\n", &records);

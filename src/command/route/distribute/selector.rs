@@ -15,7 +15,7 @@ pub(crate) struct Selector {
     receivers: u32,
     /// The receiver whose turn it is.
     turn: u32,
-    first_line: Option<Excerpt>,
+    first_line: Option<Vec<u8>>,
     /// For each field of the key: whether any line had a value there.
     has_value: Vec<bool>,
     /// Whether any key beyond ASCII was UTF-8, and whether any was not.
@@ -52,7 +52,7 @@ impl Selector {
                 Some(now)
             }
             Rule::Hash(_) => {
-                self.first_line.get_or_insert_with(|| Excerpt::of(text));
+                self.first_line.get_or_insert_with(|| text.to_vec());
                 let mut hash = KeyHash::new();
                 for (nth, field) in key.enumerate() {
                     self.observe(nth, field);
@@ -73,11 +73,18 @@ impl Selector {
         }
     }
 
-    /// Prints what was wrong with the keys of the whole run.
-    pub(crate) fn finish(self, warnings: &Warnings) {
-        let (Rule::Hash(key), Some(first)) = (self.rule, self.first_line) else { return };
+    /// Prints what was wrong with the keys of the whole run. `delimiter` is one that a line needs to have a key.
+    pub(crate) fn finish(self, delimiter: Option<&str>, warnings: &Warnings) {
+        let (Rule::Hash(key), Some(line)) = (self.rule, self.first_line) else { return };
+        let first = Excerpt::of(&line);
         if let Some(nth) = self.has_value.iter().position(|has_value| !has_value) {
             warnings.print(&Warning::NoKey { field: key[nth].to_string(), first });
+        } else if let Some(delimiter) = delimiter
+            && !line.trim_ascii().is_empty()
+            && !String::from_utf8_lossy(&line).contains(delimiter)
+        {
+            // Other lines may have it by chance: `1;anna;3,50` has a comma.
+            warnings.print(&Warning::NoDelimiter { delimiter: delimiter.to_owned(), first });
         }
         if self.has_utf8 && self.has_other_encoding {
             warnings.print(&Warning::MixedEncodings);

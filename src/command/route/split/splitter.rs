@@ -110,7 +110,11 @@ impl Splitter {
     }
 
     pub(crate) fn finish(self) {
-        self.selector.finish(&self.warnings);
+        let later_field = match &self.syntax {
+            Syntax::Lines(key) => key.iter().find(|key| key.field > 1),
+            Syntax::Table(_) => None,
+        };
+        self.selector.finish(later_field.and_then(|key| key.delimiter.as_deref()), &self.warnings);
     }
 }
 
