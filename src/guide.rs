@@ -52,6 +52,9 @@ pub mod own_events {}
 #[doc = include_str!("../docs/states.md")]
 pub mod states {}
 
+#[doc = include_str!("../docs/route.md")]
+pub mod route {}
+
 #[doc = pages!()]
 #[doc = include_str!("../docs/performance.md")]
 pub mod performance {}

@@ -16,6 +16,8 @@ const COLUMNS_MAX: usize = 120;
 
 /// The files that may contain `unsafe`.
 const UNSAFE: &[&str] = &[
+    "src/command/route/output/stdout.rs",
+    "src/command/signal.rs",
     "src/engine/lane/consumer.rs",
     "src/engine/lane/producer.rs",
     "src/engine/lane/ring.rs",
