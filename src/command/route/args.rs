@@ -247,7 +247,7 @@ impl Args {
         self.format.unwrap_or(default)
     }
 
-    /// The extension of the output files. `output/directory.rs` knows an earlier run by these.
+    /// The extension of the output files.
     pub(super) fn extension(&self) -> &'static str {
         match self.format() {
             Format::Json => "jsonl",
@@ -255,6 +255,11 @@ impl Args {
             Format::Plain if !self.tsv => "txt",
             Format::Plain | Format::Tsv => "tsv",
         }
+    }
+
+    /// The extensions of an earlier run's files. A `.csv` or `.txt` beside numbered lines may be the user's own work.
+    pub(super) fn earlier_extensions(&self) -> &'static [&'static str] {
+        if self.needs_text() { &["tsv", "jsonl", "csv", "txt"] } else { &["tsv", "jsonl"] }
     }
 
     /// Standard output is one output for all receivers.

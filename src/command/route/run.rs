@@ -151,7 +151,12 @@ fn start_writers<'scope>(
 impl<'a> Destination<'a> {
     fn new(args: &'a Args, protected: &mut ProtectedFiles) -> Result<Self, Error> {
         Ok(match (&args.out, &args.exec) {
-            (Some(dir), _) => Self::Directory(Directory::new(dir, args.force, protected)?),
+            (Some(dir), _) => Self::Directory(Directory::new(
+                dir,
+                args.force,
+                args.earlier_extensions(),
+                protected,
+            )?),
             (_, Some(script)) => {
                 Self::Commands(Commands::new(script, args, open_stdout(protected)?))
             }

@@ -92,3 +92,11 @@ fn completions_and_manual_pages_know_the_options() {
     }
     workspace.shell("mainspring man other").fails(2, "no command \"other\"");
 }
+
+#[test]
+fn a_run_of_numbered_lines_leaves_csv_and_txt_files_alone() {
+    let workspace = Workspace::new();
+    workspace.shell("mkdir out; echo mine | tee out/receiver-0001.csv out/receiver-0001.txt");
+    workspace.shell("route -o out && route -f -o out").succeeds();
+    assert_eq!(workspace.texts("out"), ["mine\n", "", "mine\n"]);
+}

@@ -1,8 +1,8 @@
 //! The directory of `--out`, with a file for each receiver.
 //!
 //! The files are called `receiver-0001.tsv` and so on. Files with such names are from an earlier run. Without `--force`
-//! they are an error. With it the run removes all of them, whatever their number or format.
-//! Otherwise the directory would have lines of two runs.
+//! they are an error. With it the run removes all of them, whatever their number.
+//! Otherwise the directory would have lines of two runs. The arguments say which extensions count.
 //!
 //! A start that fails leaves the directory as it was. So the new files have hidden names at first. They replace the
 //! earlier files when nothing else can fail before the first line.
@@ -36,9 +36,10 @@ impl Directory {
     pub(crate) fn new(
         dir: &Path,
         force: bool,
+        extensions: &[&str],
         protected: &mut ProtectedFiles,
     ) -> Result<Self, Error> {
-        let mut earlier = earlier_files(dir)?;
+        let mut earlier = earlier_files(dir, extensions)?;
         earlier.sort();
         if let Some(first) = earlier.first().filter(|_| !force) {
             let first = first.file_name().map_or_else(|| first.clone(), PathBuf::from);
@@ -111,7 +112,7 @@ impl Drop for NewFiles<'_> {
     }
 }
 
-fn earlier_files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
+fn earlier_files(dir: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>, Error> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -120,16 +121,15 @@ fn earlier_files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry.map_err(prepare(dir))?;
-        if entry.file_name().to_str().is_some_and(is_output_name) {
+        if entry.file_name().to_str().is_some_and(|name| is_output_name(name, extensions)) {
             found.push(entry.path());
         }
     }
     Ok(found)
 }
 
-/// Whether the name is `receiver-`, at least four digits, and the extension of a format.
-fn is_output_name(name: &str) -> bool {
-    let extensions = ["tsv", "jsonl", "csv", "txt"];
+/// Whether the name is `receiver-`, at least four digits, and one of `extensions`.
+fn is_output_name(name: &str, extensions: &[&str]) -> bool {
     let number = name.strip_prefix("receiver-").and_then(|rest| rest.split_once('.'));
     number.is_some_and(|(digits, extension)| {
         digits.len() >= 4
