@@ -136,3 +136,20 @@ fn a_table_that_may_be_misread_is_reported() {
         workspace.shell(&format!("route --csv {options} in")).fails(code, message);
     }
 }
+
+#[test]
+fn a_line_break_in_the_header_is_not_the_line_end_of_the_table() {
+    let workspace = Workspace::new();
+    for (inner, end) in [('\n', '\r'), ('\r', '\n')] {
+        let header = format!("id,\"net{inner}sum\"");
+        let parts =
+            workspace.parts("--csv --header -n 2", format!("{header}{end}1,a{end}2,b{end}"));
+        assert_eq!(parts, [format!("{header}\n1,a\n"), format!("{header}\n2,b\n")]);
+    }
+}
+
+#[test]
+fn a_cr_is_no_declared_separator() {
+    let workspace = Workspace::new();
+    assert_eq!(workspace.parts("--csv --skip 1 -k b", "sep=\r\na,b\r\n"), ["a,b\r\n"]);
+}

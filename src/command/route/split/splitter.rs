@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use memchr::{memchr, memchr_iter};
 
-use super::dialect::{declared_separator, line_end};
+use super::dialect::{Quotes, declared_separator, line_end, record_end};
 use super::record::{Record, RecordParser, UnclosedQuote};
 use super::table::Table;
 use crate::command::route::distribute::{KeyField, Selector};
@@ -177,6 +177,8 @@ impl Scan<'_> {
                 table.options.separator.get_or_insert(separator);
             } else if at.line > table.options.skip {
                 if !line.trim_ascii().is_empty() {
+                    let quotes = Quotes::new(table.options.separator);
+                    let line_end = record_end(rest, quotes, at.is_at_end)?;
                     let separator = table.separator(rest, line_end, &at.source.name);
                     return Some(RecordParser::new(separator, line_end));
                 }
