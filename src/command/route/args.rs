@@ -71,6 +71,10 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "delimiter")]
     tsv: bool,
 
+    /// Read the quotes in a table as ordinary text
+    #[arg(long, requires = "table")]
+    no_quotes: bool,
+
     /// Repeat the first record in every output [default if --key names a column]
     #[arg(long, requires = "table")]
     header: bool,
@@ -230,7 +234,13 @@ impl Args {
             Some(_) => return Err(Error::TableDelimiter),
         };
         let (has_header, skip) = (self.has_header(), self.skip.unwrap_or(0));
-        Ok(TableOptions { separator, has_header, skip, key: self.key.clone() })
+        Ok(TableOptions {
+            separator,
+            has_quotes: !self.no_quotes,
+            has_header,
+            skip,
+            key: self.key.clone(),
+        })
     }
 
     pub(super) fn has_header(&self) -> bool {

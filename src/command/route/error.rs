@@ -227,7 +227,7 @@ impl fmt::Display for Error {
             Self::Quote { name, line } => write!(
                 f,
                 "{name}: line {line}: a quote opens a field, and no quote ends it. If quotes are \
-                 ordinary text here, give --delimiter instead of --csv or --tsv"
+                 ordinary text here, give --no-quotes"
             ),
             Self::Command { receiver, failure } => {
                 write!(f, "receiver {receiver}: the command {failure}")

@@ -23,6 +23,8 @@ pub(super) enum Warning {
     Title { name: String, header: Excerpt },
     /// The first key of a table that begins or ends with white space.
     Padded { name: String, line: u64, key: Excerpt },
+    /// The first record of a TSV with tabs and line breaks inside quotes.
+    JoinedRows { name: String, line: u64 },
     /// The first record that has another number of fields than the table.
     Width { name: String, line: u64, fields: usize, expected: usize },
 }
@@ -74,6 +76,11 @@ impl fmt::Display for Warning {
                 f,
                 "{name}: line {line}: the spaces around {key} count, so this key differs from \
                  the one without them"
+            ),
+            Self::JoinedRows { name, line } => write!(
+                f,
+                "{name}: line {line}: quotes join several rows into one record. If quotes are \
+                 ordinary text here, give --no-quotes"
             ),
             Self::Width { name, line, fields, expected } => write!(
                 f,

@@ -153,3 +153,11 @@ fn a_cr_is_no_declared_separator() {
     let workspace = Workspace::new();
     assert_eq!(workspace.parts("--csv --skip 1 -k b", "sep=\r\na,b\r\n"), ["a,b\r\n"]);
 }
+
+#[test]
+fn quotes_can_be_ordinary_text() {
+    let workspace = Workspace::new();
+    let parts = workspace.parts("--tsv --header --no-quotes -n 2", "a\tb\n1\t\"x\n2\t5\"\n");
+    assert_eq!(parts, ["a\tb\n1\t\"x\n", "a\tb\n2\t5\"\n"]);
+    workspace.shell("route --tsv -k a in").warns("line 2: quotes join");
+}

@@ -43,9 +43,12 @@ pub(super) struct Record<'a> {
 pub(super) struct UnclosedQuote;
 
 impl RecordParser {
-    pub(super) fn new(separator: u8, line_end: u8) -> Self {
-        let reader =
-            ReaderBuilder::new().delimiter(separator).terminator(Terminator::Any(line_end)).build();
+    pub(super) fn new(separator: u8, line_end: u8, has_quotes: bool) -> Self {
+        let reader = ReaderBuilder::new()
+            .delimiter(separator)
+            .quoting(has_quotes)
+            .terminator(Terminator::Any(line_end))
+            .build();
         Self { reader, line_end, bytes: vec![0; 64], ends: vec![0; 8], partial: Partial::default() }
     }
 

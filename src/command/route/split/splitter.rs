@@ -154,6 +154,7 @@ impl Scan<'_> {
             }
             if at.is_past_header || !table.options.has_header {
                 table.check_width(&record, name, at.line);
+                table.check_quotes(&record, name, at.line);
                 table.check_key(&record, name, at.line);
                 self.push(text, at.line, table.key.iter().map(|&index| record.field(index)));
             } else if !record.is_blank() {
@@ -178,9 +179,11 @@ impl Scan<'_> {
             } else if at.line > table.options.skip {
                 if !line.trim_ascii().is_empty() {
                     let quotes = Quotes::new(table.options.separator);
-                    let line_end = record_end(rest, quotes, at.is_at_end)?;
+                    let has_quotes = table.options.has_quotes;
+                    let line_end =
+                        if has_quotes { record_end(rest, quotes, at.is_at_end)? } else { line_end };
                     let separator = table.separator(rest, line_end, &at.source.name);
-                    return Some(RecordParser::new(separator, line_end));
+                    return Some(RecordParser::new(separator, line_end, has_quotes));
                 }
                 if !table.options.has_header {
                     self.push(line, at.line, table.key.iter().map(|_| &[][..]));

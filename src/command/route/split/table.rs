@@ -16,6 +16,7 @@ use crate::command::route::warning::{Warning, Warnings};
 pub(crate) struct TableOptions {
     /// `None` until the first input has shown it.
     pub(crate) separator: Option<u8>,
+    pub(crate) has_quotes: bool,
     pub(crate) has_header: bool,
     /// Lines that are left out at the start of each input.
     pub(crate) skip: u64,
@@ -32,6 +33,7 @@ pub(crate) struct Table {
     width: Option<usize>,
     is_ragged: bool,
     is_padded: bool,
+    has_joined_rows: bool,
     warnings: Warnings,
 }
 
@@ -53,6 +55,7 @@ impl Table {
             width: None,
             is_ragged: false,
             is_padded: false,
+            has_joined_rows: false,
             warnings,
         }
     }
@@ -112,6 +115,18 @@ impl Table {
         let (source, text) = (Arc::clone(source), record.text.to_vec());
         self.header = Some(Header { source, number, text, names });
         Ok(())
+    }
+
+    /// Warns of the first record with tabs and line breaks inside quotes: many programs write TSV without quoting.
+    pub(super) fn check_quotes(&mut self, record: &Record<'_>, name: &str, line: u64) {
+        if record.line_breaks > 0
+            && !self.has_joined_rows
+            && self.options.separator == Some(b'\t')
+            && record.fields().any(|field| field.contains(&b'\t'))
+        {
+            self.has_joined_rows = true;
+            self.warnings.print(&Warning::JoinedRows { name: name.to_owned(), line });
+        }
     }
 
     /// Warns of the first key with white space around it, as in `1, anna`.
