@@ -11,7 +11,7 @@ use clap::{ArgAction, ArgGroup, value_parser};
 use super::distribute::{By, Column, KeyField, Rule, Selector};
 use super::error::Error;
 use super::format::Format;
-use super::split::{Splitter, Syntax, Table, TableOptions};
+use super::split::{Quotes, Splitter, Syntax, Table, TableOptions};
 use super::warning::Warnings;
 
 const MIB: u64 = 1 << 20;
@@ -241,6 +241,13 @@ impl Args {
             skip,
             key: self.key.clone(),
         })
+    }
+
+    /// Finds the records in the output of a command, if its input has quoted fields.
+    pub(super) fn output_quotes(&self) -> Option<Quotes> {
+        let options = self.table_options().ok()?;
+        let is_table = (self.csv || self.tsv) && self.format() == Format::Plain;
+        (is_table && options.has_quotes).then(|| Quotes::new(options.separator))
     }
 
     pub(super) fn has_header(&self) -> bool {

@@ -97,3 +97,20 @@ fn the_limit_on_open_files_is_raised_or_named_before_any_command_starts() {
     let run = workspace.shell("ulimit -Sn 40; seq 30 | route -n 30 --exec cat").succeeds();
     assert_eq!(text(&run.stdout).lines().count(), 30);
 }
+
+#[test]
+fn the_output_of_commands_passes_in_whole_records() {
+    let workspace = Workspace::new();
+    // Each command has printed more than a pipe holds before either ends its record.
+    let command = r#"printf "{},\""; yes {} | head -n 100000; : > half-{}
+        until [ -e half-1 ] && [ -e half-2 ]; do sleep 0.01; done; echo \""#;
+    let run = workspace.shell(&format!("route --csv -n 2 --exec '{command}'")).succeeds();
+    for number in 1..=2 {
+        let record = format!("{number},\"{}\"\n", format!("{number}\n").repeat(100_000));
+        assert!(text(&run.stdout).contains(&record));
+    }
+    for limit in ["1K", "1M"] {
+        let script = format!(r#"route --csv -n 2 --max-line {limit} --exec 'echo \"; seq 999'"#);
+        assert_eq!(text(&workspace.shell(&script).succeeds().stdout).lines().count(), 2000);
+    }
+}

@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use super::writer::{Output, OutputReport};
 use crate::command::route::args::Args;
 use crate::command::route::error::{CommandFailure, Error};
+use crate::command::route::split::Quotes;
 use crate::command::route::stop::StopNotifier;
 
 /// What all commands of a run share.
@@ -101,22 +102,32 @@ impl<'a> Commands<'a> {
     fn pass_on(&self, output: PipeReader, stop: &StopNotifier) -> Result<(), CommandFailure> {
         let mut output = BufReader::with_capacity(32 << 10, output);
         let mut line = Vec::new();
+        let mut quotes = self.args.output_quotes();
         while let bytes @ [_, ..] = output.fill_buf()? {
-            let whole = match self.args.receivers {
-                1 => bytes.len(),
-                _ => memrchr(b'\n', bytes).map_or(0, |at| at + 1),
+            let whole = match (self.args.receivers, &mut quotes) {
+                (1, _) => bytes.len(),
+                (_, Some(quotes)) => whole_records(bytes, quotes),
+                (_, None) => memrchr(b'\n', bytes).map_or(0, |at| at + 1),
             };
             if whole > 0 {
                 self.print([&std::mem::take(&mut line), &bytes[..whole]], stop)?;
             }
             line.extend_from_slice(&bytes[whole..]);
+            // A quote that stays open for so long shows that the output is no table.
+            if line.len() as u64 > self.args.max_line
+                && let Some(at) = memrchr(b'\n', &line)
+            {
+                quotes = None;
+                self.print([line.drain(..=at).as_slice(), b""], stop)?;
+            }
             if line.len() as u64 > self.args.max_line {
                 return Err(CommandFailure::LineTooLong);
             }
             let read = bytes.len();
             output.consume(read);
         }
-        if line.is_empty() { Ok(()) } else { self.print([&line, b"\n"], stop) }
+        let last = line.strip_suffix(b"\n").unwrap_or(&line);
+        if line.is_empty() { Ok(()) } else { self.print([last, b"\n"], stop) }
     }
 
     fn print(&self, parts: [&[u8]; 2], stop: &StopNotifier) -> Result<(), CommandFailure> {
@@ -144,6 +155,12 @@ impl<'a> Commands<'a> {
         }
         self.stdout.into_inner().err().map(|source| Error::of_stdout(source, self.args.quiet))
     }
+}
+
+/// Returns the length of `bytes` up to the last line end outside of quotes.
+fn whole_records(bytes: &[u8], quotes: &mut Quotes) -> usize {
+    let ends = (1..).zip(bytes).filter(|&(_, &byte)| !quotes.hide(byte) && byte == b'\n');
+    ends.last().map_or(0, |(end, _)| end)
 }
 
 /// Replaces each `{}` by `number`. Nothing of the inputs becomes part of a command.

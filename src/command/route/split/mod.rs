@@ -18,5 +18,6 @@ mod record;
 mod splitter;
 mod table;
 
+pub(super) use dialect::Quotes;
 pub(super) use splitter::{Position, Splitter, Syntax};
 pub(super) use table::{Table, TableOptions};
