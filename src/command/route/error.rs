@@ -83,6 +83,8 @@ pub(crate) enum CommandFailure {
     EndedEarly,
     /// It printed a line that is longer than `--max-line`.
     LineTooLong,
+    /// It printed compressed data, which cannot share standard output.
+    Compressed,
     /// Standard output has failed, and has an error of its own.
     OutputLost,
     Io(io::Error),
@@ -130,6 +132,7 @@ impl fmt::Display for CommandFailure {
             },
             Self::EndedEarly => write!(f, "ended early, lines unread"),
             Self::LineTooLong => write!(f, "printed a line over --max-line"),
+            Self::Compressed => write!(f, "printed compressed data"),
             Self::OutputLost => write!(f, "lost its output"),
             Self::Io(error) => write!(f, "cannot be watched: {error}"),
         }
@@ -228,6 +231,11 @@ impl fmt::Display for Error {
                 f,
                 "{name}: line {line}: a quote opens a field, and no quote ends it. If quotes are \
                  ordinary text here, give --no-quotes"
+            ),
+            Self::Command { receiver, failure: failure @ CommandFailure::Compressed } => write!(
+                f,
+                "receiver {receiver}: the command {failure}, but only lines can share standard \
+                 output: give it a file, as in 'gzip > part-{{}}.gz'"
             ),
             Self::Command { receiver, failure } => {
                 write!(f, "receiver {receiver}: the command {failure}")

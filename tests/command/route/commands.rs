@@ -114,3 +114,10 @@ fn the_output_of_commands_passes_in_whole_records() {
         assert_eq!(text(&workspace.shell(&script).succeeds().stdout).lines().count(), 2000);
     }
 }
+
+#[test]
+fn compressed_outputs_are_not_mixed() {
+    let workspace = Workspace::new();
+    let run = workspace.shell("seq 9 | route -n 2 --exec gzip");
+    assert!(run.fails(1, "printed compressed data").stdout.is_empty());
+}

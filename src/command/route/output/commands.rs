@@ -29,6 +29,9 @@ use crate::command::route::error::{CommandFailure, Error};
 use crate::command::route::split::Quotes;
 use crate::command::route::stop::StopNotifier;
 
+/// The first bytes of gzip, zstd, xz and bzip2. Mixing such outputs at their line feeds would destroy them.
+const COMPRESSED: [&[u8]; 4] = [b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"BZh91AY"];
+
 /// What all commands of a run share.
 pub(crate) struct Commands<'a> {
     script: &'a OsStr,
@@ -101,6 +104,10 @@ impl<'a> Commands<'a> {
     /// Copies `output` to standard output. The output of a single command cannot mix, and may have any bytes.
     fn pass_on(&self, output: PipeReader, stop: &StopNotifier) -> Result<(), CommandFailure> {
         let mut output = BufReader::with_capacity(32 << 10, output);
+        let head = output.fill_buf()?;
+        if self.args.receivers > 1 && COMPRESSED.iter().any(|start| head.starts_with(start)) {
+            return Err(CommandFailure::Compressed);
+        }
         let mut line = Vec::new();
         let mut quotes = self.args.output_quotes();
         while let bytes @ [_, ..] = output.fill_buf()? {
