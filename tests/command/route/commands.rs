@@ -121,3 +121,11 @@ fn compressed_outputs_are_not_mixed() {
     let run = workspace.shell("seq 9 | route -n 2 --exec gzip");
     assert!(run.fails(1, "printed compressed data").stdout.is_empty());
 }
+
+#[test]
+fn a_background_process_does_not_hide_the_failure_of_its_command() {
+    let workspace = Workspace::new();
+    let command = "sleep 130 2>&- & echo $! > pid; echo last; exit 3";
+    let script = format!("yes | route --exec '{command}'; code=$?; kill $(cat pid); exit $code");
+    assert_eq!(workspace.shell(&script).fails(1, "exit code 3").stdout, b"last\n");
+}

@@ -22,6 +22,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use memchr::{memmem, memrchr};
 use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 
 use super::writer::{Output, OutputReport};
 use crate::command::route::args::Args;
@@ -48,6 +50,29 @@ pub(crate) struct Process {
     /// The command's own end of its standard input.
     input: PipeReader,
     output: PipeReader,
+}
+
+/// The standard output of a command. It ends when the command has failed, even if a background process keeps it open.
+struct CommandOutput<'a> {
+    pipe: PipeReader,
+    child: &'a mut Child,
+}
+
+impl Read for CommandOutput<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        const SILENCE: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+        let mut has_failed = false;
+        loop {
+            match poll(&mut [PollFd::new(&self.pipe, PollFlags::IN)], Some(&SILENCE)) {
+                // The pipe was empty after the failure, so nothing of the command's own output is lost.
+                Ok(0) if has_failed => return Ok(0),
+                Ok(0) => has_failed = self.child.try_wait()?.is_some_and(|end| !end.success()),
+                Ok(_) => return self.pipe.read(buffer),
+                Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
 }
 
 impl<'a> Commands<'a> {
@@ -80,7 +105,7 @@ impl<'a> Commands<'a> {
         stop: &StopNotifier,
     ) -> Result<(), CommandFailure> {
         let Process { mut child, mut input, output } = process;
-        let passed = self.pass_on(output, stop);
+        let passed = self.pass_on(CommandOutput { pipe: output, child: &mut child }, stop);
         let mut wait = || {
             let status = child.wait()?;
             if !status.success() {
@@ -102,7 +127,7 @@ impl<'a> Commands<'a> {
     }
 
     /// Copies `output` to standard output. The output of a single command cannot mix, and may have any bytes.
-    fn pass_on(&self, output: PipeReader, stop: &StopNotifier) -> Result<(), CommandFailure> {
+    fn pass_on(&self, output: impl Read, stop: &StopNotifier) -> Result<(), CommandFailure> {
         let mut output = BufReader::with_capacity(32 << 10, output);
         let head = output.fill_buf()?;
         if self.args.receivers > 1 && COMPRESSED.iter().any(|start| head.starts_with(start)) {
