@@ -25,6 +25,12 @@ pub(super) enum Warning {
     Padded { name: String, line: u64, key: Excerpt },
     /// The first record of a TSV with tabs and line breaks inside quotes.
     JoinedRows { name: String, line: u64 },
+    /// An input that begins as text and has NUL bytes later.
+    LateNul { name: String },
+    /// A byte order mark inside an input has become part of a key.
+    MarkInKey,
+    /// The first record that equals the header.
+    HeaderAgain { name: String, line: u64 },
     /// The first record that has another number of fields than the table.
     Width { name: String, line: u64, fields: usize, expected: usize },
 }
@@ -81,6 +87,21 @@ impl fmt::Display for Warning {
                 f,
                 "{name}: line {line}: quotes join several rows into one record. If quotes are \
                  ordinary text here, give --no-quotes"
+            ),
+            Self::LateNul { name } => write!(
+                f,
+                "{name}: begins as text, but has NUL bytes: a part may be UTF-16, compressed or \
+                 damaged, and is read as it is"
+            ),
+            Self::MarkInKey => write!(
+                f,
+                "a key begins with a byte order mark, and differs from the one without it: give \
+                 files as arguments instead of joining them"
+            ),
+            Self::HeaderAgain { name, line } => write!(
+                f,
+                "{name}: line {line} repeats the header, and is routed as a record: give files as \
+                 arguments instead of joining them"
             ),
             Self::Width { name, line, fields, expected } => write!(
                 f,

@@ -117,3 +117,13 @@ fn a_compressed_pipe_that_pauses_blocks_no_other_input() {
         assert!(child.wait().unwrap().success());
     }
 }
+
+#[test]
+fn joined_files_are_not_misread_silently() {
+    let workspace = Workspace::new();
+    workspace.write("in", "\u{feff}a,b\n1,2\n");
+    workspace.shell("cat in in | route -k 1").warns("a key begins with a byte order mark");
+    workspace.shell("cat in in | route --csv -k b").warns("line 3 repeats the header");
+    workspace.write("in", [lines("a", 1000).into_bytes(), utf16(CRLF, u16::to_le_bytes)].concat());
+    workspace.shell("route --format plain -k 1 in").warns("in: begins as text, but has NUL");
+}

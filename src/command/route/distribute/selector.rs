@@ -21,6 +21,8 @@ pub(crate) struct Selector {
     /// Whether any key beyond ASCII was UTF-8, and whether any was not.
     has_utf8: bool,
     has_other_encoding: bool,
+    /// Whether any key began with a byte order mark.
+    has_mark: bool,
 }
 
 impl Selector {
@@ -34,6 +36,7 @@ impl Selector {
             has_value: vec![false; fields],
             has_utf8: false,
             has_other_encoding: false,
+            has_mark: false,
         }
     }
 
@@ -70,6 +73,7 @@ impl Selector {
             let is_utf8 = str::from_utf8(field).is_ok();
             self.has_utf8 |= is_utf8;
             self.has_other_encoding |= !is_utf8;
+            self.has_mark |= field.starts_with("\u{feff}".as_bytes());
         }
     }
 
@@ -85,6 +89,9 @@ impl Selector {
         {
             // Other lines may have it by chance: `1;anna;3,50` has a comma.
             warnings.print(&Warning::NoDelimiter { delimiter: delimiter.to_owned(), first });
+        }
+        if self.has_mark {
+            warnings.print(&Warning::MarkInKey);
         }
         if self.has_utf8 && self.has_other_encoding {
             warnings.print(&Warning::MixedEncodings);

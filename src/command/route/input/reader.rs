@@ -20,6 +20,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
+use memchr::memchr;
 
 use super::files::{Input, Inputs};
 use super::stream::{Piece, TextStream};
@@ -30,6 +31,7 @@ use crate::command::route::error::Error;
 use crate::command::route::line::{Chunk, Line, Span};
 use crate::command::route::split::{Position, Splitter};
 use crate::command::route::stop::{Blocking, StopListener};
+use crate::command::route::warning::Warning;
 
 pub(crate) struct Reader<'a> {
     inputs: Inputs,
@@ -52,6 +54,8 @@ struct OpenInput {
     stream: TextStream,
     position: Position,
     partial_line: Vec<u8>,
+    /// No sign of binary data was reported so far.
+    is_text: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -171,8 +175,17 @@ impl<'a> Reader<'a> {
             let at = &mut input.position;
             let failed = |source| Error::Read { name: at.source.name.clone(), source };
             match input.stream.read(buffer.unfilled()).map_err(failed)? {
-                Piece::Text(read) => buffer.advance(read),
+                Piece::Text(read) => {
+                    if input.is_text && memchr(0, &buffer.unfilled()[..read]).is_some() {
+                        input.is_text = false;
+                        self.splitter
+                            .warnings
+                            .print(&Warning::LateNul { name: at.source.name.clone() });
+                    }
+                    buffer.advance(read);
+                }
                 Piece::NotText(read, why) => {
+                    input.is_text = false;
                     self.splitter.not_text(&at.source, why)?;
                     buffer.advance(read);
                 }
@@ -192,7 +205,7 @@ impl<'a> Reader<'a> {
 impl OpenInput {
     fn new(Input { source, file, may_block }: Input, counter: Option<ProgressBar>) -> Self {
         let stream = TextStream::new(file, may_block, counter);
-        Self { stream, position: Position::new(source), partial_line: Vec::new() }
+        Self { stream, position: Position::new(source), partial_line: Vec::new(), is_text: true }
     }
 }
 

@@ -155,6 +155,7 @@ impl Scan<'_> {
             if at.is_past_header || !table.options.has_header {
                 table.check_width(&record, name, at.line);
                 table.check_quotes(&record, name, at.line);
+                table.check_repeat(&record, name, at.line);
                 table.check_key(&record, name, at.line);
                 self.push(text, at.line, table.key.iter().map(|&index| record.field(index)));
             } else if !record.is_blank() {

@@ -33,6 +33,7 @@ pub(crate) struct Table {
     width: Option<usize>,
     is_ragged: bool,
     is_padded: bool,
+    repeats_header: bool,
     has_joined_rows: bool,
     warnings: Warnings,
 }
@@ -55,6 +56,7 @@ impl Table {
             width: None,
             is_ragged: false,
             is_padded: false,
+            repeats_header: false,
             has_joined_rows: false,
             warnings,
         }
@@ -126,6 +128,15 @@ impl Table {
         {
             self.has_joined_rows = true;
             self.warnings.print(&Warning::JoinedRows { name: name.to_owned(), line });
+        }
+    }
+
+    /// Warns of the first record that equals the header, as in `cat *.csv`.
+    pub(super) fn check_repeat(&mut self, record: &Record<'_>, name: &str, line: u64) {
+        let text = record.text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(record.text);
+        if !self.repeats_header && self.header.as_ref().is_some_and(|header| header.text == text) {
+            self.repeats_header = true;
+            self.warnings.print(&Warning::HeaderAgain { name: name.to_owned(), line });
         }
     }
 
