@@ -150,7 +150,9 @@ Output (--format):
 Commands (--exec):
   /bin/sh runs COMMAND once for each receiver, with the lines on its standard input. {} and
   $MAINSPRING_RECEIVER are the receiver's number, from 1 to $MAINSPRING_RECEIVERS. The standard
-  output of the commands is passed on in whole lines.
+  output of the commands is passed on in whole lines. Every {} is replaced, also in quotes: write
+  { } for jq, and -I % for xargs. Ctrl-C also ends the commands, which lose what they have not
+  written; SIGTERM to route alone lets them finish.
 
 Summary, at the end, on standard error:
   messages, bytes  lines in the receiver's output, and their length in the input files
@@ -162,6 +164,7 @@ Examples:
   mainspring route -n 8 -k customer --csv -o parts orders.csv      CSV files, each with the header
   mainspring route -n 4 -k 1 --exec './worker --shard {}' *.log    four processes
   zcat old.gz | mainspring route -n 4 -k 2 --exec 'gzip > part-{}.gz'
+  mainspring route -n 4 -k 1 --format plain -o parts *.log         four logs, lines as they were
   mainspring route a.log b.log                          number both files, to standard output
   mainspring route -n 4 --key 1 --out parts *.log       four files; equal first words share a file
   mainspring route -n 2 -k 3,4 -d : -o parts users      by the third and fourth field
@@ -218,6 +221,13 @@ impl Args {
         };
         let (selector, max_line) = (Selector::new(rule, self.receivers), self.max_line as usize);
         Ok(Splitter { syntax, selector, max_line, needs_text: self.needs_text(), warnings })
+    }
+
+    /// Whether the key is a word, although an input is named as a CSV file.
+    pub(super) fn reads_csv_as_words(&self) -> bool {
+        let has_fields = self.csv || self.tsv || self.delimiter.is_some();
+        let mut extensions = self.files.iter().filter_map(|path| path.extension());
+        !has_fields && !self.key.is_empty() && extensions.any(|it| it.eq_ignore_ascii_case("csv"))
     }
 
     fn key_field(&self, column: &Column) -> Result<KeyField, Error> {

@@ -217,7 +217,8 @@ impl fmt::Display for Error {
             Self::NoColumn { name, column, header } => write!(
                 f,
                 "{name}: no column {column} in the header {header}: check --key and --delimiter, \
-                 or give --skip N for N lines above the header"
+                 or give --skip N for N lines above the header. If a name is a number or has a \
+                 comma, give the column's position, with --header"
             ),
             Self::ColumnTwice { name, column, header } => write!(
                 f,

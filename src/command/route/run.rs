@@ -23,7 +23,7 @@ use super::output::{
 };
 use super::progress::ProgressDisplay;
 use super::stop::{StopListener, StopNotifier};
-use super::warning::Warnings;
+use super::warning::{Warning, Warnings};
 
 /// Lines between the reader and the slowest writer thread.
 const LANE: usize = 32 << 10;
@@ -56,6 +56,9 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
     let engine = engine.map_err(|error| Error::Engine(error.to_string()))?;
     let (distributor, feeds) = Distributor::new(&engine, args.writer_threads());
     let progress = ProgressDisplay::new(args, inputs.bytes(), engine.clock());
+    if args.reads_csv_as_words() {
+        progress.warnings().print(&Warning::CsvAsWords);
+    }
     // The first line of a pipe may take long. The start waits for it only if it can change the outputs.
     let reads_ahead =
         inputs.bytes().is_some() || args.has_header() || (args.needs_text() && args.out.is_some());

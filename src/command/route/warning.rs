@@ -31,6 +31,8 @@ pub(super) enum Warning {
     MarkInKey,
     /// The first record that equals the header.
     HeaderAgain { name: String, line: u64 },
+    /// A `.csv` file, and a key without `--csv` or `--delimiter`.
+    CsvAsWords,
     /// The first record that has another number of fields than the table.
     Width { name: String, line: u64, fields: usize, expected: usize },
 }
@@ -103,6 +105,9 @@ impl fmt::Display for Warning {
                 "{name}: line {line} repeats the header, and is routed as a record: give files as \
                  arguments instead of joining them"
             ),
+            Self::CsvAsWords => {
+                write!(f, "--key counts words, also in a .csv file: give --csv for its columns")
+            }
             Self::Width { name, line, fields, expected } => write!(
                 f,
                 "{name}: line {line} has {fields} field(s), but the first record has {expected}: \

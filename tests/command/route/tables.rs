@@ -161,3 +161,11 @@ fn quotes_can_be_ordinary_text() {
     assert_eq!(parts, ["a\tb\n1\t\"x\n", "a\tb\n2\t5\"\n"]);
     workspace.shell("route --tsv -k a in").warns("line 2: quotes join");
 }
+
+#[test]
+fn a_key_that_is_not_read_as_meant_gets_a_hint() {
+    let workspace = Workspace::new();
+    workspace.write("in.csv", "name,2024\nanna,1\n");
+    workspace.shell("route -k 1 in.csv").warns("give --csv");
+    workspace.shell("route --csv --header -k 2024 in.csv").fails(1, "the column's position");
+}
