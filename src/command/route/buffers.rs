@@ -1,18 +1,16 @@
 //! The memory in which lines travel: a pool of buffers with a limit in bytes.
 //!
 //! ```text
-//!  BufferPool ──take()──▶ Buffer ──filled──▶ Chunk ◀─┬─ Line ──▶ receiver 1 ─┐ dropping the last line
-//!   ▲                   (the sender reads)           └─ Line ──▶ receiver 2 ─┤ returns the buffer
-//!   └────────────────────────────────────────────────────────────────────────┘
+//!  BufferPool ──take()──▶ Buffer ──filled──▶ Chunk ──▶ writer threads ─┐ dropping the chunk
+//!   ▲                                                                  │ returns the buffer
+//!   └──────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The pool lends no more than its limit. The sender waits until enough bytes have come back. It is the only thread
-//! that takes buffers, so the capacity that it has found stays free.
+//! The pool lends no more than its limit. The reader waits until enough bytes have come back.
 //!
-//! *That wait always ends.* The sender holds only the buffer that it fills; it has sent every line of every other
-//! chunk. Receivers get these lines without the sender's help, and need no buffer to write them. So all other buffers
-//! come back. A broadcast is the exception: there the sender has to drop what the receivers have passed (see
-//! `distribute/distributor.rs`). A line that is larger than the limit is read when no other buffer is out.
+//! *That wait always ends.* The reader holds only the buffer that it fills; it has sent every line of every other
+//! chunk. The writer threads need no buffer to write them. So all other buffers come back. A line that is larger
+//! than the limit is read when no other buffer is out.
 //!
 //! The pool keeps buffers of the usual size, and reuses the one that came back last: it is still in the cache, and its
 //! pages are mapped. Lent and kept buffers together stay within the limit.
@@ -37,7 +35,7 @@ struct PoolState {
     kept: Vec<Vec<u8>>,
 }
 
-/// A buffer that the sender reads into.
+/// A buffer that the reader reads into.
 #[derive(Debug)]
 pub(super) struct Buffer {
     /// Initialized in its whole length, so that `read` can take any part of it.
@@ -47,14 +45,6 @@ pub(super) struct Buffer {
     pool: Arc<BufferPool>,
 }
 
-/// Bytes that the sender is going to take from the pool.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct BufferRequest {
-    /// What the sender holds already.
-    held: usize,
-    additional: usize,
-}
-
 impl BufferPool {
     /// Lends buffers of `buffer_size` bytes, up to `limit` bytes together, but at least one.
     pub(super) fn new(limit: usize, buffer_size: usize) -> Arc<Self> {
@@ -62,10 +52,9 @@ impl BufferPool {
         Arc::new(Self { state, returned: Condvar::new(), limit, buffer_size })
     }
 
-    /// Takes a buffer of the usual size. The caller has waited for the capacity.
+    /// Takes a buffer of the usual size. Blocks until the pool has the capacity.
     pub(super) fn take(self: &Arc<Self>) -> Buffer {
-        let mut state = self.lock();
-        state.lent += self.buffer_size;
+        let mut state = self.lend(0, self.buffer_size);
         let kept = state.kept.pop();
         self.trim(state);
         let bytes = kept.unwrap_or_else(|| vec![0; self.buffer_size]);
@@ -77,21 +66,15 @@ impl BufferPool {
         self.buffer_size
     }
 
-    /// The request for one buffer of the usual size.
-    pub(super) fn request(&self) -> BufferRequest {
-        BufferRequest { held: 0, additional: self.buffer_size }
-    }
-
-    pub(super) fn has_capacity(&self, request: BufferRequest) -> bool {
-        self.lock().has_capacity(request, self.limit)
-    }
-
-    /// Blocks until enough buffers have come back.
-    pub(super) fn wait_for_capacity(&self, request: BufferRequest) {
-        let mut state = self.lock();
-        while !state.has_capacity(request, self.limit) {
-            state = self.returned.wait(state).unwrap_or_else(PoisonError::into_inner);
-        }
+    /// Waits until `additional` bytes are free, and counts them as lent. The reader has `held` bytes already.
+    fn lend(&self, held: usize, additional: usize) -> MutexGuard<'_, PoolState> {
+        // If no other buffer is out, the request may exceed the limit.
+        let is_short =
+            |state: &mut PoolState| state.lent > held && state.lent + additional > self.limit;
+        let state = self.returned.wait_while(self.lock(), is_short);
+        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        state.lent += additional;
+        state
     }
 
     /// Frees kept buffers that exceed the limit.
@@ -119,13 +102,6 @@ impl BufferPool {
     }
 }
 
-impl PoolState {
-    fn has_capacity(&self, request: BufferRequest, limit: usize) -> bool {
-        // If no other buffer is out, the request may exceed the limit.
-        self.lent <= request.held || self.lent + request.additional <= limit
-    }
-}
-
 impl Buffer {
     /// Appends the start of a line that did not end in the previous chunk.
     pub(super) fn put(&mut self, bytes: &[u8]) {
@@ -133,9 +109,10 @@ impl Buffer {
         self.filled += bytes.len();
     }
 
-    /// Where the next bytes of the file go: at most one read of the usual size.
+    /// Where the next bytes of the file go: at most one read of the usual size, and half of it in a long line.
     pub(super) fn unfilled(&mut self) -> &mut [u8] {
-        let end = self.bytes.len().min(self.filled + self.pool.buffer_size);
+        let usual = self.pool.buffer_size;
+        let end = self.bytes.len().min(usual.max(self.filled + usual / 2));
         &mut self.bytes[self.filled..end]
     }
 
@@ -151,25 +128,13 @@ impl Buffer {
         &self.bytes[..self.filled]
     }
 
-    /// The request for what [`grow`](Self::grow) adds. The buffer will have at most `max` bytes.
-    pub(super) fn growth(&self, max: usize) -> BufferRequest {
+    /// Enlarges the buffer for a line that has not ended, to `max` bytes at most. Blocks until the pool has them.
+    pub(super) fn grow(&mut self, max: usize) {
         let held = self.bytes.len();
-        BufferRequest { held, additional: (held * 2).min(max) - held }
-    }
-
-    /// Enlarges the buffer for a line that has not ended yet. The caller has waited for the capacity.
-    pub(super) fn grow(&mut self, request: BufferRequest) {
-        let BufferRequest { held, additional } = request;
-        let mut state = self.pool.lock();
-        state.lent += additional;
-        self.pool.trim(state);
+        let additional = (held * 2).min(max) - held;
+        self.pool.trim(self.pool.lend(held, additional));
         self.bytes.reserve_exact(additional);
         self.bytes.resize(held + additional, 0);
-    }
-
-    /// Keeps the first `len` of the filled bytes.
-    pub(super) fn truncate(&mut self, len: usize) {
-        self.filled = len;
     }
 }
 
