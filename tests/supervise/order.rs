@@ -45,11 +45,15 @@ fn neither_leaked_senders_nor_a_full_inbox_delay_the_end() {
         let (mut outbox, group) = (engine.outbox(), engine.group::<u64>());
         let (mut member, mut all) = (group.subscribe(), group.broadcaster());
         let to = outbox.add(&rx.address()).unwrap();
-        device.owns(&tx).and(device.owns(&outbox)).and(device.owns(&all)).unwrap();
+        device.owns(&tx).unwrap();
+        device.owns(&outbox).unwrap();
+        device.owns(&all).unwrap();
         rx.monitor(&device).unwrap();
         for value in 0..3 {
             engine.run_until_idle();
-            tx.send(value).and(outbox.send(to, value)).and(all.send(value)).unwrap();
+            tx.send(value).unwrap();
+            outbox.send(to, value).unwrap();
+            all.send(value).unwrap();
         }
         let watcher = watcher_of(&device);
         drop(device);
@@ -75,7 +79,8 @@ fn clones_and_disowned_senders_are_not_fenced() {
     let (device, (mut owned, _rx)) = (Device::new(), Engine::new().channel());
     device.owns(&owned).unwrap();
     let (mut clone, mut handed_on) = (owned.clone(), owned.clone());
-    device.owns(&handed_on).and(device.owns(&handed_on)).unwrap();
+    device.owns(&handed_on).unwrap();
+    device.owns(&handed_on).unwrap();
     assert_eq!([&handed_on, &handed_on, &clone].map(|it| device.disown(it)), [true, false, false]);
     drop(device);
     assert_eq!(

@@ -81,7 +81,7 @@ fn faults_are_traced_and_a_subscriber_may_panic() {
             let mut text = event.metadata().level().to_string();
             event.record(&mut |_: &Field, value: &dyn Debug| text += &format!(", {value:?}"));
             self.1.send(text).unwrap();
-            crate::stage::crash()
+            crate::stage::crash::<()>();
         }
         fn record(&self, _: &Id, _: &Record<'_>) {}
         fn record_follows_from(&self, _: &Id, _: &Id) {}
