@@ -1,0 +1,134 @@
+//! One pipe, with what the socket knows about it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::sp::mailbox::{Key, Watcher};
+use crate::sp::message::PipeId;
+use crate::sp::options::Options;
+use crate::sp::stats::{PipeStats, Traffic};
+use crate::sp::transport::Pipe;
+
+/// What an endpoint shares with its pipes.
+#[derive(Debug)]
+pub(in crate::sp) struct Origin {
+    pub(in crate::sp) key: Key,
+    pub(in crate::sp) url: String,
+    pub(in crate::sp) options: Options,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Handshake {
+        since: Instant,
+    },
+    /// The protocol knows the pipe.
+    Open,
+    /// The pipe writes what is queued, and then waits for the peer to close. It discards its input meanwhile: a close
+    /// with unread input would reset the connection, and the peer would lose messages.
+    Linger,
+}
+
+/// The state of the writing direction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Writing {
+    /// Everything is written.
+    Idle,
+    /// A batch gathers, and the pipe is on the socket's list of pipes to flush.
+    Gathering,
+    /// The pipe waits for readiness.
+    Blocked,
+    /// The direction is finished or broken. The pipe stays until its input has been read.
+    Ended,
+}
+
+pub(super) struct Link {
+    pub(super) pipe: Box<dyn Pipe>,
+    watcher: Watcher,
+    pub(super) origin: Arc<Origin>,
+    pub(super) phase: Phase,
+    pub(super) writing: Writing,
+    /// The end of the handshake, of the incomplete frame, or of the linger.
+    pub(super) deadline: Option<Instant>,
+    /// Whether the pipe is in the rotation of readable pipes.
+    pub(super) is_readable: bool,
+    /// Whether the pipe is in the rotation of writable pipes.
+    pub(super) is_writable: bool,
+    /// Whether a message was queued since everything was last written.
+    pub(super) has_unsent: bool,
+    pub(super) sent: Traffic,
+    pub(super) received: Traffic,
+    pub(super) dropped: u64,
+}
+
+impl Link {
+    pub(super) fn new(
+        pipe: Box<dyn Pipe>,
+        watcher: Watcher,
+        origin: Arc<Origin>,
+        since: Instant,
+    ) -> Self {
+        Self {
+            pipe,
+            watcher,
+            origin,
+            phase: Phase::Handshake { since },
+            writing: Writing::Idle,
+            deadline: None,
+            is_readable: false,
+            is_writable: false,
+            has_unsent: false,
+            sent: Traffic::default(),
+            received: Traffic::default(),
+            dropped: 0,
+        }
+    }
+
+    pub(super) fn id(&self) -> PipeId {
+        PipeId(self.watcher.key)
+    }
+
+    /// Writes what the pipe takes now.
+    pub(super) fn flush(&mut self) {
+        if self.writing == Writing::Ended {
+            return;
+        }
+        let flushed = self.pipe.flush();
+        self.has_unsent &= flushed != Ok(true);
+        self.writing = match flushed {
+            Ok(_) if self.phase == Phase::Linger => match self.pipe.finish() {
+                Ok(false) => Writing::Blocked,
+                finished => {
+                    self.has_unsent &= finished.is_err() || self.pipe.queued() > 0;
+                    Writing::Ended
+                }
+            },
+            Ok(true) => Writing::Idle,
+            Ok(false) => Writing::Blocked,
+            Err(_) => Writing::Ended,
+        };
+    }
+
+    pub(super) fn has_space(&self) -> bool {
+        self.phase == Phase::Open
+            && self.writing != Writing::Ended
+            && self.pipe.queued() <= self.origin.options.send_buffer
+    }
+
+    /// Returns what is lost if the pipe ends now. It is a lower bound, because TLS has a buffer of its own.
+    pub(super) fn unsent_bytes(&self) -> u64 {
+        if self.has_unsent { self.pipe.queued().max(1) as u64 } else { 0 }
+    }
+
+    pub(super) fn stats(&self) -> PipeStats {
+        PipeStats {
+            id: self.id(),
+            url: self.origin.url.clone(),
+            peer: self.pipe.peer(),
+            sent: self.sent,
+            received: self.received,
+            dropped: self.dropped,
+            queued_bytes: self.pipe.queued(),
+        }
+    }
+}

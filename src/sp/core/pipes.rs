@@ -1,0 +1,267 @@
+//! The pipes of a socket from handshake to linger: which may be read, which written, and which must end.
+//!
+//! Nothing here calls the protocol or the endpoints. What they need to know waits in `events` and `ended`.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::link::{Link, Origin, Phase, Writing};
+use super::schedule::Schedule;
+use crate::sp::error::Fault;
+use crate::sp::mailbox::Key;
+use crate::sp::message::{Message, PipeId};
+use crate::sp::protocol::{Event, Rotation, Step};
+use crate::sp::stats::Stats;
+use crate::sp::transport::{Incoming, Pipe};
+
+/// The thread that queues writes a batch of this many bytes at once.
+const BATCH: usize = 64 << 10;
+/// Deadlines of pipes are found by a scan. It is repeated no sooner than this.
+const SCAN_PAUSE: Duration = Duration::from_millis(10);
+
+pub(super) struct Pipes {
+    links: BTreeMap<PipeId, Link>,
+    /// The pipes in their handshake, oldest first.
+    handshakes: BTreeSet<(Instant, PipeId)>,
+    /// The pipes that may have input.
+    pub(super) readable: Rotation,
+    gathering: Vec<PipeId>,
+    open: usize,
+    peers_max: usize,
+    pub(super) events: VecDeque<Event>,
+    /// The endpoint of each pipe that has ended, and whether the pipe was open.
+    pub(super) ended: Vec<(Key, bool)>,
+    pub(super) totals: Stats,
+    pub(super) schedule: Schedule,
+}
+
+impl Pipes {
+    pub(super) fn new(schedule: Schedule, peers_max: usize) -> Self {
+        Self {
+            links: BTreeMap::new(),
+            handshakes: BTreeSet::new(),
+            readable: Rotation::default(),
+            gathering: Vec::new(),
+            open: 0,
+            peers_max,
+            events: VecDeque::new(),
+            ended: Vec::new(),
+            totals: Stats::default(),
+            schedule,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.links.is_empty()
+    }
+
+    pub(super) fn stats(&self) -> Stats {
+        let open = self.links.values().filter(|link| link.phase == Phase::Open);
+        let (pipes, handshakes) = (open.map(Link::stats).collect(), self.handshakes.len());
+        Stats { pipes, handshakes, ..self.totals.clone() }
+    }
+
+    fn select(&self, wanted: impl Fn(&Link) -> bool) -> Vec<PipeId> {
+        self.links.values().filter(|link| wanted(link)).map(Link::id).collect()
+    }
+
+    pub(super) fn add(&mut self, mut pipe: Box<dyn Pipe>, origin: &Arc<Origin>, step: &mut Step) {
+        let watcher = self.schedule.watcher();
+        let watched = pipe.watch(&watcher);
+        let mut link = Link::new(pipe, watcher, Arc::clone(origin), step.now);
+        link.deadline = self.schedule.after(step.now, origin.options.handshake_timeout);
+        let id = link.id();
+        self.links.insert(id, link);
+        self.handshakes.insert((step.now, id));
+        match watched {
+            Ok(()) => self.handle_ready(id, step),
+            Err(error) => self.close(id, Some(error.into()), step),
+        }
+        if self.handshakes.len() > step.options.max_handshakes {
+            self.evict(Duration::ZERO, step);
+        }
+    }
+
+    /// Closes the oldest handshake if it has at least this age. Returns whether it did.
+    pub(super) fn evict(&mut self, age: Duration, step: &mut Step) -> bool {
+        let oldest = self.handshakes.first().filter(|(since, _)| step.now - *since >= age);
+        let Some(&(_, id)) = oldest else { return false };
+        self.close(id, Some(Fault::TooMany), step);
+        true
+    }
+
+    /// Goes on with a pipe that may have become readable or writable.
+    pub(super) fn handle_ready(&mut self, id: PipeId, step: &mut Step) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        if let Phase::Handshake { since } = link.phase {
+            match link.pipe.handshake() {
+                Ok(false) => return,
+                Ok(true) if self.open < self.peers_max.min(step.options.max_pipes) => {}
+                Ok(true) => return self.close(id, Some(Fault::TooMany), step),
+                Err(fault) => return self.close(id, Some(fault), step),
+            }
+            self.handshakes.remove(&(since, id));
+            (link.phase, link.deadline, link.is_writable) = (Phase::Open, None, true);
+            step.writable.insert(id, link.origin.options.send_priority);
+            self.open += 1;
+            self.totals.opened += 1;
+            self.events.push_back(Event::Opened(id));
+        }
+        if !mem::replace(&mut link.is_readable, true) {
+            self.readable.insert(id, link.origin.options.recv_priority);
+        }
+        link.flush();
+        self.events.extend(update_writable(link, step));
+    }
+
+    /// Reads once from a readable pipe.
+    pub(super) fn read(&mut self, id: PipeId, step: &mut Step) -> Option<Message> {
+        let link = self.links.get_mut(&id)?;
+        let is_open = link.phase == Phase::Open;
+        match link.pipe.read() {
+            Ok(Incoming::Frame(frame)) if is_open => {
+                link.deadline = None;
+                link.received.add(frame.len());
+                self.totals.received.add(frame.len());
+                return Some(Message { pipe: Some(id), ..frame.into() });
+            }
+            Ok(Incoming::Frame(_) | Incoming::Progress) => {}
+            Ok(Incoming::Blocked { is_partial }) => {
+                link.is_readable = false;
+                self.readable.remove(id);
+                if is_open && is_partial != link.deadline.is_some() {
+                    let timeout = is_partial.then_some(link.origin.options.frame_timeout);
+                    link.deadline = timeout.and_then(|wait| self.schedule.after(step.now, wait));
+                }
+            }
+            Err(fault) => self.close(id, Some(fault), step),
+        }
+        None
+    }
+
+    /// Queues a message. A full pipe takes it only if it `must`.
+    pub(super) fn write(&mut self, id: PipeId, message: &Message, must: bool, step: &mut Step) {
+        let Some(link) = self.links.get_mut(&id).filter(|link| link.phase == Phase::Open) else {
+            self.totals.dropped += 1;
+            return;
+        };
+        if !link.is_writable && !must {
+            link.dropped += 1;
+            self.totals.dropped += 1;
+            return;
+        }
+        link.pipe.write(message);
+        link.has_unsent = true;
+        link.sent.add(message.size());
+        self.totals.sent.add(message.size());
+        if link.pipe.queued() >= BATCH.min(link.origin.options.send_buffer) {
+            if link.writing != Writing::Blocked || !link.has_space() {
+                link.flush();
+            }
+            self.events.extend(update_writable(link, step));
+        } else if link.writing == Writing::Idle {
+            link.writing = Writing::Gathering;
+            self.gathering.push(id);
+        }
+    }
+
+    pub(super) fn broadcast(&mut self, message: &Message, step: &mut Step) {
+        for id in self.select(|link| link.phase == Phase::Open && Some(link.id()) != message.pipe) {
+            self.write(id, message, false, step);
+        }
+    }
+
+    pub(super) fn is_gathering(&self) -> bool {
+        !self.gathering.is_empty()
+    }
+
+    /// Writes the batches that have gathered.
+    pub(super) fn flush(&mut self, step: &mut Step) {
+        for id in self.gathering.drain(..) {
+            if let Some(link) = self.links.get_mut(&id) {
+                link.flush();
+                self.events.extend(update_writable(link, step));
+            }
+        }
+    }
+
+    /// Closes the pipes whose deadline has passed, and sets the alarm for the others.
+    pub(super) fn expire(&mut self, step: &mut Step) {
+        for id in self.select(|link| link.deadline.is_some_and(|at| at <= step.now)) {
+            let Some(link) = self.links.get_mut(&id) else { continue };
+            match link.phase {
+                Phase::Handshake { .. } => self.close(id, Some(Fault::HandshakeTimeout), step),
+                // The rest may have arrived: backpressure is not the peer's fault.
+                Phase::Open if link.is_readable => link.deadline = None,
+                Phase::Open => self.close(id, Some(Fault::FrameTimeout), step),
+                Phase::Linger => self.close(id, None, step),
+            }
+        }
+        if let Some(next) = self.links.values().filter_map(|link| link.deadline).min() {
+            self.schedule.at(next.max(step.now + SCAN_PAUSE));
+        }
+    }
+
+    /// Takes the pipes of an endpoint from the protocol. Those that were written to linger.
+    pub(super) fn linger(&mut self, endpoint: Key, step: &mut Step) {
+        for id in self.select(|link| link.origin.key == endpoint) {
+            let Some(link) = self.links.get_mut(&id) else { continue };
+            let has_sent = link.sent.messages > 0;
+            if link.phase == Phase::Open {
+                link.phase = Phase::Linger;
+                link.deadline = self.schedule.after(step.now, step.options.linger);
+                self.open -= 1;
+                self.events.push_back(Event::Closed(id));
+                self.handle_ready(id, step);
+            }
+            if !has_sent {
+                self.close(id, None, step);
+            }
+        }
+        self.schedule.soon();
+    }
+
+    pub(super) fn close(&mut self, id: PipeId, fault: Option<Fault>, step: &mut Step) {
+        let Some(link) = self.links.remove(&id) else { return };
+        if link.is_readable {
+            self.readable.remove(id);
+        }
+        if link.is_writable {
+            step.writable.remove(id);
+        }
+        self.totals.unsent_bytes += link.unsent_bytes();
+        match link.phase {
+            Phase::Handshake { since } => _ = self.handshakes.remove(&(since, id)),
+            Phase::Open => {
+                self.open -= 1;
+                self.events.push_back(Event::Closed(id));
+            }
+            Phase::Linger => return,
+        }
+        if let Some(fault) = fault {
+            self.totals.count(fault);
+        }
+        self.ended.push((link.origin.key, link.phase == Phase::Open));
+    }
+
+    /// Drops all pipes without a call to them.
+    pub(super) fn clear(&mut self) {
+        (self.links, self.handshakes, self.readable, self.events) = Default::default();
+    }
+}
+
+/// Keeps a pipe in the rotation exactly while it has space. Returns the event if it has space again.
+fn update_writable(link: &mut Link, step: &mut Step) -> Option<Event> {
+    let has_space = link.has_space();
+    if mem::replace(&mut link.is_writable, has_space) == has_space {
+        None
+    } else if has_space {
+        step.writable.insert(link.id(), link.origin.options.send_priority);
+        Some(Event::Writable(link.id()))
+    } else {
+        step.writable.remove(link.id());
+        None
+    }
+}

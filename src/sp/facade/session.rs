@@ -1,0 +1,165 @@
+//! A session owns the I/O thread, and creates everything else.
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+
+use parking_lot::Mutex;
+
+use super::device::Device;
+use super::endpoint::Transports;
+use super::probe::{PollReq, Probe};
+use super::socket::Socket;
+use crate::Engine;
+use crate::sp::core::Shared;
+use crate::sp::error::Error;
+use crate::sp::mailbox::{Mailbox, Request, SocketId};
+use crate::sp::protocol::Protocol;
+use crate::sp::reactor::{Reactor, Sockets};
+use crate::sp::transport::{Inproc, Ipc, Tcp, Tls, Transport};
+
+/// One I/O thread, and the sockets that it serves.
+///
+/// Dropping the session closes its sockets, and blocks while they linger.
+#[derive(Debug)]
+pub struct Session {
+    engine: Engine,
+    transports: Arc<Transports>,
+    mailbox: Arc<Mailbox>,
+    sockets: Arc<Mutex<Sockets>>,
+    last_id: SocketId,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Session {
+    /// Starts a session with the built-in transports and an engine of its own.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::System`] if the system refuses a thread or a file descriptor.
+    pub fn new() -> Result<Self, Error> {
+        Self::builder().build()
+    }
+
+    /// Returns a builder, to choose an engine, certificates or further transports.
+    pub fn builder() -> SessionBuilder {
+        SessionBuilder { engine: None, transports: Transports::default() }
+            .with("tcp", Tcp::default())
+            .with("ws", Tcp::default().websocket())
+            .with("ipc", Ipc)
+            .with("inproc", Inproc)
+            .tls(Tls::default())
+    }
+
+    /// Creates a socket of the protocol `P`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Closed`] if the session has ended with its engine.
+    pub fn create_socket<P: Protocol + Default>(&mut self) -> Result<Socket, Error> {
+        self.create_socket_with(P::default())
+    }
+
+    /// Creates a raw socket: it shows and sends [headers](crate::sp::Message::header), and keeps no conversations.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Closed`] if the session has ended with its engine.
+    pub fn create_raw_socket<P: Protocol + Default>(&mut self) -> Result<Socket, Error> {
+        self.create_socket::<P>().map(Socket::into_raw)
+    }
+
+    /// Creates a socket from a protocol that has settings of its own.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Closed`] if the session has ended with its engine.
+    pub fn create_socket_with(&mut self, protocol: impl Protocol) -> Result<Socket, Error> {
+        self.last_id += 1;
+        let (engine, mailbox) = (self.engine.clone(), Arc::clone(&self.mailbox));
+        let shared = Arc::new(Shared::new(self.last_id, Box::new(protocol), engine, mailbox));
+        let mut sockets = self.sockets.lock();
+        if sockets.is_closed {
+            return Err(Error::Closed);
+        }
+        sockets.by_id.insert(self.last_id, Arc::clone(&shared));
+        Ok(Socket::new(shared, Arc::clone(&self.transports)))
+    }
+
+    /// Creates a device that forwards between two sockets. Both become raw.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Incompatible`] unless the protocols are counterparts.
+    pub fn create_bridge_device(&self, left: Socket, right: Socket) -> Result<Device, Error> {
+        Device::new(&[(&left, &right), (&right, &left)])
+    }
+
+    /// Creates a device that sends what a socket receives: a hub for BUS, an echo for PAIR. The socket becomes raw.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Incompatible`] unless the protocol is its own counterpart.
+    pub fn create_relay_device(&self, socket: Socket) -> Result<Device, Error> {
+        Device::new(&[(&socket, &socket)])
+    }
+
+    /// Creates a probe, which waits for several sockets at once.
+    pub fn create_probe(&self, requests: impl Into<Vec<PollReq>>) -> Probe {
+        Probe::new(requests.into())
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.mailbox.post(Request::Shutdown);
+        // The I/O thread itself drops a session that is owned by a task whose last waker it held.
+        if let Some(io) = self.thread.take_if(|io| io.thread().id() != thread::current().id()) {
+            io.join().ok(); // a panic has been printed, and has closed the sockets
+        }
+    }
+}
+
+/// The settings of a new [`Session`].
+#[derive(Debug)]
+#[must_use]
+pub struct SessionBuilder {
+    engine: Option<Engine>,
+    transports: Transports,
+}
+
+impl SessionBuilder {
+    /// Numbers received messages in the order of this engine. The session closes when the engine does.
+    ///
+    /// With [`Drive::Manual`](crate::Drive::Manual), a receive spins from the arrival of its message to the next pass.
+    pub fn engine(mut self, engine: &Engine) -> Self {
+        self.engine = Some(engine.clone());
+        self
+    }
+
+    /// Sets the certificates of `tls+tcp://` and `wss://`.
+    pub fn tls(self, tls: Tls) -> Self {
+        let encrypted = Tcp::default().tls(tls);
+        self.with("tls+tcp", encrypted.clone()).with("wss", encrypted.websocket())
+    }
+
+    /// Adds or replaces the transport of a URL scheme.
+    pub fn with(mut self, scheme: &str, transport: impl Transport) -> Self {
+        self.transports.0.insert(scheme.to_owned(), Box::new(transport));
+        self
+    }
+
+    /// Starts the session's I/O thread.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::System`] if the system refuses a thread or a file descriptor.
+    pub fn build(self) -> Result<Session, Error> {
+        let engine = self.engine.unwrap_or_default();
+        let reactor = Reactor::new(&engine).map_err(Error::System)?;
+        let (mailbox, sockets) = (Arc::clone(&reactor.mailbox), Arc::clone(&reactor.sockets));
+        let thread = thread::Builder::new().name("mainspring-sp".into()).spawn(|| reactor.run());
+        let thread = Some(thread.map_err(Error::System)?);
+        let transports = Arc::new(self.transports);
+        Ok(Session { engine, transports, mailbox, sockets, last_id: 0, thread })
+    }
+}

@@ -1,0 +1,366 @@
+//! A handle of a socket. Each waiting form of a call repeats the form that does not wait.
+
+use std::any::Any;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, Waker, ready};
+use std::time::Duration;
+
+use super::endpoint::{Endpoint, Transports};
+use super::probe::{PollReq, PollRes};
+use crate::sp::core::{Change, Core, Shared, Side};
+use crate::sp::error::Error;
+use crate::sp::message::Message;
+use crate::sp::options::{ConfigOption, Options};
+use crate::sp::protocol::{ContextId, Kind, Sub};
+use crate::sp::stats::Stats;
+use crate::sp::wait::block_on;
+use crate::sync::unique_id;
+
+/// A task yields once in this many polls, so that a busy socket does not starve its executor.
+const BUDGET: u8 = 128;
+
+/// Sends and receives messages by one protocol, over any number of endpoints.
+///
+/// [`context`](Self::context) makes further handles. The socket closes when the last one is dropped, and then lingers
+/// in the background.
+///
+/// # Errors
+///
+/// Every form of sending and receiving can fail with:
+///
+/// - [`Error::Closed`] if the socket, its session or its engine is closed.
+/// - [`Error::Unsupported`] if the protocol does not have the direction.
+/// - [`Error::NothingAsked`] or [`Error::NothingToAnswer`] if the call is out of order.
+///
+/// A send that fails drops its message. To try again, send a clone of a [`Message`], which copies no bytes.
+#[derive(Debug)]
+pub struct Socket {
+    shared: Arc<Shared>,
+    transports: Arc<Transports>,
+    context: ContextId,
+    polls: u8,
+}
+
+impl Socket {
+    pub(super) fn new(shared: Arc<Shared>, transports: Arc<Transports>) -> Self {
+        shared.with(Core::add_context);
+        Self { shared, transports, context: ContextId(unique_id()), polls: 0 }
+    }
+
+    /// Creates another handle of this socket, with a request, survey or answer of its own.
+    ///
+    /// Contexts share endpoints, options and subscriptions. An answer goes to the context that asked. Any other message
+    /// goes to one of the contexts that receive.
+    #[must_use]
+    pub fn context(&self) -> Self {
+        Self::new(Arc::clone(&self.shared), Arc::clone(&self.transports))
+    }
+
+    /// Listens for peers at a URL.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks while the system resolves a host's name.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::BadUrl`], [`Error::AddressInUse`], [`Error::Endpoint`] or [`Error::Closed`].
+    pub fn bind(&self, url: &str) -> Result<Endpoint, Error> {
+        self.transports.open(&self.shared, url, Side::Listener)
+    }
+
+    /// Connects to a URL in the background, and again whenever the connection ends.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::BadUrl`] or [`Error::Closed`]. An absent peer is no error: [`Stats::faults`] counts the attempts.
+    pub fn connect(&self, url: &str) -> Result<Endpoint, Error> {
+        self.transports.open(&self.shared, url, Side::Dialer)
+    }
+
+    /// Sends a message. Success means that the message is queued, not that it has arrived.
+    ///
+    /// # Blocking
+    ///
+    /// PAIR, PUSH and REQ block while no pipe is writable.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`] after [`Options::send_timeout`], and [those of every send](Self#errors).
+    pub fn send(&mut self, message: impl Into<Message>) -> Result<(), Error> {
+        self.send_within(message.into(), None)
+    }
+
+    /// Sends a message, and waits no longer than `timeout` for a writable pipe.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`], and [those of every send](Self#errors).
+    pub fn send_timeout(
+        &mut self,
+        message: impl Into<Message>,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        self.send_within(message.into(), Some(timeout))
+    }
+
+    /// Sends a message if that is possible now.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::WouldBlock`], and [those of every send](Self#errors).
+    pub fn try_send(&mut self, message: impl Into<Message>) -> Result<(), Error> {
+        let mut message = Some(message.into());
+        self.shared.with(|core| core.send(self.context, &mut message))
+    }
+
+    /// Sends a message from a task, on any executor. The send timeout does not apply.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped before it is ready, the message was not sent.
+    ///
+    /// # Errors
+    ///
+    /// [Those of every send](Self#errors).
+    pub async fn send_async(&mut self, message: impl Into<Message>) -> Result<(), Error> {
+        let mut message = Some(message.into());
+        poll_fn(|cx| {
+            ready!(self.cooperate(cx.waker()));
+            self.poll_send(&mut message, cx.waker())
+        })
+        .await
+    }
+
+    /// Receives the next message.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks until a message is there.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`] after [`Options::recv_timeout`] or at the end of a survey, and
+    /// [those of every receive](Self#errors).
+    pub fn recv(&mut self) -> Result<Message, Error> {
+        self.recv_within(None)
+    }
+
+    /// Receives the next message, and waits no longer than `timeout` for it.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`], and [those of every receive](Self#errors).
+    pub fn recv_timeout(&mut self, timeout: Duration) -> Result<Message, Error> {
+        self.recv_within(Some(timeout))
+    }
+
+    /// Receives the next message if one is there now.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::WouldBlock`], and [those of every receive](Self#errors).
+    pub fn try_recv(&mut self) -> Result<Message, Error> {
+        self.shared.with(|core| core.recv(self.context))
+    }
+
+    /// Receives the next message in a task, on any executor. The receive timeout does not apply.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped before it is ready, no message was taken.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`] at the end of a survey, and [those of every receive](Self#errors).
+    pub async fn recv_async(&mut self) -> Result<Message, Error> {
+        poll_fn(|cx| {
+            ready!(self.cooperate(cx.waker()));
+            self.poll_recv(cx.waker())
+        })
+        .await
+    }
+
+    /// Subscribes to the messages that begin with `prefix`. The empty prefix matches all.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unsupported`] unless the protocol is [`Sub`].
+    pub fn subscribe(&self, prefix: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.with_sub(|sub| _ = sub.prefixes.insert(prefix.as_ref().to_vec()))
+    }
+
+    /// Ends a subscription, also for the messages that are queued.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotSubscribed`], or [`Error::Unsupported`] unless the protocol is [`Sub`].
+    pub fn unsubscribe(&self, prefix: impl AsRef<[u8]>) -> Result<(), Error> {
+        let was_there = self.with_sub(|sub| sub.prefixes.remove(prefix.as_ref()))?;
+        if was_there { Ok(()) } else { Err(Error::NotSubscribed) }
+    }
+
+    /// Returns the subscribed prefixes, sorted.
+    pub fn subscriptions(&self) -> Vec<Vec<u8>> {
+        self.with_sub(|sub| sub.prefixes.iter().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Sets an option, for all contexts. A protocol ignores the options of others.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::BadOption`] if the value is out of range.
+    pub fn set_option(&self, option: ConfigOption) -> Result<(), Error> {
+        self.shared.with(|core| core.step.options.set(option))
+    }
+
+    /// Returns the values of all options.
+    pub fn options(&self) -> Options {
+        self.shared.with(|core| core.step.options.clone())
+    }
+
+    /// Returns the names of the protocol.
+    pub fn kind(&self) -> Kind {
+        self.shared.with(|core| core.protocol.kind())
+    }
+
+    /// Returns the statistics of the socket and of its open pipes.
+    pub fn stats(&self) -> Stats {
+        self.shared.with(|core| core.stats())
+    }
+
+    /// Waits until the statistics meet a condition, such as a number of peers, and returns them.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::TimedOut`] or [`Error::Closed`].
+    pub fn wait_until(
+        &mut self,
+        timeout: Duration,
+        mut condition: impl FnMut(&Stats) -> bool,
+    ) -> Result<Stats, Error> {
+        block_on(Some(timeout), |waker| {
+            let stats = self.shared.with(|core| {
+                core.waiters.add(self.context.0, &[Change::Stats], waker);
+                core.check_open().map(|()| core.stats())
+            })?;
+            if condition(&stats) { Poll::Ready(Ok(stats)) } else { Poll::Pending }
+        })
+    }
+
+    /// Names the directions of this context for which a [`Probe`](crate::sp::Probe) waits.
+    pub fn create_poll_req(&self, recv: bool, send: bool) -> PollReq {
+        let wanted = PollRes { recv, send };
+        PollReq { socket: Arc::clone(&self.shared), context: self.context, wanted }
+    }
+
+    /// Closes the socket for all its contexts, and waits while it lingers.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks until the peers have read what was sent to them, but no longer than [`Options::linger`].
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unsent`] if queued messages could not be handed to the system.
+    pub fn close(self) -> Result<(), Error> {
+        let before = self.stats().unsent_bytes;
+        self.shared.with(Core::close);
+        let done = |core: &mut Core| if core.is_done() { Ok(()) } else { Err(Error::WouldBlock) };
+        block_on(None, |waker| self.poll(&[Change::Stats], waker, done))?;
+        match self.stats().unsent_bytes - before {
+            0 => Ok(()),
+            bytes => Err(Error::Unsent(bytes)),
+        }
+    }
+
+    pub(super) fn into_raw(self) -> Self {
+        self.shared.with(|core| core.step.is_raw = true);
+        self
+    }
+
+    fn with_sub<R>(&self, work: impl FnOnce(&mut Sub) -> R) -> Result<R, Error> {
+        self.shared.with(|core| {
+            let protocol: &mut dyn Any = &mut *core.protocol;
+            protocol.downcast_mut().map(work).ok_or(Error::Unsupported("subscribe"))
+        })
+    }
+
+    fn send_within(&self, message: Message, timeout: Option<Duration>) -> Result<(), Error> {
+        let mut message = Some(message);
+        match self.shared.with(|core| core.send(self.context, &mut message)) {
+            Err(Error::WouldBlock) => {}
+            result => return result,
+        }
+        let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.send_timeout));
+        block_on(timeout, |waker| self.poll_send(&mut message, waker))
+    }
+
+    fn recv_within(&mut self, timeout: Option<Duration>) -> Result<Message, Error> {
+        match self.try_recv() {
+            Err(Error::WouldBlock) => {}
+            result => return result,
+        }
+        let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.recv_timeout));
+        block_on(timeout, |waker| self.poll_recv(waker))
+    }
+
+    pub(super) fn poll_send(
+        &self,
+        message: &mut Option<Message>,
+        waker: &Waker,
+    ) -> Poll<Result<(), Error>> {
+        self.poll(&[Change::Writable], waker, |core| core.send(self.context, message))
+    }
+
+    pub(super) fn poll_recv(&self, waker: &Waker) -> Poll<Result<Message, Error>> {
+        let mut has_message = false;
+        let polled =
+            self.poll(&[Change::Delivered, Change::Context(self.context)], waker, |core| {
+                core.recv(self.context)
+                    .inspect_err(|_| has_message = core.has_message(self.context))
+            });
+        if has_message {
+            // The message has no sequence number yet: the engine is driven by hand, and its pass is due.
+            waker.wake_by_ref();
+        }
+        polled
+    }
+
+    /// Is ready, with an error, when the socket is closed.
+    pub(super) fn poll_closed(&self, waker: &Waker) -> Poll<Result<(), Error>> {
+        self.poll(&[Change::Writable], waker, |core| core.check_open().and(Err(Error::WouldBlock)))
+    }
+
+    /// Makes an attempt. If it would block, registers the waker under the same lock, so that no change is missed.
+    fn poll<T>(
+        &self,
+        changes: &[Change],
+        waker: &Waker,
+        attempt: impl FnOnce(&mut Core) -> Result<T, Error>,
+    ) -> Poll<Result<T, Error>> {
+        self.shared.with(|core| match attempt(core) {
+            Err(Error::WouldBlock) => {
+                core.waiters.add(self.context.0, changes, waker);
+                Poll::Pending
+            }
+            result => Poll::Ready(result),
+        })
+    }
+
+    fn cooperate(&mut self, waker: &Waker) -> Poll<()> {
+        self.polls = (self.polls + 1) % BUDGET;
+        if self.polls > 0 {
+            return Poll::Ready(());
+        }
+        waker.wake_by_ref();
+        Poll::Pending
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.shared.with(|core| core.remove_context(self.context));
+    }
+}

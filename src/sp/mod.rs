@@ -1,0 +1,41 @@
+//! Scalability protocols: sockets that talk to nanomsg and nng.
+//!
+//! In reading order:
+//!
+//! | file | content |
+//! |---|---|
+//! | `error`, `message`, `options`, `stats` | what users give and are told |
+//! | `protocol` | which message goes to which pipe: state machines without I/O |
+//! | `wire` | messages as bytes of a stream, without I/O |
+//! | `wait`, `mailbox` | how a caller waits; how the I/O thread is woken |
+//! | `transport` | connections that move frames |
+//! | `core` | the state of a socket, which joins a protocol to its pipes |
+//! | `reactor` | the I/O thread |
+//! | `facade` | sessions, sockets, endpoints, devices, probes |
+//!
+#![doc = include_str!("../../docs/sp.md")]
+
+mod core;
+mod error;
+mod facade;
+mod mailbox;
+mod message;
+mod options;
+pub mod protocol;
+mod reactor;
+mod stats;
+pub mod transport;
+mod wait;
+#[doc(hidden)] // for tests
+pub mod wire;
+
+pub use bytes::Bytes;
+pub use error::{Error, Fault};
+pub use facade::{Device, Endpoint, PollReq, PollRes, Probe, Session, SessionBuilder, Socket};
+pub use message::{Message, PipeId};
+pub use options::{ConfigOption, Options};
+pub use protocol::{
+    Bus, Pair, Pair1, Protocol, Pub, Pull, Push, Rep, Req, Respondent, Sub, Surveyor,
+};
+pub use stats::{PipeStats, Stats, Traffic};
+pub use transport::{Tls, Transport};

@@ -1,0 +1,28 @@
+//! BUS: each message goes to all direct peers.
+
+use super::machine::{Command, ContextId, Event, Kind, Protocol, Step};
+use crate::sp::error::Error;
+
+/// Sends to and receives from all direct peers. Never blocks a sender: a full pipe misses the message.
+///
+/// A received message that is sent again does not go back to its origin.
+#[derive(Debug, Default)]
+pub struct Bus;
+
+impl Protocol for Bus {
+    fn kind(&self) -> Kind {
+        Kind::new((0x70, "bus"), (0x70, "bus"))
+    }
+
+    fn handle(&mut self, event: Event, step: &mut Step) {
+        match event {
+            Event::Send(_, message) => step.push(Command::Broadcast(message)),
+            Event::Received(_, message) => step.push(Command::Deliver(message)),
+            _ => {}
+        }
+    }
+
+    fn check_send(&self, _: ContextId, _: &Step) -> Result<(), Error> {
+        Ok(())
+    }
+}

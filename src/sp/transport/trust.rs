@@ -1,0 +1,95 @@
+//! The certificates that a session shows, and those that it accepts.
+
+use std::fmt::Display;
+use std::io;
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+
+use super::traits::bad_address;
+use crate::sp::error::Error;
+
+/// The certificates for `tls+tcp://` and `wss://`, which use TLS 1.2 or 1.3.
+///
+/// Binding needs an [identity](Self::identity), and connecting needs [trust](Self::trust). With both, the two sides
+/// authenticate each other.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    identity: Option<Arc<SingleCertAndKey>>,
+    roots: Option<Arc<RootCertStore>>,
+}
+
+impl Tls {
+    /// Sets the certificate chain that peers are shown, and its private key. Both are PEM.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Tls`] if one cannot be read, or if the key is not the certificate's.
+    pub fn identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, Error> {
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(bad("private key"))?;
+        let key = CertifiedKey::from_der(certificates(chain)?, key, &default_provider());
+        self.identity = Some(Arc::new(key.map_err(bad("pair of certificate and key"))?.into()));
+        Ok(self)
+    }
+
+    /// Adds authorities, as PEM. Every peer must show a certificate from one of them, also a peer that connects.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Tls`] if the text has no certificate, or a bad one.
+    pub fn trust(mut self, authorities: &[u8]) -> Result<Self, Error> {
+        let roots = Arc::make_mut(self.roots.get_or_insert_with(|| RootCertStore::empty().into()));
+        for certificate in certificates(authorities)? {
+            roots.add(certificate).map_err(bad("authority"))?;
+        }
+        Ok(self)
+    }
+
+    pub(super) fn client(&self) -> io::Result<Arc<ClientConfig>> {
+        let missing = || bad_address("connecting with TLS needs a trusted authority");
+        let builder = ClientConfig::builder_with_provider(default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(self.roots.clone().ok_or_else(missing)?);
+        Ok(Arc::new(match self.identity.clone() {
+            Some(identity) => builder.with_client_cert_resolver(identity),
+            None => builder.with_no_client_auth(),
+        }))
+    }
+
+    pub(super) fn server(&self) -> io::Result<Arc<ServerConfig>> {
+        let missing = || bad_address("binding with TLS needs a certificate and its key");
+        let identity = self.identity.clone().ok_or_else(missing)?;
+        let provider = Arc::new(default_provider());
+        let verifier = match self.roots.clone() {
+            Some(roots) => WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
+                .build()
+                .map_err(io::Error::other)?,
+            None => WebPkiClientVerifier::no_client_auth(),
+        };
+        let builder = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?;
+        Ok(Arc::new(builder.with_client_cert_verifier(verifier).with_cert_resolver(identity)))
+    }
+}
+
+#[expect(deprecated, reason = "post-quantum algorithms need a second library, in C")]
+fn default_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let found = found.map_err(bad("certificate"))?;
+    if found.is_empty() { Err(Error::Tls("no certificate in PEM form".into())) } else { Ok(found) }
+}
+
+fn bad<E: Display>(what: &str) -> impl Fn(E) -> Error {
+    move |error| Error::Tls(format!("bad {what}: {error}"))
+}

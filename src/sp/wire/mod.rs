@@ -1,0 +1,14 @@
+//! Messages as the bytes of a stream. A codec works on two buffers, and knows no connection.
+//!
+//! In reading order: `buffer` has the bytes, `codec` the trait, `prefixed` the mapping of TCP, TLS and IPC, and
+//! `websocket` that of WebSocket.
+
+mod buffer;
+mod codec;
+mod prefixed;
+mod websocket;
+
+pub use buffer::{Input, Output};
+pub use codec::Codec;
+pub use prefixed::Prefixed;
+pub use websocket::WebSocket;
