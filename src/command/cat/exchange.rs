@@ -1,0 +1,110 @@
+//! The loops that send and receive. The socket type and the presence of data choose one.
+
+use std::io::{self, BufWriter, StdoutLock, Write};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use mainspring::sp::{self, Message, Socket};
+
+use super::args::{Args, SocketType};
+use super::error::Error;
+
+/// How long the first broadcast waits for the outcome of the connections.
+const CONNECT_WAIT: Duration = Duration::from_secs(1);
+
+pub(super) struct Exchange<'a> {
+    socket: &'a mut Socket,
+    args: &'a Args,
+    out: BufWriter<StdoutLock<'static>>,
+    count: u64,
+    recv_timeout: Duration,
+}
+
+impl<'a> Exchange<'a> {
+    pub(super) fn new(socket: &'a mut Socket, args: &'a Args) -> Self {
+        let recv_timeout = args.recv_timeout.0.unwrap_or(Duration::MAX);
+        let (out, count) = (BufWriter::new(io::stdout().lock()), args.count.unwrap_or(u64::MAX));
+        Self { socket, args, out, count, recv_timeout }
+    }
+
+    pub(super) fn run(mut self, data: Option<Message>) -> Result<(), Error> {
+        thread::sleep(self.args.delay.0.unwrap_or_default());
+        match (data, self.args.socket_type()) {
+            (None, _) => self.listen(),
+            (Some(data), SocketType::Rep | SocketType::Respondent) => self.answer(&data),
+            (Some(data), SocketType::Pub | SocketType::Bus | SocketType::Surveyor) => {
+                self.await_connections();
+                self.send(&data)
+            }
+            (Some(data), _) => self.send(&data),
+        }
+    }
+
+    fn listen(&mut self) -> Result<(), Error> {
+        while self.count > 0 && self.receive(self.recv_timeout)? {
+            self.count -= 1;
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, data: &Message) -> Result<(), Error> {
+        for _ in 0..self.count {
+            if !self.receive(self.recv_timeout)? {
+                return Err(Error::Receive(sp::Error::TimedOut));
+            }
+            self.socket.send(data.clone()).map_err(Error::Send)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until each connection has been made or has failed: a broadcast reaches only the pipes that are open.
+    fn await_connections(&mut self) {
+        let wanted = self.args.connects().len() as u64;
+        let is_known = |stats: &sp::Stats| {
+            stats.handshakes == 0 && stats.opened + stats.faults.values().sum::<u64>() >= wanted
+        };
+        self.socket.wait_until(CONNECT_WAIT, is_known).ok(); // a slow peer misses the message
+    }
+
+    /// Sends once, or in rounds. Prints what comes in between, and after the last round.
+    fn send(&mut self, data: &Message) -> Result<(), Error> {
+        let interval = self.args.interval.0;
+        let socket_type = self.args.socket_type();
+        let asks = matches!(socket_type, SocketType::Req | SocketType::Surveyor);
+        let rounds = if interval.is_some() { self.count } else { self.args.count.unwrap_or(1) };
+        for round in 1..=rounds {
+            let began = Instant::now();
+            if socket_type == SocketType::Req {
+                // nanomsg queues a request without a peer, so there the wait for a peer is part of the receive.
+                match self.socket.send_timeout(data.clone(), self.recv_timeout) {
+                    Err(sp::Error::TimedOut) => {}
+                    sent => sent.map_err(Error::Send)?,
+                }
+            } else {
+                self.socket.send(data.clone()).map_err(Error::Send)?;
+            }
+            if let Some(interval) = interval.filter(|_| round < rounds) {
+                let rest = || interval.saturating_sub(began.elapsed());
+                while self.receive(rest())? && !rest().is_zero() {}
+                thread::sleep(rest());
+            } else if asks || self.args.count.is_none() {
+                while self.receive(self.recv_timeout)? {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Prints the next message. Returns false if none comes in time, or none can come.
+    fn receive(&mut self, timeout: Duration) -> Result<bool, Error> {
+        match self.socket.recv_timeout(timeout) {
+            Ok(message) => {
+                let printed = self.args.format().print(&message, &mut self.out);
+                printed.and_then(|()| self.out.flush()).map(|()| true).map_err(Error::Output)
+            }
+            Err(sp::Error::TimedOut | sp::Error::NothingAsked | sp::Error::Unsupported(_)) => {
+                Ok(false)
+            }
+            Err(error) => Err(Error::Receive(error)),
+        }
+    }
+}

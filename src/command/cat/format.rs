@@ -1,0 +1,48 @@
+//! How a message is printed: the same bytes as nanocat prints.
+
+use std::io::{self, Write};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Format {
+    No,
+    Raw,
+    Ascii,
+    Quoted,
+    Msgpack,
+    Hex,
+}
+
+impl Format {
+    pub(super) fn print(self, body: &[u8], out: &mut impl Write) -> io::Result<()> {
+        match self {
+            Self::No => Ok(()),
+            Self::Raw => out.write_all(body),
+            Self::Ascii => {
+                let shown =
+                    |&byte| if matches!(byte, b' '..=b'~') { char::from(byte) } else { '.' };
+                writeln!(out, "{}", body.iter().map(shown).collect::<String>())
+            }
+            Self::Quoted | Self::Hex => {
+                out.write_all(b"\"")?;
+                for &byte in body {
+                    match (self, byte) {
+                        (Self::Quoted, b'\n' | b'\r' | b'\\' | b'"') => {
+                            write!(out, "{}", byte.escape_ascii())?;
+                        }
+                        (Self::Quoted, b' '..=b'~') => out.write_all(&[byte])?,
+                        _ => write!(out, "\\x{byte:02x}")?,
+                    }
+                }
+                out.write_all(b"\"\n")
+            }
+            Self::Msgpack => {
+                match u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes() {
+                    [0, 0, 0, d] => out.write_all(&[0xc4, d])?,
+                    [0, 0, c, d] => out.write_all(&[0xc5, c, d])?,
+                    [a, b, c, d] => out.write_all(&[0xc6, a, b, c, d])?,
+                }
+                out.write_all(body)
+            }
+        }
+    }
+}
