@@ -115,10 +115,10 @@ pub enum Fault {
     HandshakeTimeout,
     /// A message took too long from its first byte to its last.
     FrameTimeout,
-    /// The socket has as many peers, or as many handshakes, as it may have.
-    TooMany,
     /// The process has no file descriptor left.
     NoDescriptors,
+    /// The socket has as many peers, or as many handshakes, as it may have.
+    TooMany,
     /// The host's name has no address.
     Unresolved,
     /// TLS failed, for this reason.

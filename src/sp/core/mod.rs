@@ -79,6 +79,7 @@ impl Shared {
     }
 
     /// Works on the state, and then wakes the callers that the work concerns.
+    #[inline]
     pub(super) fn with<R>(&self, work: impl FnOnce(&mut Core) -> R) -> R {
         let mut core = self.0.lock();
         let result = work(&mut core);

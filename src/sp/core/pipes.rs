@@ -117,6 +117,7 @@ impl Pipes {
     }
 
     /// Reads once from a readable pipe.
+    #[inline]
     pub(super) fn read(&mut self, id: PipeId, step: &mut Step) -> Option<Message> {
         let link = self.links.get_mut(&id)?;
         let is_open = link.phase == Phase::Open;

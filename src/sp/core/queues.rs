@@ -22,6 +22,7 @@ struct Queue {
 
 impl Queue {
     /// Returns whether the message was queued.
+    #[inline]
     fn push(&mut self, message: Message, engine: &Engine, name: &str, max: usize) -> bool {
         if self.channel.is_none() {
             // Twice the limit: a protocol may deliver several messages for one frame.
@@ -36,6 +37,7 @@ impl Queue {
         is_queued
     }
 
+    #[inline]
     fn pop(&mut self) -> Option<Message> {
         let (_, rx) = self.channel.as_mut().filter(|_| self.messages > 0)?;
         let (seq, mut message) = rx.try_recv().ok()?;
@@ -74,6 +76,7 @@ impl Queues {
         self.is_paused
     }
 
+    #[inline]
     pub(super) fn deliver(&mut self, message: Message, options: &Options) {
         let max = if options.recv_prefer_new { SHARED_MAX } else { self.shared_max };
         let is_full = |queue: &Queue| queue.messages >= max || queue.bytes > options.recv_buffer;
@@ -93,6 +96,7 @@ impl Queues {
         self.dropped += u64::from(!is_queued);
     }
 
+    #[inline]
     pub(super) fn pop(&mut self, context: ContextId) -> Option<Message> {
         self.answers.get_mut(&context).and_then(Queue::pop).or_else(|| {
             let message = self.shared.pop();
@@ -101,10 +105,12 @@ impl Queues {
         })
     }
 
+    #[inline]
     pub(super) fn has_answer(&self, context: ContextId) -> bool {
         self.answers.get(&context).is_some_and(|queue| queue.messages > 0)
     }
 
+    #[inline]
     pub(super) fn has_message(&self, context: ContextId) -> bool {
         self.shared.messages > 0 || self.has_answer(context)
     }

@@ -259,7 +259,7 @@ impl Socket {
     ///
     /// # Blocking
     ///
-    /// Blocks until the peers have read what was sent to them, but no longer than [`Options::linger`].
+    /// Blocks until the peers that were sent to have disconnected, but no longer than [`Options::linger`].
     ///
     /// # Errors
     ///

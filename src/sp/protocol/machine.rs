@@ -178,11 +178,13 @@ impl Step {
     }
 
     /// Adds a command.
+    #[inline]
     pub fn push(&mut self, command: Command) {
         self.commands.push(command);
     }
 
     /// Writes a message to the writable pipe whose turn it is. Returns that pipe, if there is one.
+    #[inline]
     pub fn balance(&mut self, message: Message) -> Option<PipeId> {
         let pipe = self.writable.turn()?;
         self.push(Command::Write(pipe, message));
@@ -194,6 +196,7 @@ impl Step {
     /// # Errors
     ///
     /// [`Error::WouldBlock`] if no pipe is.
+    #[inline]
     pub fn check_writable(&self) -> Result<(), Error> {
         if self.writable.is_empty() { Err(Error::WouldBlock) } else { Ok(()) }
     }

@@ -27,6 +27,7 @@ impl Rotation {
     }
 
     /// Returns the pipe whose turn it is, and moves it behind its equals.
+    #[inline]
     pub fn turn(&mut self) -> Option<PipeId> {
         let &(priority, pipe) = self.pipes.front()?;
         if self.pipes.len() > 1 {

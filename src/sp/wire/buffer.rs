@@ -52,6 +52,7 @@ impl Input {
     }
 
     /// Drops `prefix` bytes and takes the next `length`, if all of them have arrived.
+    #[inline]
     pub(super) fn take(&mut self, prefix: usize, length: u64) -> Option<BytesMut> {
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         self.wanted = prefix.saturating_add(length);
@@ -94,6 +95,7 @@ impl Output {
     }
 
     /// Appends bytes, without a copy if they are many.
+    #[inline]
     pub(super) fn share(&mut self, bytes: &Bytes) {
         if bytes.len() <= COPY_MAX {
             self.copy(bytes);

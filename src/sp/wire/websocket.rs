@@ -136,8 +136,12 @@ impl WebSocket {
 
 /// Takes the head of an HTTP request or response, if all of it has arrived.
 fn parse<T: TryParse>(input: &mut Input) -> Result<Option<T>, Fault> {
-    match T::try_parse(&input[..input.len().min(HTTP_MAX)]) {
-        Ok(Some((length, head))) => Ok(input.take(length, 0).map(|_| head)),
+    let arrived = &input[..input.len().min(HTTP_MAX)];
+    // For a URL without a path, nng leaves the target of its request empty.
+    let repaired = arrived.strip_prefix(b"GET  ").map(|rest| [b"GET / ", rest].concat());
+    let added = usize::from(repaired.is_some());
+    match T::try_parse(repaired.as_deref().unwrap_or(arrived)) {
+        Ok(Some((length, head))) => Ok(input.take(length - added, 0).map(|_| head)),
         Ok(None) if input.len() < HTTP_MAX => Ok(None),
         _ => Err(Fault::Handshake),
     }
