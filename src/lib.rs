@@ -82,6 +82,9 @@ pub mod cluster;
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod node;
+#[cfg(all(feature = "net", unix))]
+#[cfg_attr(docsrs, doc(cfg(all(feature = "net", unix))))]
+pub mod sp;
 
 #[doc(hidden)]
 pub use engine::parts;

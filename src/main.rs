@@ -7,12 +7,10 @@ mod command;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
-
 use command::Cli;
 
 fn main() -> ExitCode {
-    match Cli::parse().run() {
+    match Cli::of_process().run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let mut stderr = std::io::stderr().lock();

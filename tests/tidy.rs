@@ -215,8 +215,12 @@ fn time_is_read_in_one_place() {
     check(|file, complain| {
         for (number, line) in file.lines().filter(|(_, line)| !is_comment(line)) {
             let has = |call: &str| file.is_library() && line.contains(call);
-            let reads =
-                ["src/engine/wait/deadline.rs", "src/cluster/runtime.rs", "src/node/waiting.rs"];
+            let reads = [
+                "src/engine/wait/deadline.rs",
+                "src/cluster/runtime.rs",
+                "src/node/waiting.rs",
+                "src/sp/wait.rs",
+            ];
             if !reads.contains(&file.path.as_str())
                 && (has("Instant::now") || has("SystemTime::now"))
             {

@@ -66,9 +66,11 @@ pub(crate) enum Command {
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
     Node(NodeArgs),
+    /// Compares sockets with libzmq, nng, nanomsg and scaproust. Needs the first three installed.
+    Sp(NodeArgs),
 }
 
-/// Arguments of `cargo perf node`.
+/// Arguments of `cargo perf node` and `cargo perf sp`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// How often each contender has its turn.

@@ -74,6 +74,7 @@ fn main() -> ExitCode {
             let time = std::time::Duration::from_millis(args.millis);
             node::run(args.rounds as usize, time, &[], &mut io::stdout()).map(|()| Ok(()))
         }
+        Some(Command::Sp(args)) => run_sockets(args).map(|()| Ok(())),
         None => run_trials(&cli, &cli.trials(), &mut io::stdout()),
     };
     match done {
@@ -83,6 +84,17 @@ fn main() -> ExitCode {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => print_error(&error),
     }
+}
+
+/// Builds and runs `perf/sp`, which is not in the workspace.
+fn run_sockets(args: &cli::NodeArgs) -> io::Result<()> {
+    let status = std::process::Command::new(env!("CARGO"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .args(["run", "--release", "--manifest-path=perf/sp/Cargo.toml", "--target-dir=target/sp"])
+        .args([args.rounds.to_string(), args.millis.to_string()])
+        .status()?;
+    let hint = "perf/sp failed; on Debian it needs libzmq3-dev, libnng-dev and libnanomsg-dev";
+    if status.success() { Ok(()) } else { Err(io::Error::other(hint)) }
 }
 
 /// Runs the trials and prints the results. If a trial fails, prints the results before it.
