@@ -89,6 +89,9 @@ pub mod node;
 #[cfg(feature = "object")]
 #[cfg_attr(docsrs, doc(cfg(feature = "object")))]
 pub mod object;
+#[cfg(all(feature = "net", unix))]
+#[cfg_attr(docsrs, doc(cfg(all(feature = "net", unix))))]
+pub mod sp;
 pub mod supervise;
 
 #[doc(hidden)]

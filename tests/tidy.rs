@@ -223,6 +223,7 @@ fn time_is_read_in_one_place() {
                 "src/node/waiting.rs",
                 "src/object/shared.rs",
                 "src/supervise/spawner.rs",
+                "src/sp/wait.rs",
             ];
             if !reads.contains(&file.path.as_str())
                 && (has("Instant::now") || has("SystemTime::now"))

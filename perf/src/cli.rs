@@ -68,9 +68,16 @@ pub(crate) enum Command {
     Node(NodeArgs),
     /// Compares devices with async-backplane's, and restarts with kameo's.
     Supervise(crate::supervise::Args),
+    /// Compares sockets with libzmq, nng, nanomsg and scaproust. Needs the first three installed.
+    Sp(NodeArgs),
+    /// Compares shared objects with hakuban's. Needs OpenSSL installed.
+    Objects {
+        #[arg(default_value_t = 5, help = "How often each library has its turn")]
+        rounds: u32,
+    },
 }
 
-/// Arguments of `cargo perf node`.
+/// Arguments of `cargo perf node` and `cargo perf sp`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// How often each contender has its turn.

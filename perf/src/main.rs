@@ -76,6 +76,14 @@ fn main() -> ExitCode {
             node::run(args.rounds as usize, time, &[], &mut io::stdout()).map(|()| Ok(()))
         }
         Some(Command::Supervise(args)) => supervise::run(args, &mut io::stdout()).map(|()| Ok(())),
+        Some(Command::Sp(args)) => run_apart(
+            "sp",
+            &[args.rounds.into(), args.millis],
+            "libzmq3-dev libnng-dev libnanomsg-dev",
+        ),
+        Some(Command::Objects { rounds }) => {
+            run_apart("objects", &[(*rounds).into()], "libssl-dev")
+        }
         None => run_trials(&cli, &cli.trials(), &mut io::stdout()),
     };
     match done {
@@ -85,6 +93,18 @@ fn main() -> ExitCode {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => print_error(&error),
     }
+}
+
+/// Builds and runs a crate of `perf` that is not in the workspace, because its peers need packages of the system.
+fn run_apart(folder: &str, args: &[u64], packages: &str) -> io::Result<Result<(), Failure>> {
+    let status = std::process::Command::new(env!("CARGO"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .args(["run", "--release", "--target-dir=target/peers"])
+        .arg(format!("--manifest-path=perf/{folder}/Cargo.toml"))
+        .args(args.iter().map(u64::to_string))
+        .status()?;
+    let hint = format!("perf/{folder} failed; on Debian it needs {packages}");
+    if status.success() { Ok(Ok(())) } else { Err(io::Error::other(hint)) }
 }
 
 /// Runs the trials and prints the results. If a trial fails, prints the results before it.

@@ -6,12 +6,13 @@ use clap::Command;
 use clap::error::ErrorKind;
 use clap_complete::Shell;
 use clap_mangen::Man;
+use clap_mangen::roff::{Roff, roman};
 
 /// Print the script with which a shell completes commands and options.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  mainspring completions bash > ~/.local/share/bash-completion/completions/mainspring
+  source <(mainspring completions bash)
   mainspring completions fish > ~/.config/fish/completions/mainspring.fish")]
 pub(crate) struct CompletionsArgs {
     /// The shell that reads the script
@@ -46,5 +47,13 @@ pub(crate) fn man(args: &ManArgs, cli: Command) -> io::Result<()> {
         }),
     };
     let source = concat!("mainspring ", env!("CARGO_PKG_VERSION"));
-    Man::new(page).source(source).render(&mut io::stdout())
+    // Examples and exit codes stand in columns, which `man` must not fill.
+    let columns =
+        page.get_after_long_help().or_else(|| page.get_after_help()).map(ToString::to_string);
+    let mut out = io::stdout().lock();
+    Man::new(page.after_help(None).after_long_help(None)).source(source).render(&mut out)?;
+    let Some(columns) = columns else { return Ok(()) };
+    let mut notes = Roff::new();
+    notes.control("SH", ["NOTES"]).control("nf", []).text([roman(columns)]).control("fi", []);
+    notes.to_writer(&mut out)
 }
