@@ -49,6 +49,8 @@
 //! | [Supervision](supervise) | tasks and threads that learn of each other's end, and are restarted |
 //! | `node`, with the feature `net` | topics that span processes and machines |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
+//! | `sp`, with the feature `net` | sockets that talk to nanomsg and nng |
+//! | [Route](route) | the command that splits lines by a key |
 //! | [Clusters](cluster) | which processes of a cluster are there |
 //! | [Embedding](embedding) | threads, tasks, blocking, capacities, closing, statistics |
 //! | [Performance](performance) | figures beside other channels |
@@ -66,7 +68,7 @@
 //! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
 //! | `openmetrics` | statistics as text for Prometheus |
 //! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
-//! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn |
+//! | `net` | nodes, which connect programs over QUIC, and sockets; brings tokio and quinn |
 //! | `object` | shared objects; with `net` also across nodes |
 //! | `cli` | the `mainspring` command; not for libraries |
 

@@ -55,7 +55,8 @@ pub(in crate::node) fn reachable_address(listens_at: SocketAddr, join: &[String]
 /// Where a node listens unless it is told: on the loopback interface, if that reaches all nodes to join.
 pub(in crate::node) fn default_address(join: &[String]) -> &'static str {
     // A host that is unknown for now counts as another machine.
-    let ip = |address: &String| resolve(address).map_or(Ipv4Addr::UNSPECIFIED.into(), |it| it.ip());
+    let ip =
+        |address: &String| resolve(address).map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |it| it.ip());
     let others: Vec<_> = join.iter().map(ip).collect();
     // `localhost` has an address of each kind, and the node dials both.
     let names_ipv6 = join.iter().any(|address| address.starts_with('['));

@@ -172,7 +172,7 @@ impl Session {
         match (self.contracts.get(&id), terms) {
             (Some(proxy), Terms::Expose { capacity, limit }) => {
                 proxy.contract.amend(|old_capacity, old_limit| {
-                    (*old_capacity, *old_limit) = (capacity, limit)
+                    (*old_capacity, *old_limit) = (capacity, limit);
                 });
             }
             (Some(_), _) => {}

@@ -123,7 +123,7 @@ impl Uplink {
     ) -> Result<(), Violation> {
         match frame {
             Frame::Attached(attachment) => {
-                self.is_attached = attachment == self.transfer.attachment
+                self.is_attached = attachment == self.transfer.attachment;
             }
             _ if !self.is_attached => {}
             Frame::Open { channel, .. } | Frame::Grant { channel, .. }

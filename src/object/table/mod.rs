@@ -207,7 +207,7 @@ impl Table {
         match self.contract(id.key).target.clone() {
             Target::Object(object) => self.object_mut(object).contracts.retain(|it| *it != id.key),
             Target::Tag(tag) => {
-                self.leave_tag(&tag, |tag| tag.contracts.retain(|it| *it != id.key))
+                self.leave_tag(&tag, |tag| tag.contracts.retain(|it| *it != id.key));
             }
         }
         for object in objects {

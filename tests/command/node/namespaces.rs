@@ -53,7 +53,8 @@ fn two_machines() -> Option<(Machine, Machine)> {
 }
 
 fn skip(what: &str) {
-    writeln!(io::stderr(), "SKIPPED: {what}").unwrap();
+    // The harness would hide what `eprintln` writes.
+    writeln!(io::stderr(), "SKIPPED: {what}").ok();
 }
 
 #[test]

@@ -25,7 +25,8 @@ impl Quotes {
         if byte == b'"' && self.may_open {
             self.is_open = !self.is_open;
         } else if !self.is_open {
-            let separates = self.separator.map_or(SEPARATORS.contains(&byte), |it| it == byte);
+            let separates =
+                self.separator.map_or_else(|| SEPARATORS.contains(&byte), |it| it == byte);
             self.may_open = separates || byte == b'\n';
         }
         self.is_open
