@@ -19,6 +19,8 @@ pub struct DeviceID(NonZeroU64);
 pub struct Report {
     /// The device that has ended.
     pub device: DeviceID,
+    /// Its name, if the device is a supervisor.
+    pub name: Option<Arc<str>>,
     /// Why it has ended.
     pub reason: Reason,
     /// The sequence number of the end: above every message of the senders that the device [owned](super::Line::owns).
@@ -122,7 +124,10 @@ impl fmt::Display for DeviceID {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.device, self.reason)
+        match &self.name {
+            Some(name) => write!(f, "{name:?} {}", self.reason),
+            None => write!(f, "{} {}", self.device, self.reason),
+        }
     }
 }
 

@@ -31,6 +31,17 @@ fn the_tree_and_the_child_know_restarts_and_the_last_reason() {
 }
 
 #[test]
+fn the_report_of_a_supervisor_has_its_name() {
+    let stage = Stage::new();
+    let tree = after_one_failure(&stage);
+    let inner = tree.child("inner").unwrap();
+    stage.fail("a");
+    let text = r#""inner" gave up restarting "a", which failed: failure"#;
+    assert_eq!(inner.report().unwrap().to_string(), text);
+    assert_eq!(stage.finish(tree.stop()).name.as_deref(), Some("root"));
+}
+
+#[test]
 fn events_cover_all_levels_and_end_with_the_tree() {
     to_the_end(|| {
         let stage = Stage::new();

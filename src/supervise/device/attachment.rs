@@ -1,4 +1,6 @@
 //! What ties a device to an engine: the senders that it owns, and the receivers that monitor it.
+//!
+//! The name of a supervisor is here, too, so that other devices need no space for one.
 
 use crate::supervise::report::Report;
 use crate::sync::{Arc, Mutex};
@@ -6,6 +8,7 @@ use crate::{Marker, Notice, Sender, Seq, Source};
 
 #[derive(Default)]
 pub(super) struct Attachment {
+    pub(super) name: Option<Arc<str>>,
     pub(super) owned: Option<Owned>,
     monitors: Vec<Arc<dyn IdleSender>>,
 }

@@ -157,6 +157,11 @@ impl Line {
         there.wake();
     }
 
+    /// Sets the name that the report will have.
+    pub(crate) fn set_name(&self, name: Arc<str>) {
+        self.lock().attachment.get_or_insert_default().name = Some(name);
+    }
+
     /// Whether an end would have any effect. Each link holds a line, so a device with one line has no links.
     pub(super) fn is_observed(&self) -> bool {
         Arc::strong_count(&self.0) > 1 || self.lock().attachment.is_some()
@@ -168,7 +173,8 @@ impl Line {
         if std::mem::replace(&mut state.is_over, true) {
             return;
         }
-        let report = Report { device: self.device_id(), reason, seq: None };
+        let name = state.attachment.as_mut().and_then(|it| it.name.take());
+        let report = Report { device: self.device_id(), name, reason, seq: None };
         let Some(owned) = state.attachment.as_mut().and_then(|it| it.owned.take()) else {
             return self.publish(state, report);
         };

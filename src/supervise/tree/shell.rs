@@ -88,6 +88,7 @@ impl Shell {
         parent: Option<&Shared>,
     ) -> Self {
         let Plan { name, settings, children, template } = plan;
+        line.set_name(name.clone());
         let template = Mutex::new(template.map(|child| (child, children.len())));
         let mut machine = Machine::new(settings, fastrand::u64(..));
         for child in children {
