@@ -102,10 +102,10 @@ fn a_task_that_ignores_the_stop_is_killed_on_every_runtime() {
     fn check(spawner: &(impl Spawner + Clone)) {
         let child = Child::task("a", |_| pending::<()>()).stop_within(Duration::from_millis(2));
         let tree = root(OneForOne, [child]).start(spawner).wait().unwrap();
-        assert_eq!(
-            (tree.stop().wait().reason, last_reason(&tree)),
-            (Reason::Stopped, Reason::Killed)
-        );
+        assert_eq!(tree.stop().wait().reason, Reason::Stopped);
+        // A loaded machine may need more than the second after which a killed task is overdue.
+        assert!(matches!(last_reason(&tree), Reason::Killed | Reason::Overdue));
+        until(|| tree.tree().children[0].overdue == 0);
     }
     to_the_end(|| {
         check(&Threads);

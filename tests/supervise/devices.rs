@@ -194,9 +194,12 @@ fn a_stop_with_a_deadline_lets_work_finish_or_kills_it() {
             obedient.unwrap().stop_within(Duration::MAX).wait().reason,
             Reason::error("finished")
         );
-        let deaf =
-            Device::new().spawn(&Threads, |device| device.manage(pending::<Exit>())).unwrap();
-        assert_eq!(deaf.stop_within(Duration::from_millis(2)).wait().reason, Reason::Killed);
+        // Polled here: on a loaded machine, another thread could be late enough to be overdue.
+        let deaf = Device::new();
+        let (mut ended, work) = (deaf.stop_within(Duration::ZERO), deaf.manage(pending::<Exit>()));
+        assert_eq!(now(&mut ended), None);
+        assert_eq!(now(work), Some(Err(Crash::Killed)));
+        assert_eq!(ended.wait().reason, Reason::Killed);
         let stuck = Device::new();
         let (line, _never_polled) = (stuck.line(), stuck.manage(pending::<Exit>()));
         assert_eq!(line.stop_within(Duration::ZERO).wait().reason, Reason::Overdue);
