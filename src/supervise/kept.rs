@@ -105,6 +105,8 @@ impl<T: Send + 'static> Kept<T> {
     }
 
     /// Sets how often a message is lent again before it is set aside. The default is once.
+    ///
+    /// A message that always crashes its child costs `times + 1` restarts of the [intensity](super::Builder::intensity).
     #[must_use]
     pub fn redeliver(self, times: u32) -> Self {
         self.0.queue.lock().repeats_max = times;
@@ -125,6 +127,8 @@ impl<T: Send + 'static> Kept<T> {
 
     /// Passes each message to `handler`, until the child should stop or the receiver closes. Skips notices.
     ///
+    /// The handler takes two arguments: the sequence number, and a reference to the message. `Ok` counts as handled.
+    ///
     /// # Blocking
     ///
     /// Blocks the thread until then.
@@ -141,6 +145,8 @@ impl<T: Send + 'static> Kept<T> {
     }
 
     /// Passes each message to an async `handler`, until the child should stop or the receiver closes. Skips notices.
+    ///
+    /// The handler takes two arguments: the sequence number, and a reference to the message. `Ok` counts as handled.
     ///
     /// # Cancel safety
     ///

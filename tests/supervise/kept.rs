@@ -61,6 +61,15 @@ fn a_message_is_repeated_and_set_aside_and_full_dead_letters_delay_nothing() {
 }
 
 #[test]
+fn with_the_defaults_a_supervisor_survives_a_poison_message() {
+    let (stage, (mut tx, rx)) = (Stage::new(), Engine::new().channel());
+    let kept = Kept::new(rx);
+    tx.send_batch([Err("poison"), Ok(())]).unwrap();
+    let tree = stage.start(Supervisor::builder("root").child(reader(&kept, |_, &exit| exit)));
+    assert_eq!((kept.stats().set_aside, kept.stats().handled, tree.line().report()), (1, 1, None));
+}
+
+#[test]
 fn a_dead_letter_may_panic_in_its_destructor() {
     let (stage, (mut tx, rx)) = (Stage::new(), Engine::new().channel());
     let kept = Kept::new(rx).redeliver(0);

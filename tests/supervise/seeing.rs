@@ -3,11 +3,11 @@
 use mainspring::supervise::Strategy::OneForOne;
 use mainspring::supervise::{Child, Reason, Supervisor};
 
-use crate::stage::{Stage, root};
+use crate::stage::{Stage, root, secs};
 use crate::support::to_the_end;
 
 fn after_one_failure(stage: &Stage) -> Supervisor {
-    let inner = Supervisor::builder("inner").child(stage.child("a"));
+    let inner = Supervisor::builder("inner").intensity(1, secs(5)).child(stage.child("a"));
     let tree = stage.start(root(OneForOne, [Child::supervisor(inner)]));
     stage.fail("a");
     tree

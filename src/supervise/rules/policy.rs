@@ -84,6 +84,8 @@ impl Restart {
 
 impl Backoff {
     /// Waits for the start of the range at first, and twice as long each further time, but never beyond its end.
+    ///
+    /// With a range that starts at zero, every delay is zero.
     pub fn exponential(delays: RangeInclusive<Duration>) -> Self {
         let (first, longest) = delays.into_inner();
         Self { first, longest, jitter: 0.0, reset_after: longest }

@@ -23,7 +23,7 @@ impl Supervisor {
     pub fn builder(name: impl Into<Arc<str>>) -> Builder {
         let settings = Settings {
             strategy: Strategy::default(),
-            restarts_max: 1,
+            restarts_max: 3,
             period: Duration::from_secs(5),
             auto_shutdown: AutoShutdown::default(),
             children_max: usize::MAX,
@@ -60,7 +60,7 @@ impl Builder {
         self
     }
 
-    /// Allows so many restarts within any `period`, for all children together. The default is 1 in 5 seconds.
+    /// Allows so many restarts within any `period`, for all children together. The default is 3 in 5 seconds.
     ///
     /// In place of one more restart, the supervisor stops its children and ends with [`GaveUp`](Reason::GaveUp). With
     /// 0, that happens in place of the first.
@@ -96,6 +96,7 @@ impl Builder {
     /// # Errors
     ///
     /// If a child is refused, nothing has started. If a start fails, the children before it have been stopped.
+    /// An error of a child fails the start only with [`Child::ready_within`].
     pub fn start(self, spawner: &(impl Spawner + Clone)) -> Completion<Result<Supervisor, Error>> {
         let (name, readiness) = (self.0.name.clone(), Line::new());
         let spawned = self.spawn(Arc::new(spawner.clone()), readiness.clone());
