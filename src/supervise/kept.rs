@@ -106,7 +106,7 @@ impl<T: Send + 'static> Kept<T> {
 
     /// Sets how often a message is lent again before it is set aside. The default is once.
     ///
-    /// A message that always crashes its child costs `times + 1` restarts of the [intensity](super::Builder::intensity).
+    /// A message that always fails costs `times + 1` restarts of the [intensity](super::Builder::intensity).
     #[must_use]
     pub fn redeliver(self, times: u32) -> Self {
         self.0.queue.lock().repeats_max = times;

@@ -19,8 +19,8 @@ pub struct DeviceID(NonZeroU64);
 pub struct Report {
     /// The device that has ended.
     pub device: DeviceID,
-    /// Its name, if the device is a supervisor.
-    pub name: Option<Arc<str>>,
+    /// A thin pointer, because each device has space for two reports.
+    pub(super) name: Option<Arc<String>>,
     /// Why it has ended.
     pub reason: Reason,
     /// The sequence number of the end: above every message of the senders that the device [owned](super::Line::owns).
@@ -82,6 +82,11 @@ impl DeviceID {
 }
 
 impl Report {
+    /// Returns the name of the device, if it is a supervisor.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref().map(String::as_str)
+    }
+
     /// Returns the end that began the cascade. Without a cascade, that is this report.
     pub fn first_cause(&self) -> &Self {
         match &self.reason {

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 use std::{fs, io};
 
-use mainspring::supervise::Strategy::OneForOne;
+use mainspring::supervise::Strategy::{OneForAll, OneForOne};
 use mainspring::supervise::{
     Child, Crash, Device, Error, LinkMode, Reason, Spawner, Supervisor, Task, Threads,
 };
@@ -95,6 +95,18 @@ fn a_child_that_never_gets_ready_is_stopped() {
     let started = root(OneForOne, [stage.deaf("a").ready_within(secs(2))]).start(&stage);
     assert_eq!([stage.pass(2), stage.ready("a"), stage.pass(5)], ["+a", "", "-a"]);
     assert!(matches!(stage.finish(started), Err(Error::Start { reason: Reason::NotReady, .. })));
+}
+
+#[test]
+fn an_ended_life_cannot_make_the_next_one_ready() {
+    let stage = Stage::new();
+    let children = [stage.child("a").ready_within(secs(2)), stage.child("b")];
+    let _started = root(OneForAll, children).start(&stage);
+    assert_eq!([stage.run(), stage.ready("a"), stage.fail("b")], ["+a", "+b", "-b -a +a"]);
+    let ended = stage.life("a").unwrap();
+    assert_eq!(stage.fail("a"), "-a +a");
+    ended.ready();
+    assert_eq!([stage.run(), stage.ready("a")], ["", "+b"]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn the_report_of_a_supervisor_has_its_name() {
     stage.fail("a");
     let text = r#""inner" gave up restarting "a", which failed: failure"#;
     assert_eq!(inner.report().unwrap().to_string(), text);
-    assert_eq!(stage.finish(tree.stop()).name.as_deref(), Some("root"));
+    assert_eq!(stage.finish(tree.stop()).name(), Some("root"));
 }
 
 #[test]

@@ -8,7 +8,9 @@ use crate::{Marker, Notice, Sender, Seq, Source};
 
 #[derive(Default)]
 pub(super) struct Attachment {
-    pub(super) name: Option<Arc<str>>,
+    /// Makes the device count as observed. The end drops the attachment, and so breaks this cycle.
+    pub(super) device: Option<Arc<dyn Send + Sync>>,
+    pub(super) name: Option<Arc<String>>,
     pub(super) owned: Option<Owned>,
     monitors: Vec<Arc<dyn IdleSender>>,
 }

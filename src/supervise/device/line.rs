@@ -50,6 +50,8 @@ pub(super) struct DeviceState {
     pub(super) request: Option<Request>,
     /// The owner has received `Message::Shutdown`.
     pub(super) knows_request: bool,
+    /// The device is a life of a child, and was ready before its end.
+    pub(super) is_ready: bool,
     /// The end has begun. The report follows when the owned senders are fenced.
     pub(super) is_over: bool,
     pub(super) report: Option<Report>,
@@ -158,13 +160,23 @@ impl Line {
     }
 
     /// Sets the name that the report will have.
-    pub(crate) fn set_name(&self, name: Arc<str>) {
-        self.lock().attachment.get_or_insert_default().name = Some(name);
+    pub(crate) fn set_name(&self, name: &str) {
+        let mut state = self.lock();
+        if !state.is_over {
+            self.attach(&mut state).name = Some(Arc::new(name.to_owned()));
+        }
     }
 
-    /// Whether an end would have any effect. Each link holds a line, so a device with one line has no links.
+    /// Returns the attachment of a device that has no report yet.
+    pub(super) fn attach<'a>(&self, state: &'a mut DeviceState) -> &'a mut Attachment {
+        let attachment = state.attachment.get_or_insert_default();
+        attachment.device.get_or_insert_with(|| self.0.clone());
+        attachment
+    }
+
+    /// Whether an end would have any effect. Each line, each link and the attachment hold a reference.
     pub(super) fn is_observed(&self) -> bool {
-        Arc::strong_count(&self.0) > 1 || self.lock().attachment.is_some()
+        Arc::strong_count(&self.0) > 1
     }
 
     /// Ends the device, unless its end has begun.

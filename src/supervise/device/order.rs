@@ -37,7 +37,7 @@ impl Line {
             return Err(OwnError::Ended);
         }
         let first = || Owned { marker: source.marker(), sources: Vec::new() };
-        let owned = state.attachment.get_or_insert_default().owned.get_or_insert_with(first);
+        let owned = self.attach(&mut state).owned.get_or_insert_with(first);
         if !source.belongs_to(&owned.marker) {
             return Err(OwnError::Foreign);
         }
@@ -75,7 +75,7 @@ impl<T: Send + 'static> Receiver<T> {
             drop(state);
             sender.end(Some(Notice::new(report)));
         } else {
-            let _spent = state.attachment.get_or_insert_default().add_monitor(sender.clone());
+            let _spent = device.attach(&mut state).add_monitor(sender.clone());
             drop(state);
         }
         Ok(Monitor(sender))

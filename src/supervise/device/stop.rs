@@ -85,6 +85,16 @@ impl Line {
         self.lock().is_over
     }
 
+    /// Records that the work is ready. False if it was ready before, or if its end has begun.
+    pub(crate) fn set_ready(&self) -> bool {
+        let mut state = self.lock();
+        !state.is_over && !std::mem::replace(&mut state.is_ready, true)
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.lock().is_ready
+    }
+
     /// Makes a request, and returns what will find it.
     pub(crate) fn request(&self, request: Request) -> Runner {
         let mut state = self.lock();

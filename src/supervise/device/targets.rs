@@ -33,6 +33,7 @@ impl<L> Default for Targets<L> {
 
 impl<L: Clone> Targets<L> {
     /// Adds a target. False if it is there already, or its report is.
+    #[inline]
     pub(super) fn add(&mut self, id: DeviceID, line: &L) -> bool {
         let is_new = self.table.get_mut(id).is_none();
         if is_new {
@@ -42,6 +43,7 @@ impl<L: Clone> Targets<L> {
     }
 
     /// Queues a report, if its device is a live target.
+    #[inline]
     pub(super) fn push(&mut self, report: &Report) {
         if let Some(target @ Target::Live(_)) = self.table.get_mut(report.device) {
             let older = self.head.older.replace(report.device);
@@ -51,6 +53,7 @@ impl<L: Clone> Targets<L> {
     }
 
     /// Removes a target, and returns its report if that was queued.
+    #[inline]
     pub(super) fn remove(&mut self, id: DeviceID) -> Option<Report> {
         let Target::Ended(report, Neighbours { older, newer }) = self.table.remove(id)? else {
             return None;
@@ -61,6 +64,7 @@ impl<L: Clone> Targets<L> {
     }
 
     /// Takes the oldest report.
+    #[inline]
     pub(super) fn pop(&mut self) -> Option<Report> {
         self.remove(self.head.newer?)
     }

@@ -214,6 +214,7 @@ impl<C, W> Machine<C, W> {
         self.entries.values_mut()
     }
 
+    #[inline]
     pub(super) fn entry(&mut self, key: Key) -> &mut Entry<C, W> {
         self.entries.get_mut(&key).expect("a child is removed only after its end")
     }

@@ -21,11 +21,10 @@ impl<C, W> Machine<C, W> {
     }
 
     fn plan_restart(&mut self, key: Key) {
-        let chance = self.chance.f64();
         let entry = self.entry(key);
         entry.state = State::Waiting;
         entry.delay = entry.policy.backoff.after(entry.delay);
-        let delay = entry.policy.backoff.shorten(entry.delay, chance);
+        let (backoff, delay) = (entry.policy.backoff, entry.delay);
         if let Some(first) = self.first_of_group(key) {
             let group = self.entries.range(first..).filter(|(_, it)| it.state != State::Waiting);
             self.retire_in_order(group.map(|(&key, _)| key).collect(), Then::Start);
@@ -33,6 +32,7 @@ impl<C, W> Machine<C, W> {
         if delay.is_zero() {
             return self.count_restart(key);
         }
+        let delay = backoff.shorten(delay, self.chance.f64());
         self.in_backoff.insert(key);
         self.set_timer(key, delay);
         self.emit(key, Change::Backoff(delay));

@@ -129,7 +129,8 @@ impl Builder {
     fn spawn(self, spawner: Arc<dyn Spawner>, readiness: Line) -> Result<Supervisor, Error> {
         self.0.check()?;
         let (name, device) = (self.0.name.clone(), Device::new());
-        let shell = Shell::new(self.0, device.line(), readiness, spawner, None);
+        let on_start = Box::new(move || readiness.end(Reason::Returned));
+        let shell = Shell::new(self.0, device.line(), on_start, spawner, None);
         let supervisor = Supervisor::root(shell.shared.clone());
         shell.spawn(device).map_err(|error| Error::Start { name, reason: Reason::error(error) })?;
         Ok(supervisor)

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use super::events::{Event, Log};
 use crate::supervise::device::Line;
-use crate::supervise::report::{Reason, Report};
+use crate::supervise::report::{DeviceID, Report};
 use crate::supervise::rules::Change;
+use crate::sync::Mutex;
 
 /// One life of a child. Clones stand for the same life.
 ///
@@ -18,13 +19,26 @@ pub struct Context(pub(super) Arc<Facts>);
 
 pub(super) struct Facts {
     pub(super) line: Line,
-    /// A second device, which ends when the child is ready. So readiness and end reach the supervisor in one queue.
-    pub(super) readiness: Line,
     pub(super) name: Arc<str>,
     pub(super) restarts: u64,
     pub(super) last: Option<Report>,
-    pub(super) supervisor: Arc<str>,
+    pub(super) parent: Arc<Parent>,
+}
+
+/// What one life of a supervisor shares with its children.
+pub(super) struct Parent {
+    /// The device that monitors the children. A readiness and the report after it share its one wake-up.
+    pub(super) watcher: Line,
+    pub(super) path: Arc<str>,
     pub(super) log: Arc<Log>,
+    /// The lives that have become ready since the supervisor's last poll.
+    pub(super) ready: Mutex<Vec<DeviceID>>,
+}
+
+impl Parent {
+    pub(super) fn emit(&self, child: Arc<str>, change: Change) {
+        self.log.push(Event { supervisor: self.path.clone(), child, change });
+    }
 }
 
 impl Context {
@@ -32,7 +46,10 @@ impl Context {
     ///
     /// Further calls do nothing.
     pub fn ready(&self) {
-        self.0.readiness.end(Reason::Returned);
+        if self.set_ready() {
+            self.0.parent.ready.lock().push(self.device_id());
+            self.0.parent.watcher.wake();
+        }
     }
 
     /// Returns the name of the child.
@@ -51,8 +68,7 @@ impl Context {
     }
 
     pub(crate) fn emit(&self, change: Change) {
-        let Facts { supervisor, name, log, .. } = &*self.0;
-        log.push(Event { supervisor: supervisor.clone(), child: name.clone(), change });
+        self.0.parent.emit(self.0.name.clone(), change);
     }
 }
 

@@ -153,7 +153,7 @@ impl Supervisor {
 
     /// Returns a new reader of the events of the whole tree to which this supervisor belongs.
     pub fn events(&self) -> Events {
-        self.shared.log.read()
+        self.shared.parent.log.read()
     }
 
     fn retire(&self, name: &str, then: Then) -> Completion<Result<(), Error>> {

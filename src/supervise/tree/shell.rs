@@ -10,8 +10,7 @@ use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 
 use super::child::{self, Child, Plan, Start, Work};
-use super::context::{Context, Facts};
-use super::events::{Event, Log};
+use super::context::{Context, Facts, Parent};
 use crate::supervise::device::{Device, Line, LinkMode, Request, Runner, Table};
 use crate::supervise::panic::catch;
 use crate::supervise::report::{Reason, Report};
@@ -33,8 +32,8 @@ pub(super) struct Shared {
     pub(super) machine: Mutex<Rules>,
     /// The child of which a pool runs copies, and the number of the next copy.
     pub(super) template: Mutex<Option<(Child, usize)>>,
-    pub(super) log: Arc<Log>,
-    path: Arc<str>,
+    /// This supervisor, as its children see it.
+    pub(super) parent: Arc<Parent>,
     spawner: Arc<dyn Spawner>,
     began: Instant,
 }
@@ -56,9 +55,10 @@ pub(super) struct Place {
 
 pub(super) struct Shell {
     pub(super) shared: Arc<Shared>,
-    readiness: Line,
+    /// Called when the first children are ready.
+    on_start: Box<dyn Fn() + Send>,
     is_root: bool,
-    /// Monitors both devices of each live child. The supervisor's own device would end with their faults.
+    /// Monitors each live child. The supervisor's own device would end with their faults.
     watcher: Device,
     keys: Table<Key>,
     /// Taken from the machine, to be performed without its lock.
@@ -83,12 +83,12 @@ impl Shell {
     pub(super) fn new(
         plan: Plan,
         line: Line,
-        readiness: Line,
+        on_start: Box<dyn Fn() + Send>,
         spawner: Arc<dyn Spawner>,
-        parent: Option<&Shared>,
+        parent: Option<&Parent>,
     ) -> Self {
         let Plan { name, settings, children, template } = plan;
-        line.set_name(name.clone());
+        line.set_name(&name);
         let template = Mutex::new(template.map(|child| (child, children.len())));
         let mut machine = Machine::new(settings, fastrand::u64(..));
         for child in children {
@@ -99,12 +99,15 @@ impl Shell {
             None => (name.clone(), Arc::default()),
         };
         let (machine, began) = (Mutex::new(machine), spawner.now());
-        let shared = Shared { name, line, settings, machine, template, log, path, spawner, began };
+        let (is_root, watcher) = (parent.is_none(), Device::new());
+        let parent =
+            Arc::new(Parent { watcher: watcher.line(), path, log, ready: Mutex::default() });
+        let shared = Shared { name, line, settings, machine, template, parent, spawner, began };
         Self {
             shared: Arc::new(shared),
-            readiness,
-            is_root: parent.is_none(),
-            watcher: Device::new(),
+            on_start,
+            is_root,
+            watcher,
             keys: Table::default(),
             outputs: VecDeque::new(),
             timer: None,
@@ -125,13 +128,10 @@ impl Shell {
                 Output::AskToStop(key) => self.tell(key, |line| _ = line.request(Request::Finish)),
                 Output::Kill(key) => self.tell(key, Line::kill),
                 Output::Abandon(key) => self.tell(key, |line| line.end(Reason::Overdue)),
-                Output::Emit(child, change) => {
-                    let supervisor = self.shared.path.clone();
-                    self.shared.log.push(Event { supervisor, child, change });
-                }
+                Output::Emit(child, change) => self.shared.parent.emit(child, change),
                 Output::Release(place) => release(place),
                 Output::Answer(waiter, result) => waiter.disconnect(result),
-                Output::Started => self.readiness.end(Reason::Returned),
+                Output::Started => (self.on_start)(),
                 Output::Exit(result) => return Some(result),
             }
         }
@@ -154,25 +154,20 @@ impl Shell {
         let entry = machine.entry(key);
         let cx = Context(Arc::new(Facts {
             line: device.line(),
-            readiness: Line::new(),
             name: entry.name.clone(),
             restarts: entry.starts - 1,
             last: entry.last.clone(),
-            supervisor: self.shared.path.clone(),
-            log: self.shared.log.clone(),
+            parent: self.shared.parent.clone(),
         }));
         entry.child.life = Some(cx.clone());
         let Place { work, tells_readiness, token, .. } = &entry.child;
         let work = work.clone().expect("the supervisor runs");
-        let start =
-            Start { cx: cx.clone(), tells_readiness: *tells_readiness, token: token.clone() };
+        let start = Start { cx, tells_readiness: *tells_readiness, token: token.clone() };
         drop(machine);
 
         device.link(&self.shared.line, LinkMode::Monitor);
-        for line in [&cx.0.line, &cx.0.readiness] {
-            self.watcher.link(line, LinkMode::Monitor);
-            self.keys.insert(line.device_id(), key);
-        }
+        self.watcher.link(&device, LinkMode::Monitor);
+        self.keys.insert(device.device_id(), key);
         if let Err(error) = self.spawn_work(key, work, device, start) {
             let reason = Reason::error(error);
             self.shared.machine.lock().entry(key).child.spawn_failure = Some(reason);
@@ -188,8 +183,9 @@ impl Shell {
             }
             Work::Supervisor(plan) => {
                 let plan = Plan { name, ..Plan::clone(&plan) };
-                let (readiness, spawner) = (start.cx.0.readiness.clone(), shared.spawner.clone());
-                let shell = Self::new(plan, device.line(), readiness, spawner, Some(shared));
+                let (on_start, spawner) =
+                    (Box::new(move || start.cx.ready()), shared.spawner.clone());
+                let shell = Self::new(plan, device.line(), on_start, spawner, Some(&shared.parent));
                 let nested = shell.shared.clone();
                 let _previous = shared.machine.lock().entry(key).child.nested.replace(nested);
                 shell.spawn(device)
@@ -210,15 +206,14 @@ impl Shell {
         let key = self.keys.remove(report.device).expect("each link has its key");
         let mut machine = self.shared.machine.lock();
         let place = &mut machine.entry(key).child;
-        let Some(life) = place.life.take_if(|life| life.device_id() == report.device) else {
-            return machine.handle_ready(now, key);
-        };
+        let life = place.life.take().expect("each report has its life");
         let reason = place.spawn_failure.take().unwrap_or(report.reason);
+        // Reports are taken before the list of ready lives.
+        if life.is_ready() {
+            machine.handle_ready(now, key);
+        }
         machine.handle_end(now, key, Report { reason, ..report });
         drop(machine);
-        if self.keys.remove(life.0.readiness.device_id()).is_some() {
-            self.watcher.unlink(&life.0.readiness, LinkMode::Monitor);
-        }
     }
 
     /// Has the task woken at the machine's deadline. An earlier timer stays: most deadlines are never reached.
@@ -244,6 +239,12 @@ impl Future for Shell {
         }
         shell.take_reports(now, cx);
         let mut machine = shell.shared.machine.lock();
+        // After `take_reports`, which has registered the waker for a later readiness.
+        for id in shell.shared.parent.ready.lock().drain(..) {
+            if let Some(&mut key) = shell.keys.get_mut(id) {
+                machine.handle_ready(now, key);
+            }
+        }
         machine.handle_time(now);
         machine.take_outputs(&mut shell.outputs);
         let deadline = machine.deadline();
@@ -271,7 +272,7 @@ impl Drop for Shell {
         children.into_iter().for_each(release);
         outputs.into_iter().for_each(release);
         if self.is_root {
-            self.shared.log.close();
+            self.shared.parent.log.close();
         }
     }
 }
