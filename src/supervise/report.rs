@@ -19,6 +19,8 @@ pub struct DeviceID(NonZeroU64);
 pub struct Report {
     /// The device that has ended.
     pub device: DeviceID,
+    /// A thin pointer, because each device has space for two reports.
+    pub(super) name: Option<Arc<String>>,
     /// Why it has ended.
     pub reason: Reason,
     /// The sequence number of the end: above every message of the senders that the device [owned](super::Line::owns).
@@ -80,6 +82,11 @@ impl DeviceID {
 }
 
 impl Report {
+    /// Returns the name of the device, if it is a supervisor.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref().map(String::as_str)
+    }
+
     /// Returns the end that began the cascade. Without a cascade, that is this report.
     pub fn first_cause(&self) -> &Self {
         match &self.reason {
@@ -122,7 +129,10 @@ impl fmt::Display for DeviceID {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.device, self.reason)
+        match &self.name {
+            Some(name) => write!(f, "{name:?} {}", self.reason),
+            None => write!(f, "{} {}", self.device, self.reason),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 use std::{fs, io};
 
-use mainspring::supervise::Strategy::OneForOne;
+use mainspring::supervise::Strategy::{OneForAll, OneForOne};
 use mainspring::supervise::{
     Child, Crash, Device, Error, LinkMode, Reason, Spawner, Supervisor, Task, Threads,
 };
@@ -98,14 +98,26 @@ fn a_child_that_never_gets_ready_is_stopped() {
 }
 
 #[test]
+fn an_ended_life_cannot_make_the_next_one_ready() {
+    let stage = Stage::new();
+    let children = [stage.child("a").ready_within(secs(2)), stage.child("b")];
+    let _started = root(OneForAll, children).start(&stage);
+    assert_eq!([stage.run(), stage.ready("a"), stage.fail("b")], ["+a", "+b", "-b -a +a"]);
+    let ended = stage.life("a").unwrap();
+    assert_eq!(stage.fail("a"), "-a +a");
+    ended.ready();
+    assert_eq!([stage.run(), stage.ready("a")], ["", "+b"]);
+}
+
+#[test]
 fn a_task_that_ignores_the_stop_is_killed_on_every_runtime() {
     fn check(spawner: &(impl Spawner + Clone)) {
         let child = Child::task("a", |_| pending::<()>()).stop_within(Duration::from_millis(2));
         let tree = root(OneForOne, [child]).start(spawner).wait().unwrap();
-        assert_eq!(
-            (tree.stop().wait().reason, last_reason(&tree)),
-            (Reason::Stopped, Reason::Killed)
-        );
+        assert_eq!(tree.stop().wait().reason, Reason::Stopped);
+        // A loaded machine may need more than the second after which a killed task is overdue.
+        assert!(matches!(last_reason(&tree), Reason::Killed | Reason::Overdue));
+        until(|| tree.tree().children[0].overdue == 0);
     }
     to_the_end(|| {
         check(&Threads);

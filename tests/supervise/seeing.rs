@@ -3,11 +3,11 @@
 use mainspring::supervise::Strategy::OneForOne;
 use mainspring::supervise::{Child, Reason, Supervisor};
 
-use crate::stage::{Stage, root};
+use crate::stage::{Stage, root, secs};
 use crate::support::to_the_end;
 
 fn after_one_failure(stage: &Stage) -> Supervisor {
-    let inner = Supervisor::builder("inner").child(stage.child("a"));
+    let inner = Supervisor::builder("inner").intensity(1, secs(5)).child(stage.child("a"));
     let tree = stage.start(root(OneForOne, [Child::supervisor(inner)]));
     stage.fail("a");
     tree
@@ -28,6 +28,17 @@ fn the_tree_and_the_child_know_restarts_and_the_last_reason() {
         assert_eq!(json["children"][0]["children"][0]["last_reason"]["error"], "failure");
         assert_eq!(tree, serde_json::from_value(json).unwrap());
     }
+}
+
+#[test]
+fn the_report_of_a_supervisor_has_its_name() {
+    let stage = Stage::new();
+    let tree = after_one_failure(&stage);
+    let inner = tree.child("inner").unwrap();
+    stage.fail("a");
+    let text = r#""inner" gave up restarting "a", which failed: failure"#;
+    assert_eq!(inner.report().unwrap().to_string(), text);
+    assert_eq!(stage.finish(tree.stop()).name(), Some("root"));
 }
 
 #[test]

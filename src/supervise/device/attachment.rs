@@ -1,4 +1,6 @@
 //! What ties a device to an engine: the senders that it owns, and the receivers that monitor it.
+//!
+//! The name of a supervisor is here, too, so that other devices need no space for one.
 
 use crate::supervise::report::Report;
 use crate::sync::{Arc, Mutex};
@@ -6,6 +8,9 @@ use crate::{Marker, Notice, Sender, Seq, Source};
 
 #[derive(Default)]
 pub(super) struct Attachment {
+    /// Makes the device count as observed. The end drops the attachment, and so breaks this cycle.
+    pub(super) device: Option<Arc<dyn Send + Sync>>,
+    pub(super) name: Option<Arc<String>>,
     pub(super) owned: Option<Owned>,
     monitors: Vec<Arc<dyn IdleSender>>,
 }
