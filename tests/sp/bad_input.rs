@@ -193,3 +193,11 @@ fn ten_thousand_silent_connections() {
     server.client.connect(&server.url).unwrap();
     server.serve();
 }
+
+#[test]
+fn a_message_behind_many_websocket_pongs_is_served() {
+    let mut server = Server::new("ws", LIMIT);
+    let (pongs, request) = (b"\x8a\x80mask".repeat(5000), b"\x82\x88\0\0\0\0\x80\0\0\0last");
+    let _peer = stranger(&server.url, &[UPGRADE.as_bytes(), &pongs, request].concat());
+    expect(&mut server.rep, "last");
+}

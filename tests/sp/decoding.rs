@@ -37,8 +37,10 @@ pub(crate) fn decode(codec: &mut dyn Codec, bytes: &[u8], piece: usize) -> Decod
         while !piece.is_empty() {
             assert_ne!(input.fill(&mut piece).unwrap(), 0);
             is_open = is_open || codec.handshake(&mut input, &mut output)?;
-            while is_open && let Some(frame) = codec.decode(&mut input, &mut output)? {
-                decoded.frames.push(frame);
+            let mut unread = usize::MAX;
+            while is_open && input.len() < unread {
+                unread = input.len();
+                decoded.frames.extend(codec.decode(&mut input, &mut output)?);
             }
         }
         Ok(())

@@ -76,6 +76,15 @@ fn a_websocket_refuses_another_path_and_the_answer_to_another_key() {
     assert_eq!(client.fault, Some(Fault::Handshake));
 }
 
+#[test]
+fn a_websocket_decodes_few_frames_in_one_call() {
+    let (mut input, pongs) = (Input::default(), b"\x8a\x80mask".repeat(1000));
+    let mut rest = &pongs[..];
+    while input.fill(&mut rest).unwrap() > 0 {}
+    assert_eq!(server(2, 100).0.decode(&mut input, &mut Output::default()), Ok(None));
+    assert!((5000..6000).contains(&input.len()));
+}
+
 proptest! {
     #![proptest_config(seeded())]
 

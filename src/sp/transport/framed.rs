@@ -103,8 +103,11 @@ impl Pipe for Framed {
     }
 
     fn read(&mut self) -> Result<Incoming, Fault> {
+        let unread = self.input.len();
         if let Some(frame) = self.decode()? {
             Ok(Incoming::Frame(frame))
+        } else if self.input.len() < unread {
+            Ok(Incoming::Progress)
         } else if self.fill()? {
             Ok(self.decode()?.map_or(Incoming::Progress, Incoming::Frame))
         } else {

@@ -12,6 +12,8 @@ pub trait Codec: Send {
     fn handshake(&mut self, input: &mut Input, output: &mut Output) -> Result<bool, Fault>;
 
     /// Takes the next message, if all of it has arrived.
+    ///
+    /// The work of one call is bounded. If it has taken input without a result, call it again before reading more.
     fn decode(&mut self, input: &mut Input, output: &mut Output) -> Result<Option<Bytes>, Fault>;
 
     /// Appends a message.

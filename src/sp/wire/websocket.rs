@@ -24,6 +24,8 @@ use crate::sp::protocol::Kind;
 
 const HTTP_MAX: usize = 16 << 10;
 const CONTROL_MAX: u64 = 125;
+/// One call decodes this many frames, so that pings or empty fragments do not starve other pipes.
+const FRAMES_MAX: usize = 8;
 /// With more bytes queued, a ping gets no pong: a peer that never reads must not fill the memory.
 const PONG_BACKLOG_MAX: usize = 1 << 20;
 const NORMAL_CLOSURE: [u8; 2] = 1000_u16.to_be_bytes();
@@ -182,7 +184,8 @@ impl Codec for WebSocket {
     }
 
     fn decode(&mut self, input: &mut Input, output: &mut Output) -> Result<Option<Bytes>, Fault> {
-        while let Some((header, payload)) = self.frame(input)? {
+        for _ in 0..FRAMES_MAX {
+            let Some((header, payload)) = self.frame(input)? else { break };
             match (header.opcode, &mut self.fragments) {
                 (OpCode::Data(data @ (Data::Binary | Data::Text)), None) => {
                     self.fragments = Some((data, payload));
