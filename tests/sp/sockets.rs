@@ -1,6 +1,9 @@
 //! What all sockets have: the forms of waiting, options, statistics, probes, the engine, and an end.
 
+use std::io::Write;
 use std::pin::pin;
+use std::sync::{Arc, mpsc};
+use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -203,4 +206,56 @@ fn a_protocol_that_panics_ends_its_socket_alone() {
     until_fault(&mut push, Fault::Disconnected);
     let mut pull = net.peer::<Pull>(&mut push);
     pass(&mut push, &mut pull, "job");
+}
+
+#[test]
+fn a_lingering_pipe_discards_its_input_while_the_queue_is_full() {
+    let mut net = Net::new();
+    let mut pair = net.with::<Pair>([RecvBuffer(0), Linger(LONG)]);
+    let endpoint = pair.bind(ANY_PORT).unwrap();
+    let mut peer = stranger(endpoint.url(), &[greeting(0x10), frame(b"fills")].concat());
+    until(&mut pair, |stats| stats.received.messages == 1);
+    pair.send("last").unwrap();
+    endpoint.close();
+    let noise = frame(&[0; 100_000]);
+    (0..500).for_each(|_| peer.write_all(&noise).unwrap());
+    expect(&mut pair, "fills");
+}
+
+#[test]
+fn a_probe_reports_the_end_of_a_survey_and_a_lost_request() {
+    let mut net = Net::new();
+    let mut surveyor = net.with::<Surveyor>([SurveyDeadline(SHORT)]);
+    let mut req = net.with::<Req>([ReqResendIvl(None)]);
+    let mut rep = net.peer::<Rep>(&mut req);
+    let requests = [&surveyor, &req].map(|socket| socket.create_poll_req(true, false));
+    let mut probe = net.session.create_probe(requests);
+    pass(&mut req, &mut rep, "ping");
+    surveyor.send("who").unwrap();
+    drop(rep);
+    assert!(probe.poll(LONG).unwrap().iter().all(|ready| ready.recv));
+    assert_fails!(surveyor.try_recv(), TimedOut);
+    assert_fails!(req.try_recv(), RequestLost);
+    assert_eq!(probe.poll(Duration::ZERO).unwrap(), [PollRes::default(); 2]);
+}
+
+#[test]
+fn a_replaced_waker_may_own_a_context() {
+    struct Task(Socket);
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {
+            self.0.stats();
+        }
+    }
+    let (done, outcome) = mpsc::channel();
+    thread::spawn(move || {
+        let mut net = Net::new();
+        let mut pull = net.socket::<Pull>();
+        for _ in 0..2 {
+            let waker = Waker::from(Arc::new(Task(pull.context())));
+            assert!(pin!(pull.recv_async()).poll(&mut Context::from_waker(&waker)).is_pending());
+        }
+        done.send(()).unwrap();
+    });
+    outcome.recv_timeout(LONG).unwrap();
 }

@@ -83,9 +83,11 @@ impl Shared {
     pub(super) fn with<R>(&self, work: impl FnOnce(&mut Core) -> R) -> R {
         let mut core = self.0.lock();
         let result = work(&mut core);
-        if !core.waiters.due.is_empty() {
+        if !core.waiters.due.is_empty() || !core.waiters.replaced.is_empty() {
             let due = mem::take(&mut core.waiters.due);
+            let replaced = mem::take(&mut core.waiters.replaced);
             drop(core);
+            drop(replaced);
             due.into_iter().for_each(Waker::wake);
         }
         result
@@ -253,6 +255,9 @@ impl Core {
         }
         // Reading comes before accepting, so that a PAIR sees its old peer leave before it meets the next.
         self.read();
+        if self.queues.is_paused() {
+            self.pipes.discard_input(&mut self.step);
+        }
         for key in ready {
             if let Some(port) = self.endpoints.get_mut(key) {
                 port.handle_ready(&mut self.pipes, &mut self.step);

@@ -224,6 +224,16 @@ impl Pipes {
         self.schedule.soon();
     }
 
+    /// Reads once from each lingering pipe that has input. Such a pipe needs no space in the receive queue.
+    pub(super) fn discard_input(&mut self, step: &mut Step) {
+        if self.links.len() > self.open + self.handshakes.len() {
+            for id in self.select(|link| link.phase == Phase::Linger && link.is_readable) {
+                self.read(id, step);
+                self.schedule.soon();
+            }
+        }
+    }
+
     pub(super) fn close(&mut self, id: PipeId, fault: Option<Fault>, step: &mut Step) {
         let Some(link) = self.links.remove(&id) else { return };
         if link.is_readable {

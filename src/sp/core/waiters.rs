@@ -26,11 +26,15 @@ pub(in crate::sp) struct Waiters {
     waiting: BTreeMap<(Change, u64), Waker>,
     /// To be woken when the socket's lock is free.
     pub(super) due: Vec<Waker>,
+    /// To be dropped when the socket's lock is free.
+    pub(super) replaced: Vec<Waker>,
 }
 
 impl Waiters {
     pub(in crate::sp) fn add(&mut self, owner: u64, changes: &[Change], waker: &Waker) {
-        self.waiting.extend(changes.iter().map(|&change| ((change, owner), waker.clone())));
+        for &change in changes {
+            self.replaced.extend(self.waiting.insert((change, owner), waker.clone()));
+        }
     }
 
     pub(in crate::sp) fn remove(&mut self, owner: u64, context: ContextId) {

@@ -21,7 +21,9 @@ pub struct PollReq {
 /// Which of the directions that a probe asked about are ready.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PollRes {
-    /// A message is queued. Another context can take it first, so receive with `try_recv`.
+    /// A message is queued, a survey has ended, or a request is lost.
+    ///
+    /// Another context can take a message first, so receive with `try_recv`.
     pub recv: bool,
     /// A send would succeed now.
     pub send: bool,
@@ -33,8 +35,9 @@ impl PollReq {
             core.check_open()?;
             let changes = [Change::Writable, Change::Delivered, Change::Context(self.context)];
             core.waiters.add(probe, &changes, waker);
+            let has_ended = core.protocol.has_ended(self.context, &core.step);
             Ok(PollRes {
-                recv: self.wanted.recv && core.has_message(self.context),
+                recv: self.wanted.recv && (has_ended || core.has_message(self.context)),
                 send: self.wanted.send && core.check_send(self.context).is_ok(),
             })
         })

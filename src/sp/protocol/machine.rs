@@ -65,6 +65,11 @@ pub trait Protocol: Any + Send {
         Ok(())
     }
 
+    /// Returns whether the context's question has ended with an error that `check_recv` has yet to return.
+    fn has_ended(&self, _context: ContextId, _step: &Step) -> bool {
+        false
+    }
+
     /// Sees a delivered message as a context takes it from the queue. Returns false to skip the message.
     fn take(&mut self, _context: ContextId, _message: &mut Message, _step: &Step) -> bool {
         true

@@ -101,6 +101,10 @@ impl Protocol for Req {
         step.check_writable()
     }
 
+    fn has_ended(&self, context: ContextId, _: &Step) -> bool {
+        self.requests.of(context).is_some_and(|request| matches!(request.state, State::Lost))
+    }
+
     fn check_recv(&mut self, context: ContextId, step: &Step) -> Result<(), Error> {
         match self.requests.of(context).map(|request| request.state) {
             Some(State::Lost) => {

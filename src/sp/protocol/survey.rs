@@ -64,6 +64,10 @@ impl Protocol for Surveyor {
         Ok(())
     }
 
+    fn has_ended(&self, context: ContextId, step: &Step) -> bool {
+        self.deadlines.of(context).is_some_and(|&deadline| has_passed(deadline, step))
+    }
+
     fn check_recv(&mut self, context: ContextId, step: &Step) -> Result<(), Error> {
         match self.deadlines.of(context) {
             Some(&deadline) if has_passed(deadline, step) => {
