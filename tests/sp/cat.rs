@@ -1,6 +1,9 @@
 //! `mainspring cat`: its links, its exit codes, and its messages for mistakes.
 
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
 use std::process::Command;
+use std::time::Instant;
 
 use mainspring::sp::*;
 
@@ -60,6 +63,7 @@ fn a_mistake_is_named() {
         ("--pull -L 0 -d 1e30", 2, "seconds"),
         ("--pull --bind tcp://127.0.0.1", 3, "the port is missing"),
         ("--pull --bind inproc://a --bind inproc://a", 3, "in use"),
+        ("--req -Dx -L 0 --send-timeout .01", 3, "cannot send"),
         ("--pull -L 0 --cacert /dev/null", 3, "no certificate"),
     ] {
         let (got, output) = Process::start("cat", options).finish();
@@ -94,4 +98,48 @@ fn old_and_new_peers_are_served_when_no_descriptor_is_left() {
     assert_closed(&silent[0]);
     assert_eq!(old.stats().opened, 1);
     server.expect("warning: no file descriptor is left");
+}
+
+#[test]
+fn a_pair_receives_while_its_send_waits() {
+    let mut net = Net::new();
+    let (mut pair, url, body) = (net.socket::<Pair>(), net.url("ipc"), "x".repeat(100_000));
+    pair.bind(&url).unwrap();
+    let _cat = Process::start("cat", &format!("--pair -C 1000 --connect {url} -D {body}"));
+    (0..100).for_each(|_| pair.send(&body).unwrap());
+    (0..100).for_each(|_| expect(&mut pair, &body));
+}
+
+#[test]
+fn a_report_is_written_in_one_piece() {
+    let (ours, theirs) = UnixDatagram::pair().unwrap();
+    ours.set_read_timeout(Some(LONG)).unwrap();
+    let words = "cat --pub -Dx -v --bind inproc://a".split(' ');
+    Command::new(MAINSPRING).args(words).stderr(OwnedFd::from(theirs)).status().unwrap();
+    let mut line = [0; 100];
+    let length = ours.recv(&mut line).unwrap();
+    assert_eq!(&line[..length], b"listening at inproc://a\n");
+}
+
+#[test]
+fn a_long_message_is_reported_with_the_option_that_admits_it() {
+    let mut net = Net::new();
+    let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+    push.bind(&url).unwrap();
+    let mut cat = Process::start("cat", &format!("--pull -Z 3 --connect {url}"));
+    push.send("long").unwrap();
+    cat.expect("warning: a message is above the size limit (see --recv-maxsz)");
+}
+
+#[test]
+fn the_statistics_of_many_peers_are_read_less_often() {
+    let url = Net::new().url("tcp");
+    let mut cat = Process::start("cat", &format!("--pull -v --bind {url}"));
+    cat.expect(&format!("listening at {url}"));
+    let (began, mut peers) = (Instant::now(), Vec::new());
+    while peers.len() < 150 {
+        peers.push(stranger(&url, &greeting(0x50)));
+        cat.expect(&format!("peers: {}", peers.len()));
+    }
+    assert!(began.elapsed().as_micros() >= 100 * (0..150).sum::<u128>());
 }

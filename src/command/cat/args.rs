@@ -21,7 +21,8 @@ A link to this program that is named nanocat runs this command. A link named nn_
 so on also chooses the socket type.
 
 Exit codes: 0 done, 1 output failed, 2 bad options (1 through a link) or unreadable file,
-3 the socket failed.";
+3 the socket or its URL failed. As in nanocat, --recv-timeout ends with 0, but with 3 if --rep or
+--respondent has data.";
 
 /// Send and receive messages of nanomsg and nng, as nanocat does.
 #[derive(Debug, Parser)]
@@ -44,10 +45,10 @@ pub(crate) struct Args {
     pub(super) silent: u8,
 
     /// Listen at a URL: tcp://, ipc://, ws://, tls+tcp:// or wss://
-    #[arg(long, alias = "listen", value_name = "URL", group = "address")]
+    #[arg(long, visible_alias = "listen", value_name = "URL", group = "address")]
     bind: Vec<String>,
     /// Connect to a URL, and reconnect
-    #[arg(long, alias = "dial", value_name = "URL", group = "address")]
+    #[arg(long, visible_alias = "dial", value_name = "URL", group = "address")]
     connect: Vec<String>,
     /// Listen at ipc://PATH
     #[arg(short = 'X', long, value_name = "PATH", group = "address")]
@@ -64,7 +65,7 @@ pub(crate) struct Args {
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
-    /// End after N messages: those sent, or without data those received
+    /// Send the data N times and end. Without data, end after receiving N messages
     #[arg(short = 'C', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) count: Option<u64>,
 
@@ -127,7 +128,7 @@ pub(crate) struct Args {
     #[arg(long, group = "print", help_heading = "Receiving")]
     hex: bool,
 
-    /// The authorities of which peers must show a certificate (PEM)
+    /// Accept only peers with a certificate from these authorities (PEM)
     #[arg(long, value_name = "PATH", help_heading = "TLS")]
     pub(super) cacert: Option<PathBuf>,
     /// The certificate chain that peers are shown (PEM)

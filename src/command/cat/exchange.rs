@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use mainspring::sp::{self, Message, Socket};
+use mainspring::sp::{self, Message, Probe, Session, Socket};
 
 use super::args::{Args, SocketType};
 use super::error::Error;
@@ -14,17 +14,21 @@ const CONNECT_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct Exchange<'a> {
     socket: &'a mut Socket,
+    probe: Probe,
     args: &'a Args,
     out: BufWriter<StdoutLock<'static>>,
     count: u64,
+    send_timeout: Duration,
     recv_timeout: Duration,
 }
 
 impl<'a> Exchange<'a> {
-    pub(super) fn new(socket: &'a mut Socket, args: &'a Args) -> Self {
+    pub(super) fn new(session: &Session, socket: &'a mut Socket, args: &'a Args) -> Self {
+        let send_timeout = args.send_timeout.0.unwrap_or(Duration::MAX);
         let recv_timeout = args.recv_timeout.0.unwrap_or(Duration::MAX);
         let (out, count) = (BufWriter::new(io::stdout().lock()), args.count.unwrap_or(u64::MAX));
-        Self { socket, args, out, count, recv_timeout }
+        let probe = session.create_probe([socket.create_poll_req(true, true)]);
+        Self { socket, probe, args, out, count, send_timeout, recv_timeout }
     }
 
     pub(super) fn run(mut self, data: Option<Message>) -> Result<(), Error> {
@@ -74,14 +78,14 @@ impl<'a> Exchange<'a> {
         let rounds = if interval.is_some() { self.count } else { self.args.count.unwrap_or(1) };
         for round in 1..=rounds {
             let began = Instant::now();
-            if socket_type == SocketType::Req {
+            if socket_type == SocketType::Req && self.recv_timeout <= self.send_timeout {
                 // nanomsg queues a request without a peer, so there the wait for a peer is part of the receive.
                 match self.socket.send_timeout(data.clone(), self.recv_timeout) {
                     Err(sp::Error::TimedOut) => {}
                     sent => sent.map_err(Error::Send)?,
                 }
             } else {
-                self.socket.send(data.clone()).map_err(Error::Send)?;
+                self.send_one(data)?;
             }
             if let Some(interval) = interval.filter(|_| round < rounds) {
                 let rest = || interval.saturating_sub(began.elapsed());
@@ -92,6 +96,22 @@ impl<'a> Exchange<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Sends a message, and prints what comes while it waits. Otherwise two full PAIRs would wait for each other.
+    fn send_one(&mut self, data: &Message) -> Result<(), Error> {
+        let began = Instant::now();
+        loop {
+            match self.socket.try_send(data.clone()) {
+                Err(sp::Error::WouldBlock) => {}
+                sent => return sent.map_err(Error::Send),
+            }
+            let rest = self.send_timeout.checked_sub(began.elapsed());
+            let ready = self.probe.poll_any(rest.ok_or(Error::Send(sp::Error::TimedOut))?)?[0];
+            if ready.recv && !ready.send {
+                self.receive(Duration::ZERO)?;
+            }
+        }
     }
 
     /// Prints the next message. Returns false if none comes in time, or none can come.

@@ -42,14 +42,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             let monitor = move || monitor::run(context, is_verbose);
             thread::Builder::new().spawn_scoped(scope, monitor).map_err(sp::Error::System)?;
         }
-        let exchanged = Exchange::new(&mut socket, args).run(data);
+        let exchanged = Exchange::new(&session, &mut socket, args).run(data);
         exchanged.and(socket.close().map_err(Error::from))
     })
 }
 
 fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     let socket = args.socket_type().create(session)?;
-    socket.set_option(ConfigOption::SendTimeout(args.send_timeout.0))?;
     socket.set_option(ConfigOption::RecvMaxSize(args.recv_maxsz))?;
     if let Some(timeout) = args.send_timeout.0 {
         socket.set_option(ConfigOption::Linger(timeout))?;

@@ -1,15 +1,17 @@
 //! Tells on standard error why peers are lost or refused. Otherwise a wrong protocol would look like silence.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
+use std::{fmt, thread};
 
 use mainspring::sp::{Fault, Socket, Stats};
 
 /// What happens whenever peers start and end in any order.
 const ORDINARY: [Fault; 3] =
     [Fault::Disconnected, Fault::Io(ErrorKind::ConnectionRefused), Fault::Io(ErrorKind::NotFound)];
+/// Each message wakes the monitor, and reading the statistics locks the socket for longer with each pipe.
+const PAUSE_PER_PIPE: Duration = Duration::from_micros(100);
 
 /// Reports each kind of fault once, until the socket closes.
 pub(super) fn run(mut socket: Socket, is_verbose: bool) {
@@ -17,19 +19,25 @@ pub(super) fn run(mut socket: Socket, is_verbose: bool) {
     let mut report = |stats: &Stats| {
         for &fault in stats.faults.keys() {
             if seen.insert(fault) && (is_verbose || !ORDINARY.contains(&fault)) {
-                say(format_args!("warning: {fault}"));
+                let hint = if fault == Fault::TooLarge { " (see --recv-maxsz)" } else { "" };
+                say(format_args!("warning: {fault}{hint}"));
             }
         }
         if is_verbose && peers != stats.pipes.len() {
             peers = stats.pipes.len();
             say(format_args!("peers: {peers}"));
         }
+    };
+    let watch = |stats: &Stats| {
+        report(stats);
+        thread::sleep(PAUSE_PER_PIPE * stats.pipes.len() as u32);
         false
     };
-    socket.wait_until(Duration::MAX, &mut report).ok(); // it ends with the socket
+    socket.wait_until(Duration::MAX, watch).ok(); // it ends with the socket
     report(&socket.stats());
 }
 
+/// Writes a line in one piece, because processes may share standard error. A failure does not end the exchange.
 pub(super) fn say(line: fmt::Arguments<'_>) {
-    writeln!(io::stderr(), "{line}").ok(); // a closed standard error must not end the exchange
+    io::stderr().write_all(format!("{line}\n").as_bytes()).ok();
 }
