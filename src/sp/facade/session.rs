@@ -87,6 +87,8 @@ impl Session {
 
     /// Creates a device that forwards between two sockets. Both become raw.
     ///
+    /// A raw SUB ignores its subscriptions, and a raw REQ does not resend.
+    ///
     /// # Errors
     ///
     /// [`Error::Incompatible`] unless the protocols are counterparts.
