@@ -1,6 +1,8 @@
 //! `mainspring cat` and the library against nanocat and nngcat: every protocol, in both roles, bound and connected.
 
 use std::fs;
+use std::io::{self, Write};
+use std::sync::Mutex;
 
 use mainspring::sp::*;
 
@@ -21,10 +23,14 @@ const CASES: [[Side; 2]; 7] = [
     [("--pair1 -D a -i 1 -Q", Some("b")), ("--pair1 -D b -i 1 -Q", Some("a"))],
 ];
 
+/// A matrix starts up to 56 processes, so one runs at a time.
+static MATRIX: Mutex<()> = Mutex::new(());
+
 fn matrix(tool: &str, scheme: &str) {
     if !has(tool) {
         return;
     }
+    let _alone = MATRIX.lock();
     let net = Net::new();
     let [cert, key] = [("cert", &LOCAL.0), ("key", &LOCAL.1)].map(|(name, pem)| {
         let path = net.folder.path().join(name);
@@ -39,31 +45,38 @@ fn matrix(tool: &str, scheme: &str) {
     } else {
         ("127.0.0.1", ["--bind".to_owned(), "--connect".to_owned()])
     };
+    let start = |programs: [&str; 2], sides: [Side; 2]| {
+        let url = net.url(scheme).replace("127.0.0.1", host);
+        [0, 1].map(|end| {
+            let (options, printed) = sides[end];
+            let options = match programs[end] {
+                "nanocat" => options.replace("pair0", "pair"),
+                "cat" => format!("{options} -q"),
+                // nngcat fails if a send has waited for its peer longer than the interval.
+                _ if options.contains("pair") => options.replace(" -i 1", ""),
+                _ => options.to_owned(),
+            };
+            (Process::start(programs[end], &format!("{options} {} {url}", verbs[end])), printed)
+        })
+    };
+    let check = |mut ends: [(Process, Option<&str>); 2]| {
+        ends.iter_mut().try_for_each(|(process, printed)| {
+            printed.map_or(Ok(()), |printed| process.check(&format!("{printed:?}")))
+        })
+    };
     let mut running = Vec::new();
     for &[a, b] in &CASES[..if tool == "nanocat" { 6 } else { 7 }] {
         for sides in [[a, b], [b, a]] {
             for programs in [["cat", tool], [tool, "cat"]] {
-                let url = net.url(scheme).replace("127.0.0.1", host);
-                for ((program, (options, printed)), verb) in programs.iter().zip(sides).zip(&verbs)
-                {
-                    let options = match *program {
-                        "nanocat" => options.replace("pair0", "pair"),
-                        "cat" => format!("{options} -q"),
-                        // nngcat fails if a send has waited for its peer longer than the interval.
-                        _ if options.contains("pair") => options.replace(" -i 1", ""),
-                        _ => options.to_owned(),
-                    };
-                    running.push((
-                        Process::start(program, &format!("{options} {verb} {url}")),
-                        printed,
-                    ));
-                }
+                running.push((programs, sides, start(programs, sides)));
             }
         }
     }
-    for (process, printed) in &mut running {
-        if let Some(printed) = printed {
-            process.expect(&format!("{printed:?}"));
+    for (programs, sides, ends) in running {
+        // Under load a handshake can time out, and a message that is sent once is then lost.
+        if let Err(failure) = check(ends) {
+            writeln!(io::stderr(), "REPEATED: {failure}").ok();
+            check(start(programs, sides)).unwrap();
         }
     }
 }

@@ -48,9 +48,17 @@ impl Process {
 
     #[track_caller]
     pub(crate) fn expect(&mut self, expected: &str) {
+        self.check(expected).unwrap();
+    }
+
+    /// Reads a line, and describes it unless it is the expected one.
+    pub(crate) fn check(&mut self, expected: &str) -> Result<(), String> {
         let mut line = String::new();
         let read = self.output.read_line(&mut line);
-        assert_eq!(line.trim_end(), expected, "{}: {read:?}", self.command);
+        if line.trim_end() == expected {
+            return Ok(());
+        }
+        Err(format!("{}: expected {expected:?}, got {line:?}, {read:?}", self.command))
     }
 
     /// Returns the exit code, and the rest of the output.
