@@ -43,7 +43,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             thread::Builder::new().spawn_scoped(scope, monitor).map_err(sp::Error::System)?;
         }
         let exchanged = Exchange::new(&session, &mut socket, args).run(data);
-        exchanged.and(socket.close().map_err(Error::from))
+        let closed = socket.close().map_err(Error::from);
+        exchanged.and(closed)
     })
 }
 
