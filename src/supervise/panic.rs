@@ -4,7 +4,9 @@ use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
 use std::sync::{Arc, Once};
+use std::task::{Context, Poll};
 
 /// The longest text of a panic or an error that a report keeps.
 const TEXT_BYTES_MAX: usize = 4096;
@@ -47,9 +49,19 @@ pub fn chain_panic_hook() {
 }
 
 /// Runs user code, and catches its panic.
-#[inline]
 pub(super) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, Panic> {
     catch_unwind(AssertUnwindSafe(code)).map_err(describe)
+}
+
+/// Polls a future of the user, and catches its panic.
+///
+/// Not inlined: the unwinder reads the tables of the catching function twice, and a small function has small tables.
+#[inline(never)]
+pub(super) fn poll_catching<F: Future>(
+    future: Pin<&mut F>,
+    cx: &mut Context<'_>,
+) -> Result<Poll<F::Output>, Panic> {
+    catch(|| future.poll(cx))
 }
 
 /// Cuts a text to the length that a report keeps.
@@ -58,6 +70,7 @@ pub(super) fn shorten(text: &str) -> Arc<str> {
 }
 
 #[cold]
+#[inline(never)]
 fn describe(payload: Box<dyn Any + Send>) -> Panic {
     let text = text_of(&*payload);
     // `resume_unwind` calls no hook: the recorded panic may be an earlier one.

@@ -1,11 +1,13 @@
 //! Which device has ended, and why.
 
+use std::cell::Cell;
 use std::fmt;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::panic::{Panic, catch, shorten};
 use crate::Seq;
+use crate::sync::unique_id;
 
 /// Names a device. A process never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,7 +21,7 @@ pub struct DeviceID(NonZeroU64);
 pub struct Report {
     /// The device that has ended.
     pub device: DeviceID,
-    /// A thin pointer, because each device has space for two reports.
+    /// A thin pointer, because each device has space for its report.
     pub(super) name: Option<Arc<String>>,
     /// Why it has ended.
     pub reason: Reason,
@@ -75,9 +77,14 @@ pub enum Reason {
 }
 
 impl DeviceID {
+    /// Each thread takes its ids in blocks, so threads rarely meet at the counter.
     #[inline]
     pub(super) fn next() -> Self {
-        Self(NonZeroU64::MIN.saturating_add(crate::sync::unique_id()))
+        const BLOCK: u64 = 64;
+        thread_local!(static NEXT: Cell<u64> = const { Cell::new(0) });
+        let id = if NEXT.get().is_multiple_of(BLOCK) { unique_id() * BLOCK } else { NEXT.get() };
+        NEXT.set(id + 1);
+        Self(NonZeroU64::MIN.saturating_add(id))
     }
 }
 

@@ -67,6 +67,10 @@ impl<T> Mutex<T> {
     pub(crate) fn lock(&self) -> loom::sync::MutexGuard<'_, T> {
         self.0.lock().expect("loom ends a model at its first panic")
     }
+
+    pub(crate) fn get_mut(&mut self) -> &mut T {
+        self.0.get_mut().expect("loom ends a model at its first panic")
+    }
 }
 
 /// Parks threads by loom's `Notify`: its `park` loses an `unpark` that comes while the thread yields or joins.

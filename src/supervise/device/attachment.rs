@@ -1,6 +1,6 @@
 //! What ties a device to an engine: the senders that it owns, and the receivers that monitor it.
 //!
-//! The name of a supervisor is here, too, so that other devices need no space for one.
+//! What only a supervisor has is here, too, so that other devices need no space for it.
 
 use crate::supervise::report::Report;
 use crate::sync::{Arc, Mutex};
@@ -11,8 +11,15 @@ pub(super) struct Attachment {
     /// Makes the device count as observed. The end drops the attachment, and so breaks this cycle.
     pub(super) device: Option<Arc<dyn Send + Sync>>,
     pub(super) name: Option<Arc<String>>,
+    pub(super) supervisor: Option<Arc<dyn EndHook>>,
     pub(super) owned: Option<Owned>,
     monitors: Vec<Arc<dyn IdleSender>>,
+}
+
+/// A part of a supervision tree that learns of the end of its own device. That costs less than a link.
+pub(crate) trait EndHook: Send + Sync {
+    /// Called once, without a lock, before the watchers get the report.
+    fn handle_end(&self);
 }
 
 /// Senders of one engine.
@@ -44,11 +51,12 @@ impl Attachment {
         spent
     }
 
-    pub(super) fn notify(self, report: &Report) {
+    pub(super) fn notify(&self, report: &Report) {
         let mut notice = None;
-        for monitor in self.monitors {
+        for monitor in &self.monitors {
             monitor.end(Some(notice.get_or_insert_with(|| Notice::new(report.clone())).clone()));
         }
+        self.supervisor.as_ref().inspect(|supervisor| supervisor.handle_end());
     }
 }
 

@@ -1,12 +1,12 @@
 //! `Line`: the shared state of a device, its links, and its end.
 //!
-//! A link from a *watcher* to a *target* has an entry on each side. Each device has one lock, and there are no atomics.
+//! A link from a *watcher* to a *target* has an entry on each side. Each device has one lock.
 //!
 //! - `link` and `unlink` hold both locks, taken in the order of the ids. Everything else holds one lock at a time.
 //! - The end of a target stores its report and takes its watchers in one step. So a link either is among these
 //!   watchers, or finds the report.
-//! - The watcher's entry decides: a report is queued only in place of a live entry, and `unlink` removes the entry in
-//!   either form. So a link yields one report, and none after `unlink`.
+//! - The watcher's entry decides: an entry is queued once at most, and `unlink` removes it, whether queued or
+//!   not. So a link yields one report, and none after `unlink`.
 //! - No waker is woken or dropped, and no pass of the engine runs, under a lock.
 
 use std::fmt;
@@ -14,9 +14,10 @@ use std::hash::{Hash, Hasher};
 use std::mem::take;
 use std::task::{Context, Waker};
 
-use super::attachment::Attachment;
+use super::attachment::{Attachment, EndHook};
 use super::table::Table;
 use super::targets::Targets;
+use crate::Seq;
 use crate::supervise::report::{DeviceID, Reason, Report};
 use crate::supervise::wait::Signal;
 use crate::sync::{Arc, Guard, Mutex, wake_task};
@@ -41,17 +42,24 @@ struct Core {
     state: Mutex<DeviceState>,
 }
 
+impl Default for Core {
+    #[inline]
+    fn default() -> Self {
+        Self { id: DeviceID::next(), state: Mutex::default() }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct DeviceState {
     watchers: Table<Line>,
+    /// Of the life of a child: tells its supervisor.
+    life: Option<Arc<dyn EndHook>>,
     pub(super) targets: Targets<Line>,
     pub(super) runner: Runner,
     /// The strongest request so far.
     pub(super) request: Option<Request>,
     /// The owner has received `Message::Shutdown`.
     pub(super) knows_request: bool,
-    /// The device is a life of a child, and was ready before its end.
-    pub(super) is_ready: bool,
     /// The end has begun. The report follows when the owned senders are fenced.
     pub(super) is_over: bool,
     pub(super) report: Option<Report>,
@@ -83,15 +91,11 @@ pub(crate) enum Request {
     Kill,
 }
 
-/// The waiters to wake when the lock is released.
-#[derive(Default)]
-#[must_use]
-pub(super) struct Waiters(Option<Waker>, Option<Arc<Signal>>);
-
 impl Line {
     #[inline]
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Core { id: DeviceID::next(), state: Mutex::default() }))
+        // `Arc::new` would build the state on the stack, and copy it.
+        Self(Arc::default())
     }
 
     /// Returns the id of the device.
@@ -104,22 +108,25 @@ impl Line {
         self.lock().report.clone()
     }
 
+    /// Returns the report of a device that is known to have one. The last line needs neither lock nor copy.
+    #[inline]
+    pub(crate) fn into_report(mut self) -> Report {
+        let unshared = Arc::get_mut(&mut self.0).and_then(|it| it.state.get_mut().report.take());
+        unshared.or_else(|| self.report()).expect("the device has ended")
+    }
+
     /// Links two devices, so that one or each of them gets the other's [`Report`], exactly once.
     ///
     /// A device that has ended reports at once. Modes add up: `Monitor` and `Notify` make `Peer`. Repeating a link does
     /// nothing, and neither does a link from a device to itself.
     pub fn link(&self, other: &Self, mode: LinkMode) {
         self.change_link(other, mode, |(watcher, watching), (target, watched)| {
-            if watching.is_over {
-                return Waiters::default();
+            let is_new = !watching.is_over && watching.targets.add(target.device_id(), target);
+            let end = watched.report.as_ref();
+            if is_new && end.is_none() {
+                watched.watchers.insert(watcher.device_id(), watcher.clone());
             }
-            let is_new = watching.targets.add(target.device_id(), target);
-            match &watched.report {
-                Some(report) => return watching.deliver(report),
-                None if is_new => watched.watchers.insert(watcher.device_id(), watcher.clone()),
-                None => {}
-            }
-            Waiters::default()
+            end.is_some_and(|end| watching.deliver(end.device, end.reason.is_fault()))
         });
     }
 
@@ -130,40 +137,44 @@ impl Line {
         self.change_link(other, mode, |(watcher, watching), (target, watched)| {
             watching.targets.remove(target.device_id());
             watched.watchers.remove(watcher.device_id());
-            Waiters::default()
+            false
         });
     }
 
-    /// Calls `change` with the watcher and the target of each direction of `mode`, under both locks.
-    #[inline]
+    /// Calls `change` with the watcher and the target of each direction of `mode`, under both locks. Wakes the
+    /// watcher if `change` returns true.
     fn change_link(
         &self,
         other: &Self,
         mode: LinkMode,
-        change: impl Fn((&Self, &mut DeviceState), (&Self, &mut DeviceState)) -> Waiters,
+        change: impl Fn((&Self, &mut DeviceState), (&Self, &mut DeviceState)) -> bool,
     ) {
         if self == other {
             return;
         }
         let earlier = (other.device_id() < self.device_id()).then(|| other.lock());
         let (mut ours, mut theirs) = (self.lock(), earlier.unwrap_or_else(|| other.lock()));
-        let (mut here, mut there) = <(Waiters, Waiters)>::default();
-        if mode != LinkMode::Notify {
-            here = change((self, &mut ours), (other, &mut theirs));
-        }
-        if mode != LinkMode::Monitor {
-            there = change((other, &mut theirs), (self, &mut ours));
-        }
+        let here = mode != LinkMode::Notify && change((self, &mut ours), (other, &mut theirs));
+        let there = mode != LinkMode::Monitor && change((other, &mut theirs), (self, &mut ours));
         drop((ours, theirs));
-        here.wake();
-        there.wake();
+        here.then(|| self.wake());
+        there.then(|| other.wake());
     }
 
-    /// Sets the name that the report will have.
-    pub(crate) fn set_name(&self, name: &str) {
+    /// Makes a new device the life of a child. A kill that comes before the work exists is left for the work to find.
+    pub(crate) fn set_life(&self, life: Arc<dyn EndHook>) {
         let mut state = self.lock();
+        (state.runner, state.life) = (Runner::Future, Some(life));
+    }
+
+    /// Makes the device that of a supervisor, whose name its report will have.
+    pub(crate) fn set_supervisor(&self, name: &str, supervisor: Arc<dyn EndHook>) {
+        let mut state = self.lock();
+        state.runner = Runner::Supervisor;
         if !state.is_over {
-            self.attach(&mut state).name = Some(Arc::new(name.to_owned()));
+            let attachment = self.attach(&mut state);
+            attachment.name = Some(Arc::new(name.to_owned()));
+            attachment.supervisor = Some(supervisor);
         }
     }
 
@@ -183,44 +194,49 @@ impl Line {
     pub(crate) fn end(&self, reason: Reason) {
         let mut state = self.lock();
         if std::mem::replace(&mut state.is_over, true) {
-            return;
+            // An overdue owner leaves no waker behind: a watcher can drop the last line under its lock.
+            return unlock_and_wake(state);
         }
-        let name = state.attachment.as_mut().and_then(|it| it.name.take());
-        let report = Report { device: self.device_id(), name, reason, seq: None };
         let Some(owned) = state.attachment.as_mut().and_then(|it| it.owned.take()) else {
-            return self.publish(state, report);
+            return self.publish(state, reason, None);
         };
         drop(state);
         let line = self.clone();
-        owned.revoke(move |seq| line.publish(line.lock(), Report { seq, ..report }));
+        owned.revoke(move |seq| line.publish(line.lock(), reason, seq));
     }
 
     /// Delivers the report, and removes all links of the device.
-    fn publish(&self, mut state: Guard<'_, DeviceState>, report: Report) {
-        state.report = Some(report.clone());
+    #[inline(always)]
+    fn publish(&self, mut state: Guard<'_, DeviceState>, reason: Reason, seq: Option<Seq>) {
+        let (mut attachment, life) = (state.attachment.take(), state.life.take());
+        let (device, name) = (self.device_id(), attachment.as_mut().and_then(|it| it.name.take()));
+        let (is_fault, has_waiters) = (reason.is_fault(), state.has_waiters());
+        state.report = Some(Report { device, name, reason, seq });
         let (watchers, targets) = (take(&mut state.watchers), take(&mut state.targets));
-        let (attachment, waiters) = (state.attachment.take(), state.waiters());
         drop(state);
         // Receivers first: what a watcher sends because of the report comes after their notices.
         if let Some(attachment) = attachment {
-            attachment.notify(&report);
+            attachment.notify(&self.clone().into_report());
         }
-        targets.for_each_live(|target| drop(target.lock().watchers.remove(report.device)));
+        if let Some(life) = life {
+            life.handle_end();
+        }
+        targets.for_each(|target| drop(target.lock().watchers.remove(device)));
         watchers.for_each(|watcher| {
-            let waiters = watcher.lock().deliver(&report);
-            waiters.wake();
+            let mut state = watcher.lock();
+            if state.deliver(device, is_fault) {
+                unlock_and_wake(state);
+            }
         });
-        waiters.wake();
+        has_waiters.then(|| self.wake());
     }
 
     /// Wakes the owner of the device.
     pub(crate) fn wake(&self) {
-        let waiters = self.lock().waiters();
-        waiters.wake();
+        unlock_and_wake(self.lock());
     }
 
     /// Returns what `find` finds. If that is nothing, the next change wakes the task.
-    #[inline]
     pub(super) fn find_or_register<T>(
         &self,
         cx: &Context<'_>,
@@ -242,35 +258,29 @@ impl Line {
 }
 
 impl DeviceState {
+    /// Queues the end of a target. True if there is a waiter to wake for it.
     #[inline]
-    fn deliver(&mut self, report: &Report) -> Waiters {
-        self.targets.push(report);
-        let is_news = self.runner == Runner::Owner || self.has_fault();
-        if is_news { self.waiters() } else { Waiters::default() }
+    fn deliver(&mut self, target: DeviceID, is_fault: bool) -> bool {
+        self.targets.push(target, is_fault);
+        (self.runner == Runner::Owner || self.has_fault()) && self.has_waiters()
     }
 
     /// Whether the device runs work, and a target has ended with a fault. Work ignores all other reports.
-    #[inline]
     pub(super) fn has_fault(&mut self) -> bool {
         self.runner != Runner::Owner && self.targets.skip_to_fault()
     }
 
-    #[inline]
-    pub(super) fn waiters(&mut self) -> Waiters {
-        Waiters(self.waker.take(), self.stopping.clone())
+    fn has_waiters(&self) -> bool {
+        self.waker.is_some() || self.stopping.is_some()
     }
 }
 
-impl Waiters {
-    #[inline]
-    pub(super) fn wake(self) {
-        if let Some(owner) = self.0 {
-            wake_task(owner);
-        }
-        if let Some(stopping) = self.1 {
-            stopping.wake_all();
-        }
-    }
+/// Releases the lock of a device, and then wakes its waiters.
+pub(super) fn unlock_and_wake(mut state: Guard<'_, DeviceState>) {
+    let (owner, stopping) = (state.waker.take(), state.stopping.clone());
+    drop(state);
+    owner.into_iter().for_each(wake_task);
+    stopping.inspect(|signal| signal.wake_all());
 }
 
 impl PartialEq for Line {

@@ -15,11 +15,11 @@ mod stop;
 mod table;
 mod targets;
 
+pub(super) use attachment::EndHook;
+pub(super) use line::Request;
 pub use line::{Line, LinkMode};
-pub(super) use line::{Request, Runner};
 pub use order::{Monitor, OwnError};
 pub use run::{Crash, Watched};
-pub(super) use table::Table;
 
 use std::future::poll_fn;
 use std::ops::Deref;
@@ -59,6 +59,7 @@ pub enum Message {
 
 impl Device {
     /// Creates a device without links.
+    #[inline]
     pub fn new() -> Self {
         Self { line: Line::new(), is_disconnected: false }
     }
@@ -75,8 +76,10 @@ impl Device {
     }
 
     /// Takes the next message, if there is one now.
+    #[inline]
     pub fn receive(&self) -> Option<Message> {
-        next_message(&mut self.lock())
+        let subject = next_subject(&mut self.lock());
+        subject.map(to_message)
     }
 
     /// Takes the next message; blocks the thread until there is one.
@@ -99,20 +102,21 @@ impl Device {
     }
 
     fn poll_message(&self, cx: &Context<'_>) -> Poll<Message> {
-        self.find_or_register(cx, next_message).map_or(Poll::Pending, Poll::Ready)
-    }
-
-    /// Takes the next report, for a device that gets no requests.
-    pub(super) fn poll_report(&self, cx: &Context<'_>) -> Poll<Report> {
-        self.find_or_register(cx, |state| state.targets.pop()).map_or(Poll::Pending, Poll::Ready)
+        self.find_or_register(cx, next_subject).map(to_message).map_or(Poll::Pending, Poll::Ready)
     }
 }
 
-fn next_message(state: &mut DeviceState) -> Option<Message> {
-    if state.request.is_some() && !std::mem::replace(&mut state.knows_request, true) {
-        return Some(Message::Shutdown);
-    }
-    state.targets.pop().map(Message::Disconnected)
+/// Takes what the next message is about: a target that has ended, or else the request to stop.
+#[inline]
+fn next_subject(state: &mut DeviceState) -> Option<Option<Line>> {
+    let is_asked = state.request.is_some() && !std::mem::replace(&mut state.knows_request, true);
+    if is_asked { Some(None) } else { state.targets.pop().map(Some) }
+}
+
+/// Locks the target, so the caller holds no lock.
+#[inline]
+fn to_message(target: Option<Line>) -> Message {
+    target.map_or(Message::Shutdown, |target| Message::Disconnected(target.into_report()))
 }
 
 impl Default for Device {

@@ -8,9 +8,9 @@ use std::{fmt, io};
 
 use super::line::{DeviceState, Line, Request, Runner};
 use super::{Device, Message};
-use crate::supervise::panic::{Panic, catch};
+use crate::supervise::panic::{Panic, catch, poll_catching};
 use crate::supervise::report::{Reason, Report};
-use crate::supervise::spawner::Spawner;
+use crate::supervise::spawner::{Spawner, Task};
 
 /// What came first in [`Device::watch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,21 +38,11 @@ pub enum Crash<E> {
 }
 
 /// Work that has not begun. If it never begins, the order of the fields drops it before the device.
+///
+/// A closure takes it apart as `{ unstarted }`, so that it captures the whole value and not the fields one by one.
 struct Unstarted<W> {
     work: W,
     device: Device,
-}
-
-impl<W> Unstarted<W> {
-    fn new(device: Device, runner: Runner, work: W) -> Self {
-        device.set_runner(runner);
-        Self { work, device }
-    }
-
-    /// A closure that calls this captures the whole value, and not its fields one by one.
-    fn begin(self) -> (Device, W) {
-        (self.device, self.work)
-    }
 }
 
 impl Device {
@@ -71,7 +61,7 @@ impl Device {
         let mut work = pin!(work);
         poll_fn(|cx| match self.poll_message(cx) {
             Poll::Ready(message) => Poll::Ready(Ok(Watched::Messaged(message))),
-            Poll::Pending => catch(|| work.as_mut().poll(cx))?.map(Watched::Completed).map(Ok),
+            Poll::Pending => poll_catching(work.as_mut(), cx)?.map(Watched::Completed).map(Ok),
         })
         .await
     }
@@ -89,7 +79,8 @@ impl Device {
         self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, Crash<E>>> {
-        self.run(Runner::Future, work, |device, result| device.finish(result, describe))
+        self.lock().runner = Runner::Future;
+        self.run(Box::pin(work), |device, result| device.finish(result, describe))
     }
 
     /// Runs a future, and returns the device with its value. The device ends only if there is no value.
@@ -105,11 +96,10 @@ impl Device {
         self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<(Self, T), Crash<E>>> {
-        self.run(Runner::Future, work, |device, result| {
-            match device.settle(result, Runner::Owner) {
-                Ok(value) => Ok((device, value)),
-                Err(crash) => Err(device.crash(crash, describe)),
-            }
+        self.lock().runner = Runner::Future;
+        self.run(Box::pin(work), |device, result| match device.settle(result, Runner::Owner) {
+            Ok(value) => Ok((device, value)),
+            Err(crash) => Err(device.crash(crash, describe)),
         })
     }
 
@@ -150,7 +140,8 @@ impl Device {
         work: impl FnOnce(&Line) -> Result<T, E> + Send + 'static,
         describe: fn(&E) -> Reason,
     ) -> io::Result<JoinHandle<Result<T, Crash<E>>>> {
-        let unstarted = Unstarted::new(self, Runner::Thread, work);
+        self.lock().runner = Runner::Thread;
+        let unstarted = Unstarted { work, device: self };
         if name.contains('\0') {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
@@ -158,35 +149,42 @@ impl Device {
             ));
         }
         thread::Builder::new().name(name.to_owned()).spawn(move || {
-            let (device, work) = unstarted.begin();
+            let Unstarted { device, work } = { unstarted };
             let result = catch(|| work(&device).map_err(Crash::Error));
             device.finish(result.map_err(Crash::Panic).flatten(), describe)
         })
     }
 
-    pub(crate) fn set_runner(&self, runner: Runner) {
-        self.lock().runner = runner;
+    /// Makes the task of a child or a supervisor, which runs `work` and then ends the device.
+    pub(crate) fn into_task(
+        self,
+        work: impl Future<Output = Result<(), Reason>> + Send + 'static,
+    ) -> Task {
+        Box::pin(self.run(work, |device, result| drop(device.finish(result, Reason::clone))))
     }
 
     /// Polls the work until it is ready or interrupted, drops it, and calls `then`.
-    pub(crate) fn run<T, E, R>(
+    ///
+    /// The future has space for the work twice, so work of unknown size comes in a box.
+    fn run<T, E, R>(
         self,
-        runner: Runner,
         work: impl Future<Output = Result<T, E>>,
         then: impl FnOnce(Self, Result<T, Crash<E>>) -> R,
     ) -> impl Future<Output = R> {
-        let unstarted = Unstarted::new(self, runner, Box::pin(work));
+        let unstarted = Unstarted { work, device: self };
         async move {
             // Variables are dropped in reverse order: the work first.
-            let (device, mut work) = unstarted.begin();
+            let Unstarted { device, work } = { unstarted };
+            let mut work = pin!(Some(work));
             let result = poll_fn(|cx| {
-                if let Some(crash) = device.find_or_register(cx, interruption) {
-                    return Poll::Ready(Err(crash));
+                if let Some(cause) = device.find_or_register(cx, interruption) {
+                    return Poll::Ready(Err(cause.into_crash()));
                 }
-                catch(|| work.as_mut().poll(cx)).map_err(Crash::Panic)?.map_err(Crash::Error)
+                let work = work.as_mut().as_pin_mut().expect("the work is dropped below");
+                poll_catching(work, cx).map_err(Crash::Panic)?.map_err(Crash::Error)
             })
             .await;
-            let result = match (catch(|| drop(work)), result) {
+            let result = match (catch(|| work.set(None)), result) {
                 // The panic of a destructor does not hide an earlier fault.
                 (Err(panic), Ok(_) | Err(Crash::PowerOff)) => Err(Crash::Panic(panic)),
                 (_, result) => result,
@@ -196,7 +194,7 @@ impl Device {
     }
 
     /// Ends the device with the result of its work.
-    pub(crate) fn finish<T, E>(
+    fn finish<T, E>(
         self,
         result: Result<T, Crash<E>>,
         describe: fn(&E) -> Reason,
@@ -220,7 +218,7 @@ impl Device {
         let (fault, _waker) = (fault(&mut state), state.waker.take());
         state.runner = if result.is_ok() && fault.is_none() { next } else { Runner::Future };
         drop(state);
-        result.and_then(|value| fault.map_or(Ok(value), Err))
+        result.and_then(|value| fault.map(Interruption::into_crash).map_or(Ok(value), Err))
     }
 
     fn crash<E>(self, crash: Crash<E>, describe: fn(&E) -> Reason) -> Crash<E> {
@@ -229,17 +227,35 @@ impl Device {
     }
 }
 
-fn fault<E>(state: &mut DeviceState) -> Option<Crash<E>> {
-    if state.request == Some(Request::Kill) || state.is_over {
-        return Some(Crash::Killed);
+/// Why work is cut short.
+enum Interruption {
+    Killed,
+    Stopped,
+    Cascade(Line),
+}
+
+impl Interruption {
+    /// Locks the device that has failed, so the caller holds no lock.
+    fn into_crash<E>(self) -> Crash<E> {
+        match self {
+            Self::Killed => Crash::Killed,
+            Self::Stopped => Crash::PowerOff,
+            Self::Cascade(target) => Crash::Cascade(target.into_report()),
+        }
     }
-    if state.has_fault() { state.targets.pop().map(Crash::Cascade) } else { None }
+}
+
+fn fault(state: &mut DeviceState) -> Option<Interruption> {
+    if state.request == Some(Request::Kill) || state.is_over {
+        return Some(Interruption::Killed);
+    }
+    if state.has_fault() { state.targets.pop().map(Interruption::Cascade) } else { None }
 }
 
 /// Why a future is not polled again.
-fn interruption<E>(state: &mut DeviceState) -> Option<Crash<E>> {
+fn interruption(state: &mut DeviceState) -> Option<Interruption> {
     let stops = state.request == Some(Request::Stop) && state.runner == Runner::Future;
-    fault(state).or_else(|| stops.then_some(Crash::PowerOff))
+    fault(state).or_else(|| stops.then_some(Interruption::Stopped))
 }
 
 fn describe<E: fmt::Display>(error: &E) -> Reason {

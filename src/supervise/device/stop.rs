@@ -1,9 +1,10 @@
 //! Asking a device to stop, and waiting for that request or for the end.
 
+use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::line::{Line, LinkMode, Request, Runner};
+use super::line::{Line, LinkMode, Request, Runner, unlock_and_wake};
 use super::{Device, KILL_GRACE};
 use crate::supervise::report::{Reason, Report};
 use crate::supervise::wait::{Completion, Sleep, until, within};
@@ -11,9 +12,11 @@ use crate::supervise::wait::{Completion, Sleep, until, within};
 impl Line {
     /// Monitors the device, independently of all links and other monitors. The result is its report.
     pub fn ended(&self) -> Completion<Report> {
-        let watcher = Device::new();
+        let (watcher, line) = (Device::new(), self.clone());
         watcher.link(self, LinkMode::Monitor);
-        Completion::new(std::future::poll_fn(move |cx| watcher.poll_report(cx)))
+        Completion::new(poll_fn(move |cx| {
+            watcher.poll_message(cx).map(|_| line.clone().into_report())
+        }))
     }
 
     /// Asks the device to stop now, without a fault.
@@ -85,23 +88,12 @@ impl Line {
         self.lock().is_over
     }
 
-    /// Records that the work is ready. False if it was ready before, or if its end has begun.
-    pub(crate) fn set_ready(&self) -> bool {
-        let mut state = self.lock();
-        !state.is_over && !std::mem::replace(&mut state.is_ready, true)
-    }
-
-    pub(crate) fn is_ready(&self) -> bool {
-        self.lock().is_ready
-    }
-
     /// Makes a request, and returns what will find it.
     pub(crate) fn request(&self, request: Request) -> Runner {
         let mut state = self.lock();
         state.request = state.request.max(Some(request));
-        let (waiters, runner) = (state.waiters(), state.runner);
-        drop(state);
-        waiters.wake();
+        let runner = state.runner;
+        unlock_and_wake(state);
         runner
     }
 }

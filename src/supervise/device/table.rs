@@ -10,7 +10,7 @@ const CAPACITY_KEPT: usize = 16;
 
 type Map<V> = HashMap<DeviceID, V, BuildHasherDefault<IdHasher>>;
 
-pub(crate) struct Table<V> {
+pub(super) struct Table<V> {
     first: Option<(DeviceID, V)>,
     others: Option<Box<Map<V>>>,
 }
@@ -22,8 +22,7 @@ impl<V> Default for Table<V> {
 }
 
 impl<V> Table<V> {
-    #[inline]
-    pub(crate) fn get_mut(&mut self, id: DeviceID) -> Option<&mut V> {
+    pub(super) fn get_mut(&mut self, id: DeviceID) -> Option<&mut V> {
         match &mut self.first {
             Some((first, value)) if *first == id => Some(value),
             _ => self.others.as_mut()?.get_mut(&id),
@@ -31,8 +30,7 @@ impl<V> Table<V> {
     }
 
     /// Adds an entry for an id that has none.
-    #[inline]
-    pub(crate) fn insert(&mut self, id: DeviceID, value: V) {
+    pub(super) fn insert(&mut self, id: DeviceID, value: V) {
         debug_assert!(self.get_mut(id).is_none());
         match self.first {
             None => self.first = Some((id, value)),
@@ -41,7 +39,7 @@ impl<V> Table<V> {
     }
 
     #[inline]
-    pub(crate) fn remove(&mut self, id: DeviceID) -> Option<V> {
+    pub(super) fn remove(&mut self, id: DeviceID) -> Option<V> {
         if let Some((_, value)) = self.first.take_if(|(first, _)| *first == id) {
             return Some(value);
         }
@@ -54,7 +52,7 @@ impl<V> Table<V> {
 
     /// Passes every value to `take`, in no particular order.
     #[inline]
-    pub(crate) fn for_each(self, mut take: impl FnMut(V)) {
+    pub(super) fn for_each(self, mut take: impl FnMut(V)) {
         if let Some((_, value)) = self.first {
             take(value);
         }

@@ -1,21 +1,23 @@
-//! The devices that one device monitors, and the queue of their reports.
+//! The devices that one device monitors, and the queue of those that have ended.
 //!
-//! A report takes the place of its target in the table, and the queue is a doubly linked list through these entries.
-//! So delivering a report allocates nothing, and `unlink` withdraws one in constant time.
+//! The queue is a doubly linked list through the entries of the table, and a report stays with its device. So
+//! delivering a report allocates and copies nothing, and `unlink` withdraws one in constant time.
 
 use super::table::Table;
-use crate::supervise::report::{DeviceID, Report};
+use crate::supervise::report::DeviceID;
 
-/// `L` is the address of a live target.
+/// `L` is the address of a target.
 pub(super) struct Targets<L> {
     table: Table<Target<L>>,
-    /// The head of the circular list: its `newer` is the oldest report, and its `older` the newest.
+    /// The head of the circular list: its `newer` is the oldest end, and its `older` the newest.
     head: Neighbours,
 }
 
-enum Target<L> {
-    Live(L),
-    Ended(Report, Neighbours),
+struct Target<L> {
+    line: L,
+    /// Set when the target has ended, and is in the queue.
+    has_failed: Option<bool>,
+    neighbours: Neighbours,
 }
 
 /// None stands for the head.
@@ -32,47 +34,45 @@ impl<L> Default for Targets<L> {
 }
 
 impl<L: Clone> Targets<L> {
-    /// Adds a target. False if it is there already, or its report is.
-    #[inline]
+    /// Adds a target. False if it is there already.
     pub(super) fn add(&mut self, id: DeviceID, line: &L) -> bool {
         let is_new = self.table.get_mut(id).is_none();
         if is_new {
-            self.table.insert(id, Target::Live(line.clone()));
+            let neighbours = Neighbours::default();
+            self.table.insert(id, Target { line: line.clone(), has_failed: None, neighbours });
         }
         is_new
     }
 
-    /// Queues a report, if its device is a live target.
-    #[inline]
-    pub(super) fn push(&mut self, report: &Report) {
-        if let Some(target @ Target::Live(_)) = self.table.get_mut(report.device) {
-            let older = self.head.older.replace(report.device);
-            *target = Target::Ended(report.clone(), Neighbours { older, newer: None });
-            self.neighbours(older).newer = Some(report.device);
+    /// Queues a device that has ended, if it is a target and not in the queue.
+    pub(super) fn push(&mut self, id: DeviceID, has_failed: bool) {
+        if let Some(target) = self.table.get_mut(id).filter(|it| it.has_failed.is_none()) {
+            let older = self.head.older.replace(id);
+            (target.has_failed, target.neighbours.older) = (Some(has_failed), older);
+            self.neighbours(older).newer = Some(id);
         }
     }
 
-    /// Removes a target, and returns its report if that was queued.
+    /// Removes a target, also from the queue.
     #[inline]
-    pub(super) fn remove(&mut self, id: DeviceID) -> Option<Report> {
-        let Target::Ended(report, Neighbours { older, newer }) = self.table.remove(id)? else {
-            return None;
-        };
-        self.neighbours(older).newer = newer;
-        self.neighbours(newer).older = older;
-        Some(report)
+    pub(super) fn remove(&mut self, id: DeviceID) -> Option<L> {
+        let Target { line, has_failed, neighbours } = self.table.remove(id)?;
+        if has_failed.is_some() {
+            self.neighbours(neighbours.older).newer = neighbours.newer;
+            self.neighbours(neighbours.newer).older = neighbours.older;
+        }
+        Some(line)
     }
 
-    /// Takes the oldest report.
-    #[inline]
-    pub(super) fn pop(&mut self) -> Option<Report> {
+    /// Takes the target that has ended first.
+    pub(super) fn pop(&mut self) -> Option<L> {
         self.remove(self.head.newer?)
     }
 
-    /// Discards reports until the oldest is a fault. False if none is left.
+    /// Discards ended targets until the first is one that has failed. False if none is left.
     pub(super) fn skip_to_fault(&mut self) -> bool {
-        while let Some(Target::Ended(report, _)) = self.entry(self.head.newer) {
-            if report.reason.is_fault() {
+        while let Some(target) = self.head.newer.and_then(|id| self.table.get_mut(id)) {
+            if target.has_failed == Some(true) {
                 return true;
             }
             self.pop();
@@ -80,24 +80,12 @@ impl<L: Clone> Targets<L> {
         false
     }
 
-    #[inline]
-    pub(super) fn for_each_live(self, mut take: impl FnMut(L)) {
-        self.table.for_each(|target| {
-            if let Target::Live(line) = target {
-                take(line);
-            }
-        });
-    }
-
-    fn entry(&mut self, id: Option<DeviceID>) -> Option<&mut Target<L>> {
-        self.table.get_mut(id?)
+    pub(super) fn for_each(self, mut take: impl FnMut(L)) {
+        self.table.for_each(|target| take(target.line));
     }
 
     fn neighbours(&mut self, id: Option<DeviceID>) -> &mut Neighbours {
-        match id.map(|id| self.table.get_mut(id)) {
-            None => &mut self.head,
-            Some(Some(Target::Ended(_, neighbours))) => neighbours,
-            Some(_) => unreachable!("the neighbours of a report are reports"),
-        }
+        let Some(id) = id else { return &mut self.head };
+        &mut self.table.get_mut(id).expect("the queue has only targets").neighbours
     }
 }

@@ -44,7 +44,6 @@ pub(super) enum Output<C, W> {
     Kill(Key),
     /// End the child's device as overdue.
     Abandon(Key),
-    Emit(Arc<str>, Change),
     /// Drop a child that was removed.
     Release(C),
     /// Tell a caller the result of its command: `Returned` for success.
@@ -84,7 +83,9 @@ pub(super) struct Machine<C, W> {
     /// The times of the restarts within the period: `restarts_max` at most.
     restarts: VecDeque<Duration>,
     chance: fastrand::Rng,
-    outputs: VecDeque<Output<C, W>>,
+    /// The shell takes these two. It logs the changes before it performs the outputs.
+    pub(super) changes: Vec<(Arc<str>, Change)>,
+    pub(super) outputs: VecDeque<Output<C, W>>,
 }
 
 impl<C, W> Machine<C, W> {
@@ -104,6 +105,7 @@ impl<C, W> Machine<C, W> {
             timers: BTreeSet::new(),
             restarts: VecDeque::new(),
             chance: fastrand::Rng::with_seed(seed),
+            changes: Vec::new(),
             outputs: VecDeque::new(),
         }
     }
@@ -189,11 +191,6 @@ impl<C, W> Machine<C, W> {
             self.outputs.extend(waiters.map(|waiter| Output::Answer(waiter, Reason::Cancelled)));
         }
         std::mem::take(&mut self.outputs)
-    }
-
-    /// Exchanges the outputs for an empty queue.
-    pub(super) fn take_outputs(&mut self, empty: &mut VecDeque<Output<C, W>>) {
-        std::mem::swap(&mut self.outputs, empty);
     }
 
     /// When `handle_time` has something to do.

@@ -142,8 +142,9 @@ impl<C, W> Machine<C, W> {
         }
     }
 
+    #[inline(always)]
     pub(super) fn emit(&mut self, key: Key, change: Change) {
         let name = self.entry(key).name.clone();
-        self.outputs.push_back(Output::Emit(name, change));
+        self.changes.push((name, change));
     }
 }

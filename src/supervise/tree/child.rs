@@ -2,16 +2,16 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use super::context::Context;
-use crate::supervise::device::{Device, Runner};
-use crate::supervise::panic::catch;
+use crate::supervise::panic::poll_catching;
 use crate::supervise::report::Reason;
 use crate::supervise::rules::{Backoff, Policy, Restart, Settings};
-use crate::supervise::spawner::Task;
+use crate::sync::Ordering::Relaxed;
 
 /// Describes a child: its name, how each of its lives is made, and when it is restarted. Clones share the factory.
 #[derive(Clone)]
@@ -32,17 +32,20 @@ pub trait Outcome {
 
 #[derive(Clone)]
 pub(super) enum Work {
-    Task(Arc<dyn Fn(Device, Start) -> Task + Send + Sync>),
-    Thread(Arc<dyn Fn(Start) -> Result<(), Reason> + Send + Sync>),
+    Task(Arc<dyn Fn(Context) -> Pin<Box<dyn ChildFuture>> + Send + Sync>),
+    Thread(Arc<dyn Fn(Context) -> Result<(), Reason> + Send + Sync>),
     Supervisor(Arc<Plan>),
 }
 
-/// What the work of a life begins with.
-pub(super) struct Start {
-    pub(super) cx: Context,
-    pub(super) tells_readiness: bool,
-    /// Held for as long as the work exists, also after it was reported as overdue.
-    pub(super) token: Arc<()>,
+/// The future of a child, whatever it returns. A panic is caught right above it, so the unwinder has a short way.
+pub(super) trait ChildFuture: Send {
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Result<(), Reason>>;
+}
+
+impl<F: Future<Output: Outcome> + Send> ChildFuture for F {
+    fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Result<(), Reason>> {
+        poll_catching(self, cx).map_err(Reason::Panic)?.map(Outcome::into_result)
+    }
 }
 
 /// Describes a supervisor.
@@ -64,22 +67,7 @@ impl Child {
         name: impl Into<Arc<str>>,
         factory: impl Fn(Context) -> F + Send + Sync + 'static,
     ) -> Self {
-        let factory = Arc::new(factory);
-        let work = move |device, Start { cx, mut tells_readiness, token }| {
-            let factory = factory.clone();
-            task(device, Runner::Future, async move {
-                let (_token, mut future) = (token, pin!(factory(cx.clone())));
-                poll_fn(|task| {
-                    let polled = catch(|| future.as_mut().poll(task));
-                    if !std::mem::replace(&mut tells_readiness, true) {
-                        cx.ready();
-                    }
-                    polled.map_err(Reason::Panic)?.map(Outcome::into_result)
-                })
-                .await
-            })
-        };
-        Self::new(name.into(), Work::Task(Arc::new(work)))
+        Self::new(name.into(), Work::Task(Arc::new(move |cx| Box::pin(factory(cx)))))
     }
 
     /// Describes a thread. Each life calls `work` on a new thread.
@@ -89,13 +77,7 @@ impl Child {
         name: impl Into<Arc<str>>,
         work: impl Fn(Context) -> O + Send + Sync + 'static,
     ) -> Self {
-        let work = move |Start { cx, tells_readiness, token: _token }| {
-            if !tells_readiness {
-                cx.ready();
-            }
-            work(cx).into_result()
-        };
-        Self::new(name.into(), Work::Thread(Arc::new(work)))
+        Self::new(name.into(), Work::Thread(Arc::new(move |cx| work(cx).into_result())))
     }
 
     pub(super) fn new(name: Arc<str>, work: Work) -> Self {
@@ -155,15 +137,32 @@ impl Child {
     pub(super) fn numbered(&self, number: usize) -> Self {
         self.clone().named(format!("{}-{number}", self.name))
     }
-}
 
-/// Makes the task that runs `work`, and then ends `device`.
-pub(super) fn task(
-    device: Device,
-    runner: Runner,
-    work: impl Future<Output = Result<(), Reason>> + Send + 'static,
-) -> Task {
-    Box::pin(device.run(runner, work, |device, result| drop(device.finish(result, Reason::clone))))
+    /// Runs one life of a task.
+    pub(super) async fn run_task(self: Arc<Self>, cx: Context) -> Result<(), Reason> {
+        let Work::Task(factory) = &self.work else { unreachable!("the child is a task") };
+        let (mut future, mut owes_readiness) = (factory(cx.clone()), !self.tells_readiness);
+        poll_fn(|task| {
+            let polled = future.as_mut().poll(task);
+            match std::mem::take(&mut owes_readiness) {
+                // The end follows, and wakes the supervisor for both.
+                true if polled.is_ready() => cx.0.is_ready.store(true, Relaxed),
+                true => cx.ready(),
+                false => {}
+            }
+            polled
+        })
+        .await
+    }
+
+    /// Runs one life of a thread.
+    pub(super) fn run_thread(&self, cx: Context) -> Result<(), Reason> {
+        let Work::Thread(work) = &self.work else { unreachable!("the child is a thread") };
+        if !self.tells_readiness {
+            cx.ready();
+        }
+        work(cx)
+    }
 }
 
 impl Outcome for () {

@@ -4,11 +4,11 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use super::events::{Event, Log};
-use crate::supervise::device::Line;
-use crate::supervise::report::{DeviceID, Report};
-use crate::supervise::rules::Change;
-use crate::sync::Mutex;
+use super::events::Log;
+use crate::supervise::device::{EndHook, Line};
+use crate::supervise::report::Report;
+use crate::supervise::rules::{Change, Key};
+use crate::sync::{Mutex, Ordering::Relaxed, atomic::AtomicBool};
 
 /// One life of a child. Clones stand for the same life.
 ///
@@ -19,25 +19,39 @@ pub struct Context(pub(super) Arc<Facts>);
 
 pub(super) struct Facts {
     pub(super) line: Line,
+    pub(super) key: Key,
     pub(super) name: Arc<str>,
     pub(super) restarts: u64,
     pub(super) last: Option<Report>,
     pub(super) parent: Arc<Parent>,
+    /// Relaxed everywhere: the lock of the parent's news orders it before the supervisor's look.
+    pub(super) is_ready: AtomicBool,
 }
 
 /// What one life of a supervisor shares with its children.
 pub(super) struct Parent {
-    /// The device that monitors the children. A readiness and the report after it share its one wake-up.
-    pub(super) watcher: Line,
+    pub(super) line: Line,
     pub(super) path: Arc<str>,
     pub(super) log: Arc<Log>,
-    /// The lives that have become ready since the supervisor's last poll.
-    pub(super) ready: Mutex<Vec<DeviceID>>,
+    /// The children that have become ready or have ended since the supervisor's last poll: two entries a life at most.
+    pub(super) news: Mutex<Vec<(Key, News)>>,
 }
 
-impl Parent {
-    pub(super) fn emit(&self, child: Arc<str>, change: Change) {
-        self.log.push(Event { supervisor: self.path.clone(), child, change });
+pub(super) enum News {
+    Ready,
+    Ended,
+}
+
+impl Facts {
+    fn tell_supervisor(&self, news: News) {
+        self.parent.news.lock().push((self.key, news));
+        self.parent.line.wake();
+    }
+}
+
+impl EndHook for Facts {
+    fn handle_end(&self) {
+        self.tell_supervisor(News::Ended);
     }
 }
 
@@ -46,9 +60,8 @@ impl Context {
     ///
     /// Further calls do nothing.
     pub fn ready(&self) {
-        if self.set_ready() {
-            self.0.parent.ready.lock().push(self.device_id());
-            self.0.parent.watcher.wake();
+        if !self.is_over() && !self.0.is_ready.swap(true, Relaxed) {
+            self.0.tell_supervisor(News::Ready);
         }
     }
 
@@ -68,7 +81,7 @@ impl Context {
     }
 
     pub(crate) fn emit(&self, change: Change) {
-        self.0.parent.emit(self.0.name.clone(), change);
+        self.0.parent.log.append(&self.0.parent.path, &mut vec![(self.0.name.clone(), change)]);
     }
 }
 

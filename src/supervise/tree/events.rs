@@ -55,16 +55,23 @@ struct Recent {
 }
 
 impl Log {
-    pub(super) fn push(&self, event: Event) {
+    /// Moves the changes of a supervisor's children to the log.
+    pub(super) fn append(&self, path: &Arc<str>, changes: &mut Vec<(Arc<str>, Change)>) {
         // A subscriber is user code. Its panic must not end the supervisor.
         #[cfg(feature = "tracing")]
-        crate::supervise::panic::catch(|| trace(&event)).ok();
-        let mut recent = self.recent.lock();
-        if recent.events.len() == EVENTS_MAX {
-            recent.events.pop_front();
-            recent.discarded += 1;
+        for (child, change) in &*changes {
+            crate::supervise::panic::catch(|| trace(path, child, change)).ok();
         }
-        recent.events.push_back(event);
+        let mut recent = self.recent.lock();
+        for (child, change) in changes.drain(..) {
+            let is_full = recent.events.len() == EVENTS_MAX;
+            recent.discarded += u64::from(is_full);
+            let supervisor = match recent.events.pop_front_if(|_| is_full) {
+                Some(oldest) if Arc::ptr_eq(&oldest.supervisor, path) => oldest.supervisor,
+                _ => path.clone(),
+            };
+            recent.events.push_back(Event { supervisor, child, change });
+        }
         if std::mem::take(&mut recent.is_awaited) {
             drop(recent);
             self.readers.wake_all();
@@ -83,7 +90,7 @@ impl Log {
 }
 
 #[cfg(feature = "tracing")]
-fn trace(Event { supervisor, child, change }: &Event) {
+fn trace(supervisor: &str, child: &str, change: &Change) {
     const TARGET: &str = "mainspring::supervise";
     let is_fault = matches!(change, Change::Ended(report) if report.reason.is_fault());
     if *change == Change::GaveUp {

@@ -5,21 +5,20 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::mem::swap;
 use std::pin::Pin;
+use std::sync::Weak;
 use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 
-use super::child::{self, Child, Plan, Start, Work};
-use super::context::{Context, Facts, Parent};
-use crate::supervise::device::{Device, Line, LinkMode, Request, Runner, Table};
+use super::child::{Child, Plan, Work};
+use super::context::{Context, Facts, News, Parent};
+use crate::supervise::device::{Device, EndHook, Line, LinkMode, Request};
 use crate::supervise::panic::catch;
 use crate::supervise::report::{Reason, Report};
-use crate::supervise::rules::{Key, Machine, Output, Settings};
+use crate::supervise::rules::{Change, Key, Machine, Output, Settings};
 use crate::supervise::spawner::{Spawner, Task};
-use crate::sync::{Arc, Mutex};
-
-/// The reports of one poll. After so many, the task yields to its executor.
-const REPORTS_MAX: usize = 128;
+use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// A caller waits for the end of a device, whose reason is the answer.
 pub(super) type Rules = Machine<Place, Device>;
@@ -42,15 +41,14 @@ pub(super) struct Shared {
 #[derive(Default)]
 pub(super) struct Place {
     /// None after the supervisor's end: a handle must not keep what a factory has captured.
-    work: Option<Work>,
-    tells_readiness: bool,
+    pub(super) child: Option<Arc<Child>>,
+    /// Counts the owners of `child`. The work of each life is one, also after it was reported as overdue.
+    pub(super) holders: Weak<Child>,
     pub(super) life: Option<Context>,
     /// Why the life could not be spawned. Its device only knows that it was dropped.
     spawn_failure: Option<Reason>,
     /// The latest life of a child that is a supervisor.
     pub(super) nested: Option<Arc<Shared>>,
-    /// The work of each life holds a clone.
-    pub(super) token: Arc<()>,
 }
 
 pub(super) struct Shell {
@@ -58,10 +56,8 @@ pub(super) struct Shell {
     /// Called when the first children are ready.
     on_start: Box<dyn Fn() + Send>,
     is_root: bool,
-    /// Monitors each live child. The supervisor's own device would end with their faults.
-    watcher: Device,
-    keys: Table<Key>,
-    /// Taken from the machine, to be performed without its lock.
+    /// Both are taken from the machine, to be dealt with without its lock.
+    changes: Vec<(Arc<str>, Change)>,
     outputs: VecDeque<Output<Place, Device>>,
     timer: Option<(Duration, Task)>,
 }
@@ -70,12 +66,40 @@ impl Shared {
     pub(super) fn now(&self) -> Duration {
         self.spawner.now().saturating_duration_since(self.began)
     }
+
+    /// Makes the children that still run end with the supervisor: without an exit, its end is a fault.
+    fn link_children(&self) {
+        let lives: Vec<_> = self.machine.lock().entries().map(|it| it.child.life.clone()).collect();
+        lives.iter().flatten().for_each(|life| life.link(&self.line, LinkMode::Monitor));
+    }
+}
+
+/// The device of an overdue supervisor ends before its task is dropped.
+impl EndHook for Shared {
+    fn handle_end(&self) {
+        self.link_children();
+    }
 }
 
 impl Rules {
     pub(super) fn insert_child(&mut self, child: Child) -> Key {
-        let Child { name, policy, work, tells_readiness } = child;
-        self.insert(name, policy, Place { work: Some(work), tells_readiness, ..Place::default() })
+        let (name, policy, child) = (child.name.clone(), child.policy, Arc::new(child));
+        let holders = Arc::downgrade(&child);
+        self.insert(name, policy, Place { child: Some(child), holders, ..Place::default() })
+    }
+
+    /// Takes the news of a child. News of its readiness can come after its end.
+    fn handle_news(&mut self, now: Duration, key: Key, news: News) {
+        let life = self.get(key).and_then(|it| it.child.life.as_ref());
+        if life.is_some_and(|life| life.0.is_ready.load(Relaxed)) {
+            self.handle_ready(now, key);
+        }
+        if let News::Ended = news {
+            let place = &mut self.entry(key).child;
+            let report = place.life.take().and_then(|it| it.report()).expect("the life has ended");
+            let reason = place.spawn_failure.take().unwrap_or(report.reason);
+            self.handle_end(now, key, Report { reason, ..report });
+        }
     }
 }
 
@@ -88,7 +112,6 @@ impl Shell {
         parent: Option<&Parent>,
     ) -> Self {
         let Plan { name, settings, children, template } = plan;
-        line.set_name(&name);
         let template = Mutex::new(template.map(|child| (child, children.len())));
         let mut machine = Machine::new(settings, fastrand::u64(..));
         for child in children {
@@ -99,25 +122,18 @@ impl Shell {
             None => (name.clone(), Arc::default()),
         };
         let (machine, began) = (Mutex::new(machine), spawner.now());
-        let (is_root, watcher) = (parent.is_none(), Device::new());
-        let parent =
-            Arc::new(Parent { watcher: watcher.line(), path, log, ready: Mutex::default() });
+        let is_root = parent.is_none();
+        let parent = Arc::new(Parent { line: line.clone(), path, log, news: Mutex::default() });
         let shared = Shared { name, line, settings, machine, template, parent, spawner, began };
-        Self {
-            shared: Arc::new(shared),
-            on_start,
-            is_root,
-            watcher,
-            keys: Table::default(),
-            outputs: VecDeque::new(),
-            timer: None,
-        }
+        let (changes, outputs) = (Vec::new(), VecDeque::new());
+        Self { shared: Arc::new(shared), on_start, is_root, changes, outputs, timer: None }
     }
 
     /// Runs the supervisor under its device.
     pub(super) fn spawn(self, device: Device) -> io::Result<()> {
         let shared = self.shared.clone();
-        shared.spawner.spawn(&shared.name, child::task(device, Runner::Supervisor, self))
+        device.set_supervisor(&shared.name, shared.clone());
+        shared.spawner.spawn(&shared.name, device.into_task(self))
     }
 
     /// Performs the outputs of the machine, up to its exit.
@@ -128,7 +144,6 @@ impl Shell {
                 Output::AskToStop(key) => self.tell(key, |line| _ = line.request(Request::Finish)),
                 Output::Kill(key) => self.tell(key, Line::kill),
                 Output::Abandon(key) => self.tell(key, |line| line.end(Reason::Overdue)),
-                Output::Emit(child, change) => self.shared.parent.emit(child, change),
                 Output::Release(place) => release(place),
                 Output::Answer(waiter, result) => waiter.disconnect(result),
                 Output::Started => (self.on_start)(),
@@ -146,74 +161,43 @@ impl Shell {
         }
     }
 
-    fn start_life(&mut self, key: Key) {
-        let device = Device::new();
-        // Handles can find the line before the work exists. A kill in that time is left for the work to find.
-        device.set_runner(Runner::Future);
-        let mut machine = self.shared.machine.lock();
+    fn start_life(&self, key: Key) {
+        let (device, mut machine) = (Device::new(), self.shared.machine.lock());
         let entry = machine.entry(key);
         let cx = Context(Arc::new(Facts {
             line: device.line(),
+            key,
             name: entry.name.clone(),
             restarts: entry.starts - 1,
             last: entry.last.clone(),
             parent: self.shared.parent.clone(),
+            is_ready: false.into(),
         }));
+        device.set_life(cx.0.clone());
         entry.child.life = Some(cx.clone());
-        let Place { work, tells_readiness, token, .. } = &entry.child;
-        let work = work.clone().expect("the supervisor runs");
-        let start = Start { cx, tells_readiness: *tells_readiness, token: token.clone() };
+        let child = entry.child.child.clone().expect("the supervisor runs");
         drop(machine);
-
-        device.link(&self.shared.line, LinkMode::Monitor);
-        self.watcher.link(&device, LinkMode::Monitor);
-        self.keys.insert(device.device_id(), key);
-        if let Err(error) = self.spawn_work(key, work, device, start) {
-            let reason = Reason::error(error);
+        if let Err(reason) = self.spawn_work(child, device, cx).map_err(Reason::error) {
             self.shared.machine.lock().entry(key).child.spawn_failure = Some(reason);
         }
     }
 
-    fn spawn_work(&self, key: Key, work: Work, device: Device, start: Start) -> io::Result<()> {
-        let (shared, name) = (&self.shared, start.cx.0.name.clone());
-        match work {
-            Work::Task(task) => shared.spawner.spawn(&name, task(device, start)),
-            Work::Thread(work) => {
-                device.start_thread(&name, move |_| work(start), Reason::clone).map(drop)
+    fn spawn_work(&self, child: Arc<Child>, device: Device, cx: Context) -> io::Result<()> {
+        let (shared, name, key) = (&self.shared, child.name.clone(), cx.0.key);
+        match &child.work {
+            Work::Task(_) => shared.spawner.spawn(&name, device.into_task(child.run_task(cx))),
+            Work::Thread(_) => {
+                device.start_thread(&name, move |_| child.run_thread(cx), Reason::clone).map(drop)
             }
             Work::Supervisor(plan) => {
-                let plan = Plan { name, ..Plan::clone(&plan) };
-                let (on_start, spawner) =
-                    (Box::new(move || start.cx.ready()), shared.spawner.clone());
+                let plan = Plan { name, ..Plan::clone(plan) };
+                let (on_start, spawner) = (Box::new(move || cx.ready()), shared.spawner.clone());
                 let shell = Self::new(plan, device.line(), on_start, spawner, Some(&shared.parent));
                 let nested = shell.shared.clone();
                 let _previous = shared.machine.lock().entry(key).child.nested.replace(nested);
                 shell.spawn(device)
             }
         }
-    }
-
-    /// Passes the reports that have come to the machine.
-    fn take_reports(&mut self, now: Duration, cx: &task::Context<'_>) {
-        for _ in 0..REPORTS_MAX {
-            let Poll::Ready(report) = self.watcher.poll_report(cx) else { return };
-            self.handle_report(now, report);
-        }
-        cx.waker().wake_by_ref();
-    }
-
-    fn handle_report(&mut self, now: Duration, report: Report) {
-        let key = self.keys.remove(report.device).expect("each link has its key");
-        let mut machine = self.shared.machine.lock();
-        let place = &mut machine.entry(key).child;
-        let life = place.life.take().expect("each report has its life");
-        let reason = place.spawn_failure.take().unwrap_or(report.reason);
-        // Reports are taken before the list of ready lives.
-        if life.is_ready() {
-            machine.handle_ready(now, key);
-        }
-        machine.handle_end(now, key, Report { reason, ..report });
-        drop(machine);
     }
 
     /// Has the task woken at the machine's deadline. An earlier timer stays: most deadlines are never reached.
@@ -230,25 +214,21 @@ impl Shell {
 impl Future for Shell {
     type Output = Result<(), Reason>;
 
-    /// The supervisor's device has registered the waker before, for commands and for the request to stop.
+    /// The supervisor's device has registered the waker before, for news, commands and the request to stop.
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let shell = self.get_mut();
         let now = shell.shared.now();
         if shell.shared.line.is_stopping() {
             shell.shared.machine.lock().handle_stop(now);
         }
-        shell.take_reports(now, cx);
-        let mut machine = shell.shared.machine.lock();
-        // After `take_reports`, which has registered the waker for a later readiness.
-        for id in shell.shared.parent.ready.lock().drain(..) {
-            if let Some(&mut key) = shell.keys.get_mut(id) {
-                machine.handle_ready(now, key);
-            }
-        }
+        let (parent, mut machine) = (&shell.shared.parent, shell.shared.machine.lock());
+        parent.news.lock().drain(..).for_each(|(key, news)| machine.handle_news(now, key, news));
         machine.handle_time(now);
-        machine.take_outputs(&mut shell.outputs);
+        swap(&mut machine.changes, &mut shell.changes);
+        swap(&mut machine.outputs, &mut shell.outputs);
         let deadline = machine.deadline();
         drop(machine);
+        parent.log.append(&parent.path, &mut shell.changes);
         if let Some(result) = shell.perform_outputs() {
             return Poll::Ready(result);
         }
@@ -260,11 +240,11 @@ impl Future for Shell {
 }
 
 impl Drop for Shell {
-    /// Children that still run end by their links: without an exit, the supervisor's end is a fault.
     fn drop(&mut self) {
+        self.shared.link_children();
         let mut machine = self.shared.machine.lock();
         let outputs = machine.close();
-        let take = |place: &mut Place| (place.work.take(), place.life.take());
+        let take = |place: &mut Place| (place.child.take(), place.life.take());
         let children: Vec<_> = machine.entries().map(|entry| take(&mut entry.child)).collect();
         drop(machine);
         let template = self.shared.template.lock().take();

@@ -40,13 +40,13 @@ impl Tree {
     }
 
     fn of_child(entry: &Entry<Place, Device>) -> Self {
-        let Place { life, nested, token, .. } = &entry.child;
+        let Place { life, nested, child, holders, .. } = &entry.child;
         Self {
             name: entry.name.clone(),
             state: entry.state,
             restarts: entry.starts.saturating_sub(1),
             last_reason: entry.last.as_ref().map(|report| report.reason.clone()),
-            overdue: Arc::strong_count(token).saturating_sub(1 + usize::from(life.is_some())),
+            overdue: holders.strong_count().saturating_sub(child.iter().len() + life.iter().len()),
             children: nested.as_ref().map_or_else(Vec::new, |nested| Self::of(nested).children),
         }
     }
