@@ -149,6 +149,9 @@ impl ActiveSet {
             let id = self.list[if at < self.list.len() { at } else { at - self.list.len() }];
             let source = &mut sources[id];
             if source.poll(pass) {
+                // A source that sends as soon as it has joined needs no barrier.
+                let is_new = source.phase == Phase::Candidate && source.assigned == 0;
+                self.candidates -= usize::from(is_new && !has_passed_barrier);
                 source.phase = Phase::Active;
                 work.push(id);
             } else if source.phase == Phase::Candidate {

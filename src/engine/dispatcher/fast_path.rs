@@ -11,54 +11,41 @@
 
 use super::Dispatcher;
 use super::source::Phase;
+use crate::engine::clock::ClockCell;
 use crate::engine::lane::{Inbox, LaneState, NO_POSITION};
-
-/// The result of the fast path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FastPath {
-    /// These messages have their sequence numbers now.
-    Run { len: u64, first_seq: u64 },
-    /// The lane has no message.
-    Empty,
-    /// A full pass is needed.
-    Pass,
-}
 
 impl Dispatcher {
     /// Assigns sequence numbers to the messages of a lane. To be called by the lane's receiver, when it has read
-    /// everything in its inbox.
-    #[inline]
-    pub(crate) fn assign_own_lane(&mut self, lane: &LaneState, inbox: &Inbox) -> FastPath {
+    /// everything in its inbox. Returns how many, and the first. None if a pass is needed. `id` was the lane's before
+    /// the dispatcher was locked.
+    #[inline(always)]
+    pub(crate) fn assign_own_lane(
+        &mut self,
+        id: u32,
+        lane: &LaneState,
+        inbox: &Inbox,
+        clock: &ClockCell,
+    ) -> Option<(u64, u64)> {
         let pass = self.sources.passes();
-        let Some(source) = lane.id().and_then(|id| self.sources.get_mut(id as usize)) else {
-            return FastPath::Pass;
-        };
+        let source = self.sources.get_mut(id as usize).filter(|_| !lane.is_released())?;
         let (tail, ended) = lane.published();
-        let is_ended = ended | (source.revoked_at != NO_POSITION);
-        // After the tail: a mark that was submitted before one of these messages has a lower number.
-        let has_marks = self.board.marks.has_pending();
-        if is_ended | (source.phase != Phase::Active) | lane.needs_pass() | has_marks {
-            return FastPath::Pass;
+        let is_plain = !ended && source.revoked_at == NO_POSITION && source.phase == Phase::Active;
+        // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
+        if !is_plain
+            || lane.needs_pass()
+            || self.board.marks.has_pending()
+            || tail == source.assigned
+        {
+            return None;
         }
         let len = tail - source.assigned;
-        if len == 0 {
-            return FastPath::Empty;
-        }
         source.assigned = tail;
         source.active_pass = pass;
         let first_seq = self.sequencer.assign(len);
         self.fast_path_runs += 1;
         lane.set_assigned(tail, self.sequencer.last());
         inbox.set_last_seq(self.sequencer.last());
-        self.sequencer.publish(&self.board.clock, first_seq, 0);
-        FastPath::Run { len, first_seq }
-    }
-
-    /// Whether to wake the threads and tasks that wait for the clock, after the fast path has published it.
-    #[inline]
-    pub(crate) fn must_notify_clock(&self) -> bool {
-        // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
-        light!("short.light");
-        self.board.clock_waiters.has_waiters()
+        self.sequencer.publish(clock, first_seq, 0);
+        Some((len, first_seq))
     }
 }

@@ -23,6 +23,7 @@ use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, SourceKind};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
+use crate::engine::clock::ClockCell;
 use crate::engine::lane::{LaneState, NO_POSITION, Run, TargetLog};
 use crate::engine::shared::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::sync::Arc;
@@ -99,6 +100,7 @@ impl Dispatcher {
     /// `accept` is called with the number before the clock is published. If it returns false, no number is assigned.
     pub(crate) fn try_assign_mark(
         &mut self,
+        clock: &ClockCell,
         now: u64,
         accept: impl FnOnce(u64) -> bool,
     ) -> Option<u64> {
@@ -106,16 +108,16 @@ impl Dispatcher {
             return None;
         }
         let seq = self.sequencer.assign(1);
-        self.sequencer.publish(&self.board.clock, seq, now);
+        self.sequencer.publish(clock, seq, now);
         Some(seq)
     }
 
     /// Assigns numbers to the marks that were submitted, without a pass, before the engine closes.
-    pub(crate) fn assign_last_marks(&mut self, now: u64) {
+    pub(crate) fn assign_last_marks(&mut self, clock: &ClockCell, now: u64) {
         let before = self.sequencer.last();
         self.assign_marks();
         if self.sequencer.last() > before {
-            self.sequencer.publish(&self.board.clock, before + 1, now);
+            self.sequencer.publish(clock, before + 1, now);
         }
     }
 

@@ -22,6 +22,7 @@ use super::source::{OutboxTarget, Route, TURN_MAX};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
 use crate::engine::lane::Run;
+use crate::sync::Mechanism;
 
 /// Messages of a window: the bits of a mask.
 const WINDOW: u64 = u64::BITS as u64;
@@ -74,7 +75,10 @@ impl OutboxTurn<'_> {
                 let in_a_row = source.outbox().log.repeats(source.assigned, end);
                 let granted = granted.filter(|_| source.assigned == before);
                 let fits_window = in_a_row < STEP_MIN && source.assigned + in_a_row < end;
-                if fits_window && self.assign_window(end, granted.is_some()) {
+                if fits_window
+                    && Mechanism::OutboxWindow.is_on()
+                    && self.assign_window(end, granted.is_some())
+                {
                     Step::Next
                 } else {
                     self.assign_step(in_a_row, granted)

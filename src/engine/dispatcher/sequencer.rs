@@ -6,11 +6,11 @@ use crate::engine::clock::{ClockCell, ClockWriter};
 /// See the module's documentation. For the order of the fields, see [`Dispatcher`](super::Dispatcher).
 #[repr(C)]
 pub(super) struct Sequencer {
-    /// When sequence numbers were assigned, if the engine keeps timestamps.
-    times: Option<SeqTimes>,
     /// The last sequence number that was assigned.
     last: u64,
     clock: ClockWriter,
+    /// When sequence numbers were assigned, if the engine keeps timestamps.
+    times: Option<SeqTimes>,
 }
 
 impl Sequencer {

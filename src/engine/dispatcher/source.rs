@@ -11,6 +11,9 @@ use crate::sync::Arc;
 pub(super) const TURN_MAX: u64 = 1024;
 
 /// One source. A *position* counts the messages of its lane; of an outbox, the entries of its target log.
+///
+/// Aligned, because the receivers of two lanes write to their sources on the fast path.
+#[repr(align(64))]
 pub(super) struct SourceState {
     pub(super) kind: SourceKind,
     pub(super) phase: Phase,

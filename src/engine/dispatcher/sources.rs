@@ -9,10 +9,9 @@ use super::gates::Gates;
 use super::source::{Broadcast, Member, Phase, Recipients, SourceKind, SourceState};
 use crate::engine::shared::{Mark, Origin, ReadySet};
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, Mechanism};
 
-/// See the module's documentation. For the order of the fields, see [`Dispatcher`](super::Dispatcher).
-#[repr(C)]
+/// See the module's documentation.
 pub(super) struct Sources {
     active: ActiveSet,
     pub(super) gates: Gates,
@@ -71,7 +70,7 @@ impl Sources {
     pub(super) fn add(&mut self, kind: SourceKind, ready: &ReadySet) {
         let entry = self.slab.vacant_entry();
         let id = entry.key();
-        let can_idle = ready.reserve(id);
+        let can_idle = ready.reserve(id) && Mechanism::IdleLanes.is_on();
         let source = entry.insert(SourceState::new(kind, can_idle));
         source.state().set_id(super::to_id(id));
         self.active.join(id, source, self.passes);

@@ -12,7 +12,6 @@
 
 use super::Shared;
 use super::mode::Drive;
-use crate::engine::shared::Board;
 use crate::engine::wait::{Deadline, Parker, WaiterId};
 use crate::sync::{self, Arc, SPIN_ROUNDS, YIELD_ROUNDS};
 
@@ -148,7 +147,9 @@ impl Shared {
                 }
             }
         }
-        for round in 0..SPIN_ROUNDS + YIELD_ROUNDS {
+        // A receiver that polls the progress of others takes their cache line for each message. So it yields at once.
+        let first = if what == WaitFor::DependentEvent { SPIN_ROUNDS } else { 0 };
+        for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
             self.try_pass_for(what);
             if let Some(found) = waiter(WaitStep::Check) {
                 return Some(found);
@@ -201,7 +202,7 @@ impl Shared {
     ) {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
-        let Board { clock_waiters, clock, .. } = &*self.board;
+        let (clock_waiters, clock) = (&self.board.clock_waiters, &self.clock);
         *id = match what {
             WaitFor::Message { .. } | WaitFor::Mark => None,
             WaitFor::Event | WaitFor::DependentEvent | WaitFor::OwnSeq => {

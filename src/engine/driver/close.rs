@@ -47,7 +47,7 @@ impl Shared {
                 let drained = drained?;
                 // This finds all marks that were submitted before the last message was received. Later marks never get
                 // a sequence number.
-                held.assign_last_marks(self.timestamp());
+                held.assign_last_marks(&self.clock, self.timestamp());
                 Some(report(drained))
             });
             if let Some(report) = report {
@@ -73,7 +73,7 @@ impl Shared {
     }
 
     /// Runs `act`. If it panics, which is a bug of the engine, all handles find the engine closed.
-    #[inline]
+    #[inline(always)]
     pub(super) fn poison_on_panic<'a, R>(
         &self,
         held: &mut CombiningGuard<'a, Dispatcher>,

@@ -13,10 +13,10 @@ use super::Shared;
 use super::block::{Unfinished, WaitFor, WaitStep};
 use super::mode::Drive;
 use super::poll::TaskWait;
-use crate::engine::clock::Seq;
+use crate::engine::clock::{ClockCell, Seq};
 use crate::engine::dispatcher::Dispatcher;
 use crate::engine::error::WaitError;
-use crate::engine::shared::{ANSWER_WAITER, Chain, CombiningGuard, DONE_LINK, Mark, TICKET_WAITER};
+use crate::engine::shared::{ANSWER_WAITER, Chain, DONE_LINK, Mark, TICKET_WAITER};
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, drop_catching};
@@ -107,14 +107,30 @@ impl Shared {
         if let Drive::Manual(_) = self.drive {
             return (None, Deferred::default());
         }
-        let Some(mut held) = self.dispatcher.try_lock() else { return (None, Deferred::default()) };
-        let now = self.timestamp();
-        let (seq, wakes_clock_waiters) =
-            self.poison_on_panic(&mut held, |held: &mut CombiningGuard<'_, Dispatcher>| {
-                let seq = held.try_assign_mark(now, |seq| publish(Seq::new(seq)));
-                (seq, seq.is_some() && held.must_notify_clock())
-            });
-        (seq.map(Seq::new), Deferred { needs_pass: held.release(), wakes_clock_waiters })
+        self.with_dispatcher(|dispatcher, clock| {
+            let publish = |seq| publish(Seq::new(seq));
+            dispatcher.try_assign_mark(clock, self.timestamp(), publish).map(Seq::new)
+        })
+    }
+
+    /// Calls `assign` if the dispatcher is free. `assign` returns something if it has moved the clock.
+    #[inline(always)]
+    pub(crate) fn with_dispatcher<R>(
+        &self,
+        assign: impl FnOnce(&mut Dispatcher, &ClockCell) -> Option<R>,
+    ) -> (Option<R>, Deferred) {
+        let Some(mut held) = self.dispatcher.try_lock_at_once() else { return Default::default() };
+        let assigned = self.poison_on_panic(
+            &mut held,
+            #[inline(always)]
+            |held| assign(held, &self.clock),
+        );
+        let wakes_clock_waiters = assigned.is_some() && {
+            // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
+            light!("short.light");
+            self.board.clock_waiters.has_waiters()
+        };
+        (assigned, Deferred { needs_pass: held.release(), wakes_clock_waiters })
     }
 
     /// Does what was left to do after [`try_assign_mark_with`](Self::try_assign_mark_with).
@@ -176,7 +192,7 @@ impl Shared {
     #[inline]
     pub(crate) fn mark_outcome(&self, mark: &Mark) -> Option<Result<Seq, WaitError>> {
         let outcome = mark.outcome()?;
-        let is_ahead = outcome.is_ok_and(|seq| seq.get() > self.board.clock.now());
+        let is_ahead = outcome.is_ok_and(|seq| seq.get() > self.clock().now());
         (!is_ahead).then_some(outcome)
     }
 

@@ -125,7 +125,9 @@ impl Shared {
             }
             let is_due = effects.needs_pass || is_requested;
             // With manual passes, no other thread would accept the hand-off.
-            let may_hand_off = passes >= EXTRA_PASSES && !matches!(self.drive, Drive::Manual(_));
+            let may_hand_off = passes >= EXTRA_PASSES
+                && !matches!(self.drive, Drive::Manual(_))
+                && sync::Mechanism::HandOff.is_on();
             let WakeResult { has_waiters_left, is_handed_off } =
                 self.apply_effects(&mut effects, is_due && may_hand_off);
             // Waiters that remain need a pass after the next message. So the lanes need their flags set. A pass that
@@ -151,10 +153,13 @@ impl Shared {
     /// message.
     fn run_pass(&self, held: &mut CombiningGuard<'_, Dispatcher>, watches: bool) -> PassEffects {
         let now = self.timestamp();
-        self.poison_on_panic(
-            held,
-            |held| if watches { held.pass_and_watch(now) } else { held.pass(now) },
-        )
+        self.poison_on_panic(held, |held| {
+            if watches {
+                held.pass_and_watch(&self.clock, now)
+            } else {
+                held.pass(&self.clock, now)
+            }
+        })
     }
 
     /// Wakes the waiters that a pass has found. With `hand_off`, asks a thread among them to continue running passes.
@@ -170,7 +175,7 @@ impl Shared {
         }
         let mut has_waiters_left = false;
         if effects.clock_moved {
-            let woken = self.board.clock_waiters.wake(self.board.clock.now());
+            let woken = self.board.clock_waiters.wake(self.clock().now());
             has_woken_thread |= woken.thread;
             has_waiters_left = woken.has_more;
         }
@@ -195,43 +200,10 @@ impl Shared {
     /// Wakes the waiters whose sequence number the clock has reached.
     #[cold]
     pub(super) fn wake_clock_waiters(&self) {
-        if self.board.clock_waiters.wake(self.board.clock.now()).has_more {
+        if self.board.clock_waiters.wake(self.clock().now()).has_more {
             // The pass sets the flags by which the lanes request a pass after their next message, for the waiters that
             // remain.
             self.request_pass();
         }
-    }
-
-    /// Keeps the dispatcher locked while a receiver polls its own lane, at most `polls` times.
-    ///
-    /// `poll` returns true if it has found something, false if the receiver has to leave the rest to a pass, and none
-    /// to be called again. The result is the same, or false after the last poll. It is none if another thread holds the
-    /// dispatcher.
-    #[inline]
-    pub(crate) fn spin_with_dispatcher(
-        &self,
-        polls: u32,
-        mut poll: impl FnMut(&mut Dispatcher) -> Option<bool>,
-    ) -> Option<bool> {
-        let mut held = self.dispatcher.try_lock()?;
-        let (found, wakes_clock_waiters) = self.poison_on_panic(&mut held, |held| {
-            let mut polls_left = polls;
-            let found = loop {
-                let found = poll(held);
-                polls_left -= 1;
-                if found.is_some() || polls_left == 0 || held.is_requested() {
-                    break found;
-                }
-                sync::pause();
-            };
-            (found, found == Some(true) && held.must_notify_clock())
-        });
-        if held.release() {
-            self.request_pass();
-        }
-        if wakes_clock_waiters {
-            self.wake_clock_waiters();
-        }
-        Some(found.unwrap_or(false))
     }
 }

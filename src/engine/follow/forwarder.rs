@@ -108,7 +108,7 @@ impl<T: Send + 'static> Forwarder<T> {
             inbox: endpoint.inbox.clone(),
             key,
         })?;
-        endpoint.forwarded.add(&explicit_seqs, 0, shared.board().clock.now());
+        endpoint.forwarded.add(&explicit_seqs, 0, shared.clock().now());
         trace::joined(Participant::Forwarder(&endpoint.label));
         Ok(Self::new(outgoing, explicit_seqs, shared, endpoint))
     }
@@ -137,7 +137,7 @@ impl<T: Send + 'static> Forwarder<T> {
             let outgoing = OutgoingLane::closed(to.endpoint.capacity);
             let explicit_seqs =
                 ExplicitSeqs::new(outgoing.producer.lane().state().clone(), to.endpoint.capacity);
-            explicit_seqs.state().advance_to(to.shared.board().clock.now());
+            explicit_seqs.state().advance_to(to.shared.clock().now());
             Self::new(outgoing, explicit_seqs, to.shared.clone(), to.endpoint.clone())
         })
     }
@@ -446,7 +446,7 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
         match &self.to {
             Recipients::Receiver { endpoint, key } => {
                 endpoint.end_lane(&mut self.producer, *key);
-                endpoint.forwarded.prune(self.shared.board().clock.now());
+                endpoint.forwarded.prune(self.shared.clock().now());
             }
             Recipients::Group(group) => {
                 // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.

@@ -54,14 +54,14 @@ impl Clock {
     /// that was just received, because messages are handed out before the clock is published.
     #[inline]
     pub fn now(&self) -> Seq {
-        Seq::new(self.shared.board().clock.now())
+        Seq::new(self.shared.clock().now())
     }
 
     /// Returns the clock's number together with the time at which it was published.
     ///
     /// This runs no pass. It reads again if the clock is written meanwhile, so the two always belong together.
     pub fn read(&self) -> Reading {
-        let (seq, at) = self.shared.board().clock.read();
+        let (seq, at) = self.shared.clock().read();
         let published_at = (at != 0)
             .then(|| {
                 self.shared

@@ -171,7 +171,7 @@ pub(super) fn close(shared: &Shared, within: Duration, stop: StopSenders) -> Clo
             || drain_end(shared, deadline),
             |end| match end {
                 // No statistics: they would include messages that are returning to their senders.
-                DrainEnd::AllReceived => report(Seq::new(shared.board().clock.now()), Vec::new()),
+                DrainEnd::AllReceived => report(Seq::new(shared.clock().now()), Vec::new()),
                 DrainEnd::Timeout => report_on(&Stats::without_dispatcher(shared)),
             },
         );

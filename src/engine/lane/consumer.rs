@@ -17,22 +17,20 @@
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use super::ring::Lane;
+use super::ring::{Lane, LaneRef, borrow_slot, read_slot};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
-use crate::sync::Arc;
+use crate::sync::{Arc, Local};
 
 /// The read end of a lane.
 pub(crate) struct Consumer<T> {
-    lane: Arc<Lane<T>>,
+    lane: LaneRef<T>,
     /// The next position to read.
     head: u64,
     /// Positions below were named by a run, and may be read.
     granted: u64,
-    /// The head as published: positions below are free.
-    published: u64,
-    /// A batch frees slots whenever it has read this many: a quarter of the lane.
-    quarter: u64,
+    /// The published head may be behind `head`: a batch is under way, or a message is lent.
+    owes_slots: bool,
     /// In the lane of a broadcaster: this subscriber's cursor.
     cursor: Option<Arc<SubscriberCursor>>,
     /// Messages that were granted, and that the subscriber must not read since it was removed.
@@ -44,22 +42,13 @@ pub(crate) struct Consumer<T> {
 impl<T> Consumer<T> {
     /// Makes the read end. The receiver makes at most one for a lane, or for a cursor of it.
     pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
-        let quarter = (lane.capacity as u64).div_ceil(4);
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
-        Self {
-            lane,
-            head,
-            granted: head,
-            published: head,
-            quarter,
-            cursor,
-            missed: 0,
-            has_fences: false,
-        }
+        let lane = LaneRef::new(lane);
+        Self { lane, head, granted: head, owes_slots: false, cursor, missed: 0, has_fences: false }
     }
 
     pub(crate) fn state(&self) -> &LaneState {
-        &self.lane.state
+        self.lane.state()
     }
 
     /// Asks the sender for a fence after each publication. True if that is new: then a heavy barrier has to follow,
@@ -80,9 +69,12 @@ impl<T> Consumer<T> {
     /// Allows `len` more messages to be read. The caller has read a run that names them (I2).
     #[inline]
     pub(crate) fn grant(&mut self, len: u64) {
+        if len > 0 {
+            self.lane.find_slots();
+        }
         self.granted += len;
         debug_assert!(
-            self.cursor.is_some() || self.granted - self.published <= self.lane.capacity as u64,
+            self.cursor.is_some() || self.granted - self.head <= self.lane.capacity as u64,
             "a run beyond what the lane can hold"
         );
     }
@@ -98,30 +90,43 @@ impl<T> Consumer<T> {
         self.head != self.granted
     }
 
-    /// Moves the next granted message out, or clones it. Calls `next_seq` once the message counts as read.
-    #[inline(always)]
-    pub(crate) fn pop<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
-        if self.head == self.granted {
-            return None;
-        }
-        if self.cursor.is_some() {
-            return self.pop_clone(next_seq);
-        }
-        // SAFETY: head < granted, so the slot was published (I2) and not read yet (I1). There is one consumer, borrowed
-        // mutably. The next line counts the message as read, and nothing in between can panic.
-        let value = unsafe { self.lane.read(self.head) };
-        self.head += 1;
-        Some((next_seq(), value))
+    /// Has the processor fetch the next message.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        self.lane.prefetch(self.granted);
     }
 
-    /// Clones the next granted message. None if the subscriber was removed.
-    fn pop_clone<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
-        let Self { lane, head, cursor: Some(cursor), .. } = self else { return None };
-        if !cursor.begin_read(*head) {
+    /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
+    /// as read. None also if the subscriber was removed.
+    #[inline(always)]
+    pub(crate) fn pop<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
+        let Some(cursor) = self.cursor.as_deref().filter(|_| self.has_more()) else {
+            return self.pop_moved(next_seq);
+        };
+        if !cursor.begin_read(self.head) {
             self.skip_granted();
             return None;
         }
-        Some(lane.clone_at(cursor, head, next_seq))
+        let message = self.lane.clone_at(cursor, &mut self.head, next_seq);
+        self.lane.state().wake_sender();
+        Some(message)
+    }
+
+    /// [Pops](Self::pop) a message, unless it has to be cloned.
+    #[inline(always)]
+    pub(crate) fn pop_moved<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
+        let head = self.head;
+        if head == self.granted || self.cursor.is_some() {
+            return None;
+        }
+        // SAFETY: head < granted, so the slot was published (I2) and not read yet (I1). There is one consumer, borrowed
+        // mutably. The next line counts the message as read, and nothing in between can panic.
+        let value = unsafe { read_slot(self.lane.slot(head)) };
+        self.head = head + 1;
+        let (seq, state) = (next_seq(), self.lane.state());
+        state.publish_head(head + 1);
+        state.wake_sender();
+        Some((seq, value))
     }
 
     /// Whether a granted message is left. If so, the caller has to [lend](Self::lend) it at once.
@@ -145,7 +150,7 @@ impl<T> Consumer<T> {
     #[inline]
     pub(crate) fn lend(&mut self) -> MessageRef<'_, T> {
         assert!(self.head < self.granted, "nothing to lend");
-        self.head += 1;
+        (self.head, self.owes_slots) = (self.head + 1, true);
         MessageRef { consumer: self, message: PhantomData }
     }
 
@@ -155,12 +160,9 @@ impl<T> Consumer<T> {
     fn skip_granted(&mut self) {
         self.missed += self.granted - self.head;
         self.granted = self.head;
-        self.published = self.head;
-        if let Some(cursor) = &self.cursor {
-            // The cursor says READING, and the sender waits for that to end.
-            cursor.advance(self.head);
-            self.lane.state.wake_sender();
-        }
+        // The cursor says READING, and the sender waits for that to end.
+        self.owes_slots = true;
+        self.release_slots();
     }
 
     /// Returns how many messages were skipped since the last call.
@@ -168,103 +170,63 @@ impl<T> Consumer<T> {
         std::mem::take(&mut self.missed)
     }
 
-    /// Passes up to `max` granted messages to `f`, each with the result of `next_seq`. Returns how many. Frees slots
-    /// whenever a quarter of the lane was read.
-    #[inline]
-    pub(crate) fn pop_each<N>(
+    /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The caller
+    /// [frees their slots](Self::release_slots) afterwards, also after a panic.
+    #[inline(always)]
+    fn begin_chunk(&mut self, max: u64) -> u64 {
+        self.owes_slots = true;
+        max.min(self.granted - self.head).min((self.lane.capacity as u64).div_ceil(4))
+    }
+
+    /// Passes a [chunk](Self::begin_chunk) of messages to `f`, each with the result of `next_seq`. Returns how many.
+    #[inline(always)]
+    pub(crate) fn pop_chunk<N>(
         &mut self,
-        max: usize,
+        max: u64,
         mut next_seq: impl FnMut() -> N,
         mut f: impl FnMut(N, T),
     ) -> usize {
-        // Frees a message that was lent and forgotten, so that the quarters begin here.
-        self.release_slots();
-        let start = self.head;
-        let end = self.granted.min(start.saturating_add(max as u64));
-        if self.cursor.is_some() {
-            return self.pop_each_clone(end, next_seq, f);
-        }
-        while self.head < end {
-            let stop = end.min(self.published + self.quarter);
-            let slots = self.lane.slots();
-            while self.head < stop {
-                // SAFETY: as in `pop`: head < granted, and the message counts as read before `f` runs.
-                let value = unsafe { slots.read(self.head) };
-                self.head += 1;
+        let len = self.begin_chunk(max);
+        let (lane, mut head) = (&self.lane, Local::of(&mut self.head));
+        let Some(cursor) = self.cursor.as_deref() else {
+            let slots = lane.span(head.value, len);
+            for slot in slots {
+                // SAFETY: as in `pop_moved`: the span ends at `granted` or before, and the message counts as read before `f`
+                // runs.
+                let value = unsafe { read_slot(slot) };
+                head.value += 1;
                 f(next_seq(), value);
             }
-            if self.head == self.published + self.quarter {
-                self.release_slots();
-            }
-        }
-        (self.head - start) as usize
-    }
-
-    fn pop_each_clone<N>(
-        &mut self,
-        end: u64,
-        mut next_seq: impl FnMut() -> N,
-        mut f: impl FnMut(N, T),
-    ) -> usize {
-        let start = self.head;
-        let Self { lane, head, published, quarter, cursor: Some(cursor), .. } = self else {
-            return 0;
+            return slots.len();
         };
-        let mut removed = false;
-        while *head < end {
-            removed = !cursor.begin_read(*head);
-            if removed {
-                break;
-            }
-            let (seq, value) = lane.clone_at(cursor, head, &mut next_seq);
-            // The cursor is not marked as reading while `f` runs: a subscriber that is stuck there can be removed.
-            cursor.advance(*head);
-            f(seq, value);
-            if *head == *published + *quarter {
-                *published = *head;
-                lane.state.wake_sender();
-            }
-        }
-        let count = (*head - start) as usize;
-        if removed {
-            self.skip_granted();
-        }
-        count
-    }
-
-    /// Lends up to `max` granted messages to `f`, one after the other. Returns how many. Frees slots whenever a quarter
-    /// of the lane was read.
-    #[inline]
-    pub(crate) fn lend_each(&mut self, max: usize, mut f: impl FnMut(&T)) -> usize {
-        self.release_slots();
-        let Some(cursor) = &self.cursor else {
-            return self.pop_each(max, || (), |(), value| f(&value));
-        };
-        let start = self.head;
-        let end = self.granted.min(start.saturating_add(max as u64));
-        while self.head < end {
-            if !cursor.begin_read(self.head) {
-                let count = self.head - start;
+        for count in 0..len as usize {
+            if !cursor.begin_read(head.value) {
+                drop(head);
                 self.skip_granted();
-                return count as usize;
+                return count;
             }
-            let stop = end.min(self.published + self.quarter);
-            let slots = self.lane.slots();
-            while self.head < stop {
-                // SAFETY: as in `clone_at`: the cursor says READING from before this message until the head is
-                // published.
-                let value = unsafe { slots.get(self.head) };
-                // Before `f`, which may panic: the message is not lent again.
-                self.head += 1;
-                f(value);
-            }
-            if self.head == self.published + self.quarter {
-                self.published = self.head;
-                cursor.advance(self.head);
-                self.lane.state.wake_sender();
-            }
+            // The cursor is not marked as reading while `f` runs: a subscriber that is stuck there can be removed.
+            let (seq, value) = lane.clone_at(cursor, &mut head.value, &mut next_seq);
+            f(seq, value);
         }
-        (self.head - start) as usize
+        len as usize
+    }
+
+    /// Lends a [chunk](Self::begin_chunk) of messages to `f`, one after the other. Returns how many.
+    #[inline(always)]
+    pub(crate) fn lend_chunk(&mut self, max: u64, mut f: impl FnMut(&T)) -> usize {
+        if self.cursor.is_none() {
+            return self.pop_chunk(max, || (), |(), value| f(&value));
+        }
+        let len = if self.begin_lending() { self.begin_chunk(max) } else { return 0 };
+        let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
+        for slot in slots {
+            // Before `f`, which may panic: the message is not lent again.
+            head.value += 1;
+            // SAFETY: as in `clone_at`: the cursor says READING from before this message until the head is published.
+            f(unsafe { borrow_slot(slot) });
+        }
+        slots.len()
     }
 
     /// Whether the receiver may assign sequence numbers to this lane's messages by itself. It may not if the lane
@@ -277,15 +239,13 @@ impl<T> Consumer<T> {
     /// Frees the slots of the messages that were read.
     #[inline]
     pub(crate) fn release_slots(&mut self) {
-        if self.published != self.head {
-            self.published = self.head;
+        if self.owes_slots {
+            self.owes_slots = false;
             match &self.cursor {
-                None => self.lane.state.release_slots(self.head),
-                Some(cursor) => {
-                    cursor.advance(self.head);
-                    self.lane.state.wake_sender();
-                }
+                None => self.state().publish_head(self.head),
+                Some(cursor) => cursor.advance(self.head),
             }
+            self.state().wake_sender();
         }
     }
 
@@ -293,14 +253,14 @@ impl<T> Consumer<T> {
     pub(crate) fn finish(&self) {
         if let Some(cursor) = &self.cursor {
             cursor.finish_at(self.head);
-            self.lane.state.wake_sender();
+            self.state().wake_sender();
         }
     }
 }
 
-impl<T> Lane<T> {
-    /// Clones the message at a subscriber's head, which is marked as READING, and moves the head on.
-    #[inline]
+impl<T> LaneRef<T> {
+    /// Clones the message at a subscriber's head, which is marked as READING, and publishes the next head.
+    #[inline(always)]
     fn clone_at<N>(
         &self,
         cursor: &SubscriberCursor,
@@ -311,12 +271,13 @@ impl<T> Lane<T> {
             self.subscribers.as_ref().expect("a cursor is of a lane with subscribers").clone;
         // SAFETY: a run has named the message (I2). The cursor says READING at its position, so the producer does not
         // drop it (I4) until the head is published, which is after the last use of the reference.
-        let value = unsafe { self.slots().get(*head) };
+        let value = unsafe { borrow_slot(self.slot(*head)) };
         // Before the clone, which may panic: it is not tried again.
         *head += 1;
         let seq = next_seq();
-        let guard = ReadGuard { cursor, lane: &self.state, head: *head };
+        let guard = ReadGuard { cursor, lane: self.state(), head: *head };
         let value = clone(value);
+        cursor.advance(guard.head);
         std::mem::forget(guard);
         (seq, value)
     }
@@ -330,6 +291,7 @@ struct ReadGuard<'a> {
 }
 
 impl Drop for ReadGuard<'_> {
+    #[inline(always)]
     fn drop(&mut self) {
         self.cursor.advance(self.head);
         self.lane.wake_sender();
@@ -356,7 +318,7 @@ impl<T> Deref for MessageRef<'_, T> {
         // SAFETY: the message was published (I2), and belongs to the consumer until that publishes its head. The
         // consumer is borrowed, and publishes its head when this is dropped. A subscriber's cursor says READING since
         // `begin_lending`.
-        unsafe { lane.slots().get(*head - 1) }
+        unsafe { borrow_slot(lane.slot(*head - 1)) }
     }
 }
 
@@ -365,7 +327,7 @@ impl<T> Drop for MessageRef<'_, T> {
         let consumer = &mut *self.consumer;
         let value = consumer.cursor.is_none().then(|| {
             // SAFETY: as in `pop`: the message counts as read since it was lent, and nothing else has moved it out.
-            unsafe { consumer.lane.read(consumer.head - 1) }
+            unsafe { read_slot(consumer.lane.slot(consumer.head - 1)) }
         });
         consumer.release_slots();
         // Last: its destructor may panic.

@@ -327,13 +327,13 @@ impl InboxReader {
         &self.inbox
     }
 
-    /// Whether there is a run to read.
+    /// Returns a check whether there is a run to read.
     #[inline]
-    pub(crate) fn has_next(&self) -> bool {
-        let (entry, lap) = self.inbox.entry(self.head);
+    pub(crate) fn watch_next(&self) -> impl Fn() -> bool {
+        let ((entry, lap), has_overflow) = (self.inbox.entry(self.head), &self.inbox.has_overflow);
         // Relaxed, both: a caller that relies on "nothing" holds the dispatcher, under which both are written, or has
         // passed a barrier.
-        (entry.run.load(Relaxed) & LAP == lap) | self.inbox.has_overflow.load(Relaxed)
+        move || (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed)
     }
 
     /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to

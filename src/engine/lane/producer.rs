@@ -11,15 +11,15 @@
 use std::mem::{MaybeUninit, needs_drop};
 
 use super::drain::UnreadMessages;
-use super::ring::Lane;
+use super::ring::{Lane, LaneRef};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Ordering::Relaxed, UnsafeCell, drop_catching, resume_panic};
+use crate::sync::{Arc, Local, Ordering::Relaxed, UnsafeCell, drop_catching, resume_panic};
 
 /// The write end of a lane.
 pub(crate) struct Producer<T> {
-    lane: Arc<Lane<T>>,
+    lane: LaneRef<T>,
     /// The next position to write. Ahead of the published tail between `push` and `publish`.
     tail: u64,
     /// Positions below are free. An old value is too low, never too high.
@@ -41,6 +41,7 @@ struct CursorCache {
 impl<T> Producer<T> {
     /// Makes the write end. The component that has made the lane calls this at most once.
     pub(crate) fn new(lane: Arc<Lane<T>>) -> Self {
+        let lane = LaneRef::new(lane);
         Self { lane, tail: 0, limit: 0, is_closed: false, cursors: CursorCache::default() }
     }
 
@@ -50,7 +51,7 @@ impl<T> Producer<T> {
 
     #[inline]
     pub(crate) fn state(&self) -> &LaneState {
-        &self.lane.state
+        self.lane.state()
     }
 
     /// Returns how many messages were pushed since the lane began.
@@ -61,33 +62,41 @@ impl<T> Producer<T> {
     /// Writes a message, which stays invisible until [`publish`](Self::publish). Returns it if the lane is full.
     #[inline]
     pub(crate) fn push(&mut self, value: T) -> Result<(), T> {
-        if !self.has_free_slot() {
+        if self.has_free_slot() { self.push_if_known_free(value) } else { Err(value) }
+    }
+
+    /// [Pushes](Self::push) a message if that takes no look at the receiver's head.
+    #[inline(always)]
+    pub(crate) fn push_if_known_free(&mut self, value: T) -> Result<(), T> {
+        let tail = self.tail;
+        if tail >= self.limit {
             return Err(value);
         }
-        self.lane.slot(self.tail).with_mut(|slot| {
+        self.lane.slot(tail).with_mut(|slot| {
             // SAFETY: tail < limit ≤ head + capacity, so this slot holds no message (I1, I3) and belongs to the
             // producer. There is one producer, borrowed mutably.
             unsafe { (*slot).write(value) };
         });
-        self.tail += 1;
+        self.tail = tail + 1;
         Ok(())
     }
 
     /// Writes up to `max` messages into the free slots, invisible until [`publish`](Self::publish). True if the
     /// iterator has ended.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn fill(&mut self, values: &mut impl Iterator<Item = T>, max: u64) -> bool {
         if !self.has_free_slot() {
             return false;
         }
-        let slots = self.lane.slots();
-        for _ in 0..max.min(self.limit - self.tail) {
-            let Some(value) = values.next() else { return true };
-            slots.at(self.tail).with_mut(|slot| {
-                // SAFETY: as in `push`: the loop writes no more messages than there are slots up to the limit.
-                unsafe { (*slot).write(value) };
-            });
-            self.tail += 1;
+        let end = self.limit.min(self.tail.saturating_add(max));
+        let mut tail = Local::of(&mut self.tail);
+        while tail.value < end {
+            for slot in self.lane.span(tail.value, end - tail.value) {
+                let Some(value) = values.next() else { return true };
+                // SAFETY: as in `push_if_known_free`: the span ends at the limit or before it.
+                slot.with_mut(|slot| unsafe { slot.cast::<T>().write(value) });
+                tail.value += 1;
+            }
         }
         false
     }
@@ -106,9 +115,10 @@ impl<T> Producer<T> {
         }
         if self.limit == 0 {
             self.allocate();
+            self.lane.find_slots();
         }
         self.reclaim();
-        self.limit = self.lane.state.head() + self.lane.capacity as u64;
+        self.limit = self.state().head() + self.lane.capacity as u64;
         self.tail < self.limit
     }
 
@@ -128,7 +138,7 @@ impl<T> Producer<T> {
     fn allocate(&self) {
         let slots =
             (0..self.lane.capacity).map(|_| UnsafeCell::new(MaybeUninit::uninit())).collect();
-        self.lane.slots.with_mut(|empty| {
+        self.lane().slots.with_mut(|empty| {
             // SAFETY: nothing was published yet (limit is 0 only before the first message), so no consumer has a run,
             // and none reads `slots`. There is one producer, borrowed by its only owner.
             unsafe { *empty = slots };
@@ -138,8 +148,8 @@ impl<T> Producer<T> {
     /// Drops the messages that every subscriber has passed, in the lane of a broadcaster.
     pub(crate) fn reclaim(&mut self) {
         let Some(subscribers) = &self.lane.subscribers else { return };
-        let head = self.lane.state.head();
-        let free = self.cursors.free_up_to(&self.lane.state, &subscribers.generation, |cursors| {
+        let head = self.state().head();
+        let free = self.cursors.free_up_to(self.lane.state(), &subscribers.generation, |cursors| {
             let mut list = subscribers.list.lock();
             list.retain(|cursor| cursor.needed_from().is_some());
             cursors.clone_from(&list);
@@ -148,7 +158,7 @@ impl<T> Producer<T> {
             return;
         }
         // First the head, then the destructors: after a panic, no message is dropped twice.
-        self.lane.state.set_head_as_sender(free);
+        self.state().set_head_as_sender(free);
         if !needs_drop::<T>() {
             return;
         }
@@ -177,8 +187,8 @@ impl<T> Producer<T> {
     /// Publishes all messages that were pushed. Returns the flags of the lane, nearly always 0.
     #[inline]
     pub(crate) fn publish(&self) -> u32 {
-        self.lane.state.publish(self.tail);
-        self.lane.state.check_flags()
+        self.state().publish(self.tail);
+        self.state().check_flags()
     }
 
     /// Takes messages back after a publication that has found `RECEIVER_GONE`. Returns those among the last `count`
@@ -187,7 +197,7 @@ impl<T> Producer<T> {
     /// A message before them can still be in the lane: the receiver has left it there for its sequence number, which it
     /// then got. It counts as sent, and goes to `unread`. The caller drops it where it holds no lock.
     pub(crate) fn take_back(&mut self, count: usize, unread: &mut Vec<T>) -> Vec<T> {
-        match self.lane.state.claim_unread() {
+        match self.state().claim_unread() {
             UnreadMessages::LeftToReceiver => Vec::new(),
             UnreadMessages::Returned { from } => self.take_back_from(from, count, unread),
         }
@@ -201,7 +211,7 @@ impl<T> Producer<T> {
         count: usize,
         unread: &mut Vec<T>,
     ) -> Vec<T> {
-        self.lane.state.set_head_as_sender(self.tail);
+        self.state().set_head_as_sender(self.tail);
         // SAFETY: the receiver has drained up to `head`, and touches no slot any more (DRAINED, Acquire). So the slots
         // of head..tail hold messages (I1) that belong to the producer. The head has just been moved past them.
         let mut values: Vec<T> =
@@ -221,12 +231,12 @@ impl<T> Producer<T> {
         count: usize,
         unread: &mut Vec<T>,
     ) -> Option<Vec<T>> {
-        if position >= self.tail || !self.lane.state.claim_from(position) {
+        if position >= self.tail || !self.state().claim_from(position) {
             return None;
         }
         let end = self.tail;
         self.tail = position;
-        self.lane.state.publish(self.tail);
+        self.state().publish(self.tail);
         // SAFETY: the messages were published (I1). No run will name them, since the lane, or its outbox's log, ends
         // before them. A receiver that leaves drains no further than to `position` (TAKEN_BACK, `drain_end`). So they
         // belong to the producer, and the tail has just been moved before them.
@@ -241,10 +251,10 @@ impl<T> Producer<T> {
     /// was closed.
     pub(crate) fn take_back_unassigned(&mut self, count: usize) -> Vec<T> {
         self.close();
-        let from = self.tail.saturating_sub(count as u64).max(self.lane.state.final_assigned());
+        let from = self.tail.saturating_sub(count as u64).max(self.state().final_assigned());
         let end = self.tail;
         self.tail = from.min(end);
-        self.lane.state.publish(self.tail);
+        self.state().publish(self.tail);
         // SAFETY: the messages were published (I1). No run will name them, since no pass runs any more (CLOSED). A
         // receiver that leaves drains only messages with a sequence number (`drain_end`). So they belong to the
         // producer, and the tail has just been moved before them.
@@ -257,7 +267,7 @@ impl<T> Producer<T> {
     pub(crate) fn take_back_last(&mut self) -> T {
         self.close();
         self.tail -= 1;
-        self.lane.state.publish(self.tail);
+        self.state().publish(self.tail);
         // SAFETY: the message was published (I1), and no run will name it, since no pass runs any more. A drain does
         // not touch it: it sees KEEP_LAST, or the tail that was just published. So the message belongs to the producer.
         unsafe { self.lane.read(self.tail) }
@@ -266,7 +276,7 @@ impl<T> Producer<T> {
     /// Ends the lane: nothing more will be written. Idempotent.
     pub(crate) fn end(&mut self) {
         self.close();
-        self.lane.state.end(self.tail);
+        self.state().end(self.tail);
     }
 
     /// Refuses every further message.
@@ -282,7 +292,7 @@ impl<T> Producer<T> {
 
     /// Whether a fence has revoked the sender.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.lane.state.is_revoked()
+        self.state().is_revoked()
     }
 }
 

@@ -13,6 +13,7 @@
 //! *Source.* Lamport's ring (1977), with the cached indices of FastForward and MCRingBuffer.
 
 use std::mem::{MaybeUninit, needs_drop};
+use std::ops::Deref;
 
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
@@ -151,90 +152,134 @@ impl<T> Lane<T> {
         self.capacity
     }
 
-    /// Returns the slots, which must have been allocated.
-    pub(super) fn slots(&self) -> Slots<'_, T> {
+    /// Returns the slots: none before the first message.
+    #[inline(always)]
+    fn slots(&self) -> &[Slot<T>] {
         // SAFETY: `slots` is written once, before the first publication, and both ends call this only later: the
         // producer has written it, and the consumer has a run (I2). So no thread writes it during this borrow.
-        let slots = self.slots.with(|slots| unsafe { &**slots });
-        debug_assert_eq!(slots.len(), self.capacity);
-        Slots { slots, mask: self.capacity - 1 }
+        self.slots.with(|slots| unsafe { &**slots })
     }
 
     /// Returns the slot of a position. The slots must have been allocated.
-    pub(super) fn slot(&self, position: u64) -> &Slot<T> {
-        self.slots().at(position)
+    fn slot(&self, position: u64) -> &Slot<T> {
+        &self.slots()[position as usize & (self.capacity - 1)]
     }
 
     /// Moves the message out of a slot that several subscribers have read by reference.
     ///
     /// # Safety
     ///
-    /// The slot holds a message (I1) that belongs to the caller, which counts it as moved before anything else can
-    /// happen. No reference to it is left.
+    /// See [`read_slot`]. No reference to the message is left.
     pub(super) unsafe fn read_exclusive(&self, position: u64) -> T {
-        self.slot(position).with_mut(|slot| {
-            // SAFETY: the caller promises that there is no other reference.
-            let slot = unsafe { &*slot };
-            // SAFETY: the caller promises that the slot holds a message.
-            unsafe { slot.assume_init_read() }
-        })
+        // SAFETY: the caller promises that the slot holds a message, to which there is no reference.
+        self.slot(position).with_mut(|slot| unsafe { slot.cast::<T>().read() })
     }
 
-    /// Moves the message out of a slot.
+    /// Moves the message at a position out.
     ///
     /// # Safety
     ///
-    /// The slot holds a message (I1) that belongs to the caller, which counts it as moved before anything else can
-    /// happen.
+    /// See [`read_slot`].
     pub(super) unsafe fn read(&self, position: u64) -> T {
         // SAFETY: the caller promises the same.
-        unsafe { self.slots().read(position) }
+        unsafe { read_slot(self.slot(position)) }
     }
 }
 
-/// The slots of a lane, borrowed for several accesses.
-pub(super) struct Slots<'a, T> {
-    /// `mask + 1` slots, a power of two.
-    slots: &'a [Slot<T>],
+/// A lane, with the addresses that one of its ends needs for each message: they are one load away, not two or three.
+pub(super) struct LaneRef<T> {
+    lane: Arc<Lane<T>>,
+    state: *const LaneState,
+    slots: *const Slot<T>,
     mask: usize,
 }
 
-impl<'a, T> Slots<'a, T> {
-    #[inline]
-    pub(super) fn at(&self, position: u64) -> &'a Slot<T> {
-        // SAFETY: there are `mask + 1` slots, so the masked position is below their number.
-        unsafe { self.slots.get_unchecked(position as usize & self.mask) }
+// SAFETY: the pointers stand for references into what `lane` owns, and a lane is `Send` and `Sync`.
+unsafe impl<T: Send> Send for LaneRef<T> {}
+// SAFETY: as above.
+unsafe impl<T: Send> Sync for LaneRef<T> {}
+
+impl<T> LaneRef<T> {
+    /// Refers to a lane. No slot may be used before [`find_slots`](Self::find_slots).
+    pub(super) fn new(lane: Arc<Lane<T>>) -> Self {
+        Self { state: &*lane.state, slots: std::ptr::null(), mask: lane.capacity - 1, lane }
     }
 
-    /// Moves the message out of a slot.
-    ///
-    /// # Safety
-    ///
-    /// See [`Lane::read`].
-    #[inline]
-    pub(super) unsafe fn read(&self, position: u64) -> T {
-        self.at(position).with(|slot| {
-            // SAFETY: the caller promises that the slot is its own, so no other thread has a reference to it.
-            let slot = unsafe { &*slot };
-            // SAFETY: the caller promises that the slot holds a message.
-            unsafe { slot.assume_init_read() }
-        })
+    /// Notes where the slots are. The producer has allocated them.
+    #[inline(always)]
+    pub(super) fn find_slots(&mut self) {
+        if self.slots.is_null() {
+            std::hint::cold_path();
+            self.slots = self.lane.slots().as_ptr();
+        }
     }
 
-    /// Borrows the message in a slot.
-    ///
-    /// # Safety
-    ///
-    /// The slot holds a message (I1), and no thread moves or drops it while the reference is in use.
-    #[inline]
-    pub(super) unsafe fn get(&self, position: u64) -> &'a T {
-        self.at(position).with(|slot| {
-            // SAFETY: the caller promises that no thread writes to the slot now.
-            let slot = unsafe { &*slot };
-            // SAFETY: the caller promises that the slot holds a message.
-            unsafe { slot.assume_init_ref() }
-        })
+    #[inline(always)]
+    pub(super) fn state(&self) -> &LaneState {
+        // SAFETY: the lane owns its state for as long as it lives.
+        unsafe { &*self.state }
     }
+
+    /// Returns the slot of a position.
+    #[inline(always)]
+    pub(super) fn slot(&self, position: u64) -> &Slot<T> {
+        // SAFETY: the lane keeps its `mask + 1` slots in place, and each end finds them before its first message.
+        unsafe { &*self.address(position) }
+    }
+
+    /// Returns `len` slots from a position on, or fewer if the ring wraps.
+    #[inline(always)]
+    pub(super) fn span(&self, position: u64, len: u64) -> &[Slot<T>] {
+        let len = len.min((!position & self.mask as u64) + 1);
+        // SAFETY: as in `slot`. The span ends with the last slot at the latest.
+        unsafe { std::slice::from_raw_parts(self.address(position), len as usize) }
+    }
+
+    /// Has the processor fetch the slot of a position, while the caller does something else.
+    #[inline(always)]
+    pub(super) fn prefetch(&self, _position: u64) {
+        #[cfg(all(target_arch = "x86_64", not(miri)))]
+        // SAFETY: every x86-64 processor has SSE, and a prefetch is no access.
+        unsafe {
+            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+            _mm_prefetch(self.address(_position).cast(), _MM_HINT_T0);
+        }
+    }
+
+    #[inline(always)]
+    fn address(&self, position: u64) -> *const Slot<T> {
+        self.slots.wrapping_add(position as usize & self.mask)
+    }
+}
+
+impl<T> Deref for LaneRef<T> {
+    type Target = Arc<Lane<T>>;
+
+    fn deref(&self) -> &Arc<Lane<T>> {
+        &self.lane
+    }
+}
+
+/// Moves the message out of a slot.
+///
+/// # Safety
+///
+/// The slot holds a message (I1) that belongs to the caller, which counts it as moved before anything else can happen.
+#[inline(always)]
+pub(super) unsafe fn read_slot<T>(slot: &Slot<T>) -> T {
+    // SAFETY: the caller promises that the slot holds a message of its own.
+    slot.with(|slot| unsafe { slot.cast::<T>().read() })
+}
+
+/// Borrows the message in a slot.
+///
+/// # Safety
+///
+/// The slot holds a message (I1), and no thread moves or drops it while the reference is in use.
+#[inline(always)]
+pub(super) unsafe fn borrow_slot<T>(slot: &Slot<T>) -> &T {
+    // SAFETY: the caller promises that the slot holds a message, and that no thread writes to it.
+    slot.with(|slot| unsafe { &*slot.cast::<T>() })
 }
 
 impl<T> Drop for Lane<T> {

@@ -29,8 +29,6 @@ impl<T> Ring<T> {
     /// Removes the first value.
     pub fn pop(&mut self) -> Option<T> {
         self.consumer.grant(self.producer.tail() - self.consumer.granted());
-        let value = self.consumer.pop(|| ());
-        self.consumer.release_slots();
-        value.map(|((), value)| value)
+        self.consumer.pop(|| ()).map(|((), value)| value)
     }
 }

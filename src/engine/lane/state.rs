@@ -125,23 +125,30 @@ impl LaneState {
     /// Returns the flags after a publication. Nearly always there are none.
     #[inline]
     pub(crate) fn check_flags(&self) -> u32 {
+        self.complete_flags(self.first_flags())
+    }
+
+    /// The first step of [`check_flags`](Self::check_flags), and the only one if it returns 0.
+    #[inline]
+    pub(crate) fn first_flags(&self) -> u32 {
         // Pairs with the heavy barrier that follows the setting of a flag: that thread sees our tail, or we see its
         // flag.
         light!("lane.attention.light");
         // Relaxed: the barrier orders it. `claim_unread` reads again with Acquire.
-        match self.sender.flags.load(Relaxed) {
-            flags if flags & NEEDS_FENCE == 0 => flags,
-            flags => self.check_flags_fenced(flags & !NEEDS_FENCE),
-        }
+        self.sender.flags.load(Relaxed)
     }
 
+    /// The second step: passes the fence that a task has asked for.
     #[inline]
-    fn check_flags_fenced(&self, seen: u32) -> u32 {
+    pub(crate) fn complete_flags(&self, seen: u32) -> u32 {
+        if seen & NEEDS_FENCE == 0 {
+            return seen;
+        }
         let is_parked =
             || self.receiver.as_ref().is_some_and(|receiver| receiver.has_waiter_unfenced());
         // No fence needed: to wake the receiver is a barrier, too, and `wake_receiver` reads the flags again after it.
         if seen & NEEDS_PASS == 0 && is_parked() {
-            return seen | WAKE_RECEIVER;
+            return seen & !NEEDS_FENCE | WAKE_RECEIVER;
         }
         // Pairs with the fence of a task that parks: it sees our tail, or we see its `NEEDS_PASS` or its waker.
         fence!("lane.attention.fence", SeqCst);
@@ -160,6 +167,11 @@ impl LaneState {
         // Pairs with the fence of a task that parks: its pass sees our tail, or we see its `NEEDS_PASS`.
         fence_after_write!("lane.call.fence");
         self.needs_pass()
+    }
+
+    /// Wakes the receiver if it is a parked thread. The pass that follows is over before the thread runs, most often.
+    pub(crate) fn wake_receiver_early(&self) {
+        self.receiver.as_ref().inspect(|receiver| receiver.wake_thread());
     }
 
     /// Promises that the forwarder will send no message with a sequence number up to `seq`.
@@ -321,20 +333,14 @@ impl LaneState {
         self.head.store(head, ord!("lane.head.publish", Release));
     }
 
-    /// Frees the slots before `head`, and wakes a sender that waits for them.
-    #[inline]
-    pub(crate) fn release_slots(&self, head: u64) {
-        self.publish_head(head);
-        self.wake_sender();
-    }
-
     /// Wakes a sender that waits for free slots, after a head has moved.
     #[inline]
     pub(crate) fn wake_sender(&self) {
         // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we see its waiter.
         light!("lane.head.light");
-        if self.parker.has_waiter() {
-            self.parker.wake();
+        // Only receivers ask for fences.
+        if self.parker.has_waiter_unfenced() {
+            self.parker.wake_rarely();
         }
     }
 

@@ -46,6 +46,7 @@ impl TargetLog {
         self.entries.len() as u64
     }
 
+    #[inline]
     fn entry(&self, position: u64) -> &AtomicU16 {
         &self.entries[position as usize & (self.entries.len() - 1)]
     }
@@ -53,9 +54,9 @@ impl TargetLog {
     /// Writes the next `count` entries. The outbox publishes the tail afterwards.
     #[inline]
     pub(crate) fn write(&self, position: u64, count: u64, target: u16) {
-        for position in position..position + count {
+        for nth in 0..count {
             // Relaxed: the tail releases it.
-            self.entry(position).store(target, Relaxed);
+            self.entry(position + nth).store(target, Relaxed);
         }
     }
 

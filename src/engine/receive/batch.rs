@@ -5,6 +5,7 @@
 
 use super::event_reader::EventReader;
 use crate::engine::clock::Seq;
+use crate::sync::Local;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Lends up to `max` messages to `f`: those at hand and, unless the call has looked for them, those sent since.
@@ -22,11 +23,14 @@ impl<T: Send + 'static> EventReader<T> {
         if self.dependencies.is_some() {
             return self.lend_one_by_one(max, f);
         }
-        let last_seq = &mut self.last_seq;
-        self.runs.lend_batch(max, |seq, value| {
-            *last_seq = seq;
-            f(seq, value);
-        })
+        let (mut taken, mut last_seq) = (0, Local::of(&mut self.last_seq));
+        while taken < max && self.runs.find_run() {
+            taken += self.runs.lend_chunk(max - taken, |seq, value| {
+                last_seq.value = seq;
+                f(seq, value);
+            });
+        }
+        taken
     }
 
     fn lend_one_by_one(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
@@ -47,7 +51,7 @@ impl<T: Send + 'static> EventReader<T> {
     pub(super) fn take_batch(&mut self, max: usize, mut f: impl FnMut(Seq, T)) -> usize {
         let mut taken = 0;
         loop {
-            taken += self.take_at_hand(max - taken, &mut f);
+            taken += self.take_batch_up_to(max - taken, u64::MAX, &mut f);
             if taken == max || self.has_looked || !self.find_later() {
                 return taken;
             }
@@ -82,17 +86,6 @@ impl<T: Send + 'static> EventReader<T> {
         self.find_run()
     }
 
-    fn take_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, T)) -> usize {
-        if self.dependencies.is_some() {
-            return self.take_batch_up_to(max, u64::MAX, f);
-        }
-        let last_seq = &mut self.last_seq;
-        self.runs.take_batch(max, |seq, value| {
-            *last_seq = seq;
-            f(seq, value);
-        })
-    }
-
     /// Takes up to `max` messages with sequence numbers up to `until`. Each is handled when `f` has returned.
     pub(super) fn take_batch_up_to(
         &mut self,
@@ -101,21 +94,22 @@ impl<T: Send + 'static> EventReader<T> {
         mut f: impl FnMut(Seq, T),
     ) -> usize {
         let mut taken = 0;
-        while taken < max && self.find_run() {
-            let Self { runs, last_seq, dependencies, .. } = self;
-            let until =
-                dependencies.as_ref().map_or(until, |dependencies| until.min(dependencies.limit()));
-            let more = runs.take_batch_up_to(max - taken, until, |seq, value| {
-                if let Some(dependencies) = dependencies {
-                    dependencies.begin_message(seq.get());
-                }
-                *last_seq = seq;
+        while taken < max && self.find_run() && self.runs.seq_at_hand() <= Some(until) {
+            let mut last_seq = Local::of(&mut self.last_seq);
+            let mut take = |seq, value| {
+                last_seq.value = seq;
                 f(seq, value);
-            });
-            if more == 0 {
-                break;
-            }
-            taken += more;
+            };
+            taken += match self.dependencies.as_deref_mut() {
+                None => self.runs.take_chunk(max - taken, until, take),
+                Some(dependencies) => {
+                    let until = until.min(dependencies.limit());
+                    self.runs.take_chunk(max - taken, until, |seq, value| {
+                        dependencies.begin_message(seq.get());
+                        take(seq, value);
+                    })
+                }
+            };
         }
         self.publish_handled();
         taken

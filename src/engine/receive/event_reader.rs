@@ -91,15 +91,19 @@ impl<T: Send + 'static> EventReader<T> {
     /// Takes the next message of the current run.
     #[inline(always)]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
-        let may = if self.dependencies.is_some() {
-            self.may_take_from_run()
-        } else {
-            self.runs.has_more()
-        };
-        if !may {
+        if self.dependencies.is_some() && !self.may_take_from_run() {
             return None;
         }
         let message = self.runs.take_from_run()?;
+        self.last_seq = message.0;
+        Some(message)
+    }
+
+    /// Takes the next message of the current run, if that needs neither a clone nor a look at dependencies.
+    #[inline(always)]
+    pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
+        let message =
+            if self.dependencies.is_none() { self.runs.take_plain()? } else { return None };
         self.last_seq = message.0;
         Some(message)
     }
@@ -209,14 +213,14 @@ impl<T: Send + 'static> EventReader<T> {
     fn check_stages(&mut self, next: &mut Option<u64>) {
         let Some(dependencies) = &mut self.dependencies else { return };
         let Some((handled, notice)) = dependencies.find_ended_stage(*next) else { return };
-        if self.shared.board().clock.now() < handled && !self.shared.is_poisoned() {
+        if self.shared.clock().now() < handled && !self.shared.is_poisoned() {
             // The stage got its last message from a pass that still hands out others. The clock wakes this receiver.
             return;
         }
         // Everything up to there was handed out. Only a second look proves that nothing of that is left.
         *next = self.runs.next_seq();
         if next.is_none_or(|next| next > handled) {
-            let clock = self.shared.board().clock.now();
+            let clock = self.shared.clock().now();
             let seq = clock.max(self.last_seq.get());
             self.last_notice = Some(Box::new(LastNotice::new(notice, seq)));
         }
@@ -235,6 +239,7 @@ impl<T: Send + 'static> EventReader<T> {
             || self.dependencies.as_mut().is_none_or(|dependencies| dependencies.allows(seq))
     }
 
+    #[inline(always)]
     fn may_take_from_run(&mut self) -> bool {
         if let Some(next) = self.runs.seq_at_hand()
             && let Some(dependencies) = &mut self.dependencies
@@ -242,6 +247,12 @@ impl<T: Send + 'static> EventReader<T> {
         {
             return true;
         }
+        self.check_dependencies()
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn check_dependencies(&mut self) -> bool {
         self.publish_handled();
         self.runs.has_more() && self.find_run()
     }
@@ -349,7 +360,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     fn now(&self) -> Seq {
-        Seq::new(self.shared.board().clock.now())
+        Seq::new(self.shared.clock().now())
     }
 
     /// How the receiver has to wait for the next event.

@@ -1,19 +1,17 @@
-//! The fast path: round uses as fast as through a plain channel.
+//! The fast path: round trips as fast as through a plain channel.
 //!
 //! A receiver whose last run was short waits for the next message as a plain channel would: it spins on the tail of the
 //! same lane. When the tail moves, the receiver locks the dispatcher, assigns the sequence numbers of this lane alone
 //! (`dispatcher/fast_path.rs`), and has the message.
 //!
-//! After a few pauses the receiver locks the dispatcher beforehand and keeps it while it spins, so that the dispatcher
-//! is in its cache when the message comes. It does not do so at once: the last holder may still use the dispatcher, for
-//! a message of its own, and would lose the cache line. The receiver releases the dispatcher when another thread
-//! requests a pass, and after a bounded number of looks, since a holder that is descheduled blocks all others.
+//! Three cache lines move to the receiver: first the tail, then the message and the dispatcher's line at the same time.
 //!
 //! Now and then the receiver runs a full pass instead, for its other lanes and for all other receivers. It also leaves
 //! to a pass what it must not decide alone: see `dispatcher/fast_path.rs`.
 
 use super::event_reader::{EventReader, Found};
-use crate::sync::{FAST_PATH_POLLS, FAST_PATH_UNLOCKED_POLLS, pause};
+use crate::engine::clock::Seq;
+use crate::sync::{FAST_PATH_POLLS, pause};
 
 /// A receiver of several lanes runs a full pass in place of every 64th use of the fast path.
 const FULL_PASS_INTERVAL: u32 = 64;
@@ -26,21 +24,27 @@ const FULL_PASS_INTERVAL_ONE_LANE: u32 = 256;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Finds a message without waiting, and without a pass for the other lanes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find_ready(&mut self) -> bool {
         self.find_ready_in_lane() || self.find_run()
     }
 
     /// Finds a message of the current lane without waiting. False if there are dependencies, which need more checks.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find_ready_in_lane(&mut self) -> bool {
-        let has_more = self.runs.has_more()
-            || self.runs.is_fast_path_worthwhile() && self.admit_fast_path() && {
-                // What this finds is in the current run or in the inbox.
-                self.hold_dispatcher(1);
-                self.runs.has_more()
-            };
-        has_more && self.dependencies.is_none()
+        if !self.runs.has_more() && self.runs.is_fast_path_worthwhile() {
+            self.take_fast_path();
+        }
+        self.runs.has_more() && self.dependencies.is_none()
+    }
+
+    /// Takes a message of the current lane without waiting, when the run is consumed.
+    #[inline(always)]
+    pub(super) fn take_next_in_lane(&mut self) -> Option<(Seq, T)> {
+        if self.runs.is_fast_path_worthwhile() {
+            self.take_fast_path_inlined();
+        }
+        self.take_plain()
     }
 
     /// The last look before the receiver parks without a pass: whether there may be something.
@@ -51,7 +55,9 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.is_fast_path_worthwhile() | self.runs.has_pending() | self.is_closed()
     }
 
-    /// Spins for the next message. None if the wait has to go on with a full pass.
+    /// Spins for the next message; after a burst, for about half as many messages as that had. None if the wait has to
+    /// go on with a full pass.
+    #[inline]
     pub(super) fn spin<R>(
         &mut self,
         find: impl Fn(&mut Self) -> Option<Found<R>>,
@@ -59,36 +65,11 @@ impl<T: Send + 'static> EventReader<T> {
         if self.fast_path_uses.is_none() || !self.runs.supports_fast_path() {
             return None;
         }
-        if !self.runs.is_one_by_one() {
-            return self.spin_for_burst(find);
-        }
-        self.admit_fast_path();
-        for nth in 0..FAST_PATH_POLLS {
-            if (nth >= FAST_PATH_UNLOCKED_POLLS || self.runs.is_fast_path_worthwhile())
-                && let Some(has_found) = self.hold_dispatcher(FAST_PATH_POLLS - nth)
-            {
-                return if has_found { find(self) } else { None };
-            }
-            pause();
-            if let found @ Some(_) = find(self) {
-                return found;
-            }
-        }
-        None
-    }
-
-    /// Spins for a burst of messages. The receiver leaves the dispatcher alone until there are about half as many as in
-    /// the last run.
-    ///
-    /// Not shorter than for one message: a round trip of bursts that once takes a full pass is slower by that pass.
-    /// Then the next burst would come too late, too, and each trip would have its pass.
-    fn spin_for_burst<R>(
-        &mut self,
-        find: impl Fn(&mut Self) -> Option<Found<R>>,
-    ) -> Option<Found<R>> {
         for _ in 0..FAST_PATH_POLLS {
-            if self.runs.is_fast_path_worthwhile() || self.runs.has_pending() {
-                self.find_ready_in_lane();
+            if self.runs.is_fast_path_worthwhile() {
+                self.take_fast_path();
+                return find(self);
+            } else if self.runs.has_pending() {
                 return find(self);
             }
             pause();
@@ -96,36 +77,24 @@ impl<T: Send + 'static> EventReader<T> {
         None
     }
 
-    /// Counts a use of the fast path. Runs a full pass instead, and returns false, if one is due.
-    #[inline]
-    fn admit_fast_path(&mut self) -> bool {
-        let Some(uses) = &mut self.fast_path_uses else { return false };
-        *uses = uses.wrapping_add(1);
-        let interval = if self.runs.has_one_lane_to_rearm() {
-            FULL_PASS_INTERVAL_ONE_LANE
-        } else {
-            FULL_PASS_INTERVAL
-        };
-        let is_fast = *uses & (interval - 1) != 0;
-        if !is_fast {
-            self.run_pass();
-        }
-        is_fast
-    }
-
-    #[cold]
-    fn run_pass(&self) {
-        self.shared.try_pass();
-    }
-
-    /// Locks the dispatcher, and looks up to `looks` times for a message. True if there is something to read; false if
-    /// a pass has to find it; none if another thread holds the dispatcher.
-    ///
-    /// Not inlined, so that the callers stay small.
+    /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers stay
+    /// small.
     #[inline(never)]
-    fn hold_dispatcher(&mut self, looks: u32) -> Option<bool> {
+    fn take_fast_path(&mut self) {
+        self.take_fast_path_inlined();
+    }
+
+    #[inline(always)]
+    fn take_fast_path_inlined(&mut self) {
+        let Some(uses) = &mut self.fast_path_uses else { return };
+        *uses = uses.wrapping_add(1);
+        let has_one = self.runs.has_one_lane_to_rearm();
+        let interval = if has_one { FULL_PASS_INTERVAL_ONE_LANE } else { FULL_PASS_INTERVAL };
+        if *uses & (interval - 1) == 0 {
+            std::hint::cold_path();
+            return self.shared.try_pass();
+        }
         self.note_pass();
-        let Self { shared, runs, .. } = self;
-        shared.spin_with_dispatcher(looks, |dispatcher| runs.try_own_lane(dispatcher))
+        self.runs.assign_own_lane();
     }
 }

@@ -16,6 +16,7 @@ use super::{Event, Receiver, to_result};
 use crate::engine::clock::Seq;
 use crate::engine::driver::WaitStep;
 use crate::engine::error::{RecvError, RecvTimeoutError};
+use crate::sync::Mechanism;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -275,7 +276,9 @@ impl<T: Send + 'static> Receiver<T> {
                 {
                     return Poll::Pending;
                 }
-                if events.runs.are_others_armed() && shared.park_without_pass(task_wait, parker, cx)
+                if Mechanism::DirectWake.is_on()
+                    && events.runs.are_others_armed()
+                    && shared.park_without_pass(task_wait, parker, cx)
                 {
                     if !events.has_pending() {
                         return Poll::Pending;

@@ -8,12 +8,11 @@ use std::collections::VecDeque;
 use super::endpoint::{Endpoint, IncomingLane};
 use super::run_seqs::RunSeqs;
 use crate::engine::clock::Seq;
-use crate::engine::dispatcher::{Dispatcher, FastPath};
 use crate::engine::driver::Shared;
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, MessageRef, NOTICE_KEY, Notice, NoticeKeys, PendingNotice, Run,
 };
-use crate::sync::Arc;
+use crate::sync::{Arc, Local, Mechanism};
 
 /// A run up to this length says that messages come one by one, so the receiver spins for the next.
 const ONE_BY_ONE_MAX: u64 = 8;
@@ -94,9 +93,14 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(always)]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        let message = lane.pop(|| Seq::new(seqs.next()))?;
-        lane.release_slots();
-        Some(message)
+        lane.pop(|| Seq::new(seqs.next()))
+    }
+
+    /// [Takes](Self::take_from_run) the next message, unless it has to be cloned, or the run has gaps.
+    #[inline(always)]
+    pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
+        let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
+        if seqs.is_contiguous() { lane.pop_moved(|| Seq::new(seqs.next_adjacent())) } else { None }
     }
 
     /// Whether the current run has a message left. If so, the caller has to [lend](Self::lend) it at once.
@@ -112,50 +116,25 @@ impl<T: Send + 'static> RunReader<T> {
         Some((Seq::new(seqs.next()), lane.lend()))
     }
 
-    /// Lends up to `max` messages that are there to `f`. Returns how many.
-    pub(super) fn lend_batch(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
-        let batch = BatchGuard { reader: self };
-        let mut taken = 0;
-        while taken < max && batch.reader.find_run() {
-            let Some(CurrentLane { lane, seqs, .. }) = &mut batch.reader.current else { break };
-            taken += lane.lend_each(max - taken, |value| f(Seq::new(seqs.next()), value));
-            lane.release_slots();
-        }
-        taken
+    /// Lends some messages of the current run to `f`, `max` at most. Returns how many.
+    #[inline(always)]
+    pub(super) fn lend_chunk(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
+        let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
+        let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
+        lane.0.lend_chunk(max as u64, |value| f(Seq::new(seqs.value.next()), value))
     }
 
-    /// Passes up to `max` messages that are there to `f`. Returns how many.
-    pub(super) fn take_batch(&mut self, max: usize, mut f: impl FnMut(Seq, T)) -> usize {
-        let batch = BatchGuard { reader: self };
-        let mut taken = 0;
-        while taken < max && batch.reader.find_run() {
-            let Some(CurrentLane { lane, seqs, .. }) = &mut batch.reader.current else { break };
-            taken += lane.pop_each(max - taken, || Seq::new(seqs.next()), &mut f);
-            lane.release_slots();
+    /// Passes some messages of the current run to `f`: `max` at most, and none above `until`. Returns how many.
+    #[inline(always)]
+    pub(super) fn take_chunk(&mut self, max: usize, until: u64, f: impl FnMut(Seq, T)) -> usize {
+        let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
+        let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
+        let (max, seqs) = (seqs.value.count_up_to(until).min(max as u64), &mut seqs.value);
+        // The compiler can vectorise the first loop.
+        match seqs.is_contiguous() {
+            true => lane.0.pop_chunk(max, || Seq::new(seqs.next_adjacent()), f),
+            false => lane.0.pop_chunk(max, || Seq::new(seqs.next()), f),
         }
-        taken
-    }
-
-    /// Passes up to `max` messages with sequence numbers up to `until` to `f`. Returns how many.
-    pub(super) fn take_batch_up_to(
-        &mut self,
-        max: usize,
-        until: u64,
-        mut f: impl FnMut(Seq, T),
-    ) -> usize {
-        let batch = BatchGuard { reader: self };
-        let mut taken = 0;
-        while taken < max && batch.reader.find_run() {
-            let Some(CurrentLane { lane, seqs, .. }) = &mut batch.reader.current else { break };
-            let most = usize::try_from(seqs.count_up_to(until)).unwrap_or(usize::MAX);
-            if most == 0 {
-                break;
-            }
-            let most = most.min(max - taken);
-            taken += lane.pop_each(most, || Seq::new(seqs.next()), &mut f);
-            lane.release_slots();
-        }
-        taken
     }
 
     /// Sets the wake-up flag of each lane that has had a run since the receiver last parked.
@@ -200,14 +179,19 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Goes on to the next run if the current one is consumed. False if there is no message.
+    #[inline(always)]
     pub(super) fn find_run(&mut self) -> bool {
+        self.has_more() || self.find_next_run()
+    }
+
+    fn find_next_run(&mut self) -> bool {
         loop {
             if let Some(current) = &mut self.current {
                 if current.lane.has_more() {
                     return true;
                 }
                 current.finish_run(&self.endpoint);
-                self.consumed_up_to = self.consumed_up_to.max(current.seqs.consumed_up_to());
+                self.consumed_up_to = self.consumed_up_to.max(current.seqs.passed);
                 if current.last {
                     self.finish_lane();
                 }
@@ -309,17 +293,17 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Begins a run of the current lane.
-    #[inline(always)]
+    #[inline]
     fn set_run(&mut self, len: u64, last: bool, first_seq: u64, mask: u64) {
         let Some(current) = &mut self.current else { return };
         current.lane.grant(len);
         current.last = last;
-        current.seqs.next = first_seq;
-        current.seqs.mask = mask;
+        current.seqs = RunSeqs::new(first_seq, mask);
         // Sequence numbers between those of the run belong to other targets of the same outbox.
-        self.is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX;
+        self.is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
+            && Mechanism::Coalescing.is_on();
         let is_plain = !last && current.lane.allows_fast_path();
-        self.is_one_by_one = is_plain && len <= ONE_BY_ONE_MAX;
+        self.is_one_by_one = is_plain && !self.is_bursty;
         self.fast_path_tail = match is_plain {
             true if self.is_one_by_one => current.lane.granted() + 1,
             true if self.other_lane_count == 0 => {
@@ -327,26 +311,8 @@ impl<T: Send + 'static> RunReader<T> {
             }
             _ => NEVER,
         };
-        self.mark_for_rearm();
-    }
-
-    /// Begins a run of messages that come one by one, of the current lane. Everything else stays as it is.
-    #[inline]
-    fn set_short_run(&mut self, len: u64, first_seq: u64) {
-        let Some(current) = &mut self.current else { return };
-        debug_assert!(!current.last && current.seqs.is_contiguous(), "as messages that come alone");
-        current.lane.grant(len);
-        current.seqs.next = first_seq;
-        self.fast_path_tail = current.lane.granted() + 1;
-        self.mark_for_rearm();
-    }
-
-    /// Notes that the current lane has had a run since the receiver last parked.
-    #[inline]
-    fn mark_for_rearm(&mut self) {
-        let Some(CurrentLane { key, .. }) = self.current else { return };
-        if !std::mem::replace(&mut self.needs_rearm[key as usize], true) {
-            self.lanes_to_rearm.push(key);
+        if !std::mem::replace(&mut self.needs_rearm[current.key as usize], true) {
+            self.lanes_to_rearm.push(current.key);
         }
     }
 
@@ -423,36 +389,43 @@ impl<T: Send + 'static> RunReader<T> {
     /// passed a barrier that pairs with the passes'.
     #[inline]
     pub(super) fn has_pending(&self) -> bool {
-        !self.overflow.is_empty() | self.notice.is_some() | self.inbox.has_next()
+        !self.overflow.is_empty() | self.notice.is_some() | self.inbox.watch_next()()
     }
 
-    /// Looks for a message while the receiver holds the dispatcher, and assigns the current lane's sequence numbers if
-    /// there are messages. True if there is something to read; false if that takes a full pass; none if there is
-    /// nothing yet.
-    #[inline]
-    pub(super) fn try_own_lane(&mut self, dispatcher: &mut Dispatcher) -> Option<bool> {
-        if self.has_pending() {
-            return Some(true);
-        }
-        let CurrentLane { lane, .. } = self.current.as_ref()?;
+    /// Locks the dispatcher, and assigns the sequence numbers of the current lane, whose run is consumed.
+    #[inline(always)]
+    pub(super) fn assign_own_lane(&mut self) {
+        let Some(CurrentLane { lane, .. }) = &self.current else { return };
         debug_assert!(!lane.has_more(), "what is at hand comes first");
-        let (len, first_seq) = match dispatcher.assign_own_lane(lane.state(), self.inbox.inbox()) {
-            FastPath::Run { len, first_seq } => (len, first_seq),
-            FastPath::Empty => return None,
-            FastPath::Pass => return Some(false),
-        };
-        if self.is_one_by_one && len <= ONE_BY_ONE_MAX {
-            self.set_short_run(len, first_seq);
-        } else {
-            self.set_run(len, false, first_seq, 0);
+        // No load passes the locked instruction. So all that can be is looked up before it.
+        let (state, inbox, has_next) = (lane.state(), &**self.inbox(), self.inbox.watch_next());
+        let is_first = self.overflow.is_empty() && self.notice.is_none();
+        let Some(id) = state.id().filter(|_| is_first) else { return };
+        lane.prefetch();
+        let (found, deferred) = self.shared.with_dispatcher(
+            #[inline(always)]
+            move |dispatcher, clock| {
+                if has_next() { None } else { dispatcher.assign_own_lane(id, state, inbox, clock) }
+            },
+        );
+        match (found, &mut self.current) {
+            // Nothing but the run changes.
+            (Some((1, seq)), Some(it))
+                if self.is_one_by_one && self.needs_rearm[it.key as usize] =>
+            {
+                it.lane.grant(1);
+                (it.seqs.passed, self.fast_path_tail) = (seq - 1, self.fast_path_tail + 1);
+            }
+            (Some((len, first_seq)), _) => self.set_run(len, false, first_seq, 0),
+            (None, _) => {}
         }
-        Some(true)
+        self.shared.run_deferred(deferred);
     }
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or
     /// because the message's `clone` panicked.
     pub(super) fn consumed_up_to(&self) -> u64 {
-        let at_hand = self.current.as_ref().map_or(0, |current| current.seqs.consumed_up_to());
+        let at_hand = self.current.as_ref().map_or(0, |current| current.seqs.passed);
         self.consumed_up_to.max(at_hand)
     }
 
@@ -486,15 +459,12 @@ impl<T: Send + 'static> CurrentLane<T> {
     }
 }
 
-/// Frees the slots of a batch when it ends, also by a panic.
-struct BatchGuard<'a, T> {
-    reader: &'a mut RunReader<T>,
-}
+/// Frees the slots of a chunk when it ends, also by a panic.
+struct ChunkGuard<'a, T>(&'a mut Consumer<T>);
 
-impl<T> Drop for BatchGuard<'_, T> {
+impl<T> Drop for ChunkGuard<'_, T> {
+    #[inline(always)]
     fn drop(&mut self) {
-        if let Some(current) = &mut self.reader.current {
-            current.lane.release_slots();
-        }
+        self.0.release_slots();
     }
 }

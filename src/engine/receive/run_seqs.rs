@@ -1,58 +1,54 @@
 //! The sequence numbers of a run's messages, returned one by one.
 
 /// The sequence numbers of a run's messages: adjacent, or chosen by a mask.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct RunSeqs {
-    /// The sequence number of the next message; with a mask, plus the position of the mask's lowest bit.
-    pub(super) next: u64,
-    pub(super) mask: u64,
-    /// The last sequence number that came from a mask.
-    last_returned: u64,
+    /// Everything up to this sequence number was returned, or lies before the run.
+    pub(super) passed: u64,
+    /// Bit n is set if `passed + 1 + n` lies between two messages of the run.
+    gaps: u64,
 }
 
 impl RunSeqs {
     #[inline]
-    pub(super) fn next(&mut self) -> u64 {
-        if self.is_contiguous() {
-            let seq = self.next;
-            // Wrapping: a follower gets any sequence number, also the highest.
-            self.next = seq.wrapping_add(1);
-            return seq;
-        }
-        self.last_returned = self.peek();
-        self.mask &= self.mask - 1;
-        self.last_returned
+    pub(super) fn new(first_seq: u64, mask: u64) -> Self {
+        let span = u64::MAX.unbounded_shr(mask.leading_zeros());
+        // Saturating: in a follower, a run without messages can begin at 0.
+        Self { passed: first_seq.saturating_sub(1), gaps: span & !mask }
     }
 
-    /// Whether the sequence numbers are adjacent.
+    #[inline]
+    pub(super) fn next(&mut self) -> u64 {
+        if !self.is_contiguous() {
+            std::hint::cold_path();
+            let gap = self.gaps.trailing_ones();
+            (self.passed, self.gaps) = (self.passed + u64::from(gap), self.gaps >> gap >> 1);
+        }
+        self.next_adjacent()
+    }
+
+    /// The next sequence number of a run that [is contiguous](Self::is_contiguous).
+    #[inline]
+    pub(super) fn next_adjacent(&mut self) -> u64 {
+        self.passed += 1;
+        self.passed
+    }
+
     #[inline]
     pub(super) fn is_contiguous(&self) -> bool {
-        self.mask == 0
+        self.gaps == 0
     }
 
-    /// Everything up to this sequence number was returned.
-    pub(super) fn consumed_up_to(&self) -> u64 {
-        if self.is_contiguous() && self.next > self.last_returned {
-            self.next.saturating_sub(1).max(self.last_returned)
-        } else {
-            self.last_returned
-        }
-    }
-
-    /// How many of the next sequence numbers are at most `until`. Counts only adjacent ones.
+    /// How many of the next sequence numbers are at most `until`, if the run is long enough.
+    #[inline]
     pub(super) fn count_up_to(&self, until: u64) -> u64 {
-        let next = self.peek();
-        match self.is_contiguous() {
-            true => until.saturating_add(1).saturating_sub(next),
-            false => u64::from(next <= until),
-        }
+        let span = until.saturating_sub(self.passed);
+        let gaps = if span < 64 { self.gaps & ((1 << span) - 1) } else { self.gaps };
+        if gaps == 0 { span } else { span - u64::from(gaps.count_ones()) }
     }
 
     #[inline]
-    pub(super) fn peek(&self) -> u64 {
-        match self.mask {
-            0 => self.next,
-            mask => self.next + u64::from(mask.trailing_zeros()),
-        }
+    pub(super) fn peek(mut self) -> u64 {
+        self.next()
     }
 }

@@ -87,6 +87,7 @@ impl<T, W: BatchTarget<T>> Batch<T, W> {
         self.target.tail().saturating_sub(self.published) as usize
     }
 
+    #[inline(always)]
     fn publish(&mut self) -> Vec<T> {
         let count = self.pending();
         self.published = self.target.tail();
@@ -101,6 +102,7 @@ impl<T, W: BatchTarget<T>> Batch<T, W> {
 }
 
 impl<T, W: BatchTarget<T>> Drop for Batch<T, W> {
+    #[inline(always)]
     fn drop(&mut self) {
         if self.pending() > 0 {
             drop(self.publish());

@@ -118,7 +118,7 @@ impl<T: Send + 'static> GroupState<T> {
         id: Option<u64>,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) {
-        let memberships = lists.add_member(endpoint, id, self.shared.board().clock.now());
+        let memberships = lists.add_member(endpoint, id, self.shared.clock().now());
         self.increment_generation();
         let listed = self.push_change(&mut lists, memberships, make_change);
         lists.wake_outboxes();
@@ -190,7 +190,7 @@ impl<T: Send + 'static> GroupState<T> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         let lane = GroupLane { lane: lane.clone(), explicit_seqs };
-        let now = self.shared.board().clock.now();
+        let now = self.shared.clock().now();
         let members = lists.members.iter_mut();
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
         lists.lanes.push(lane);
@@ -236,7 +236,7 @@ impl<T: Send + 'static> GroupState<T> {
 
     /// A forwarder has ended: forgets the sequence numbers that no other forwarder can give again.
     pub(crate) fn prune_forwarded(&self) {
-        let now = self.shared.board().clock.now();
+        let now = self.shared.clock().now();
         for member in &self.lists.lock().members {
             member.endpoint.forwarded.prune(now);
         }

@@ -39,17 +39,19 @@ impl<T> Writer<T> {
 }
 
 impl<T: Send + 'static> Writer<T> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn send(&mut self, value: T) -> Result<(), SendError<T>> {
-        match self.producer.push(value) {
+        match self.producer.push_if_known_free(value) {
             Ok(()) => self.publish(),
             Err(value) => self.wait_and_send(value),
         }
     }
 
     #[cold]
+    #[inline(never)]
     fn wait_and_send(&mut self, value: T) -> Result<(), SendError<T>> {
-        if wait_for_free_slots(&self.shared, &mut self.producer, None).is_err() {
+        let Self { shared, producer, .. } = self;
+        if !producer.find_free_slot() && wait_for_free_slots(shared, producer, None).is_err() {
             return Err(self.send_error(value));
         }
         self.send(value)
@@ -146,7 +148,7 @@ impl<T: Send + 'static> Writer<T> {
     /// What has become of the last value, which was published by [`publish_for_seq`](Self::publish_for_seq).
     pub(crate) fn seq_outcome(&self) -> Option<SeqOutcome> {
         let (state, tail) = (self.producer.state(), self.producer.tail());
-        let clock = &self.shared.board().clock;
+        let clock = self.shared.clock();
         let seq = state.seq_of_last(tail).filter(|&seq| clock.now() >= seq);
         // If the receiver leaves before the value is taken back, `drained` decides.
         let revoked = || state.revoked_at().filter(|&end| end < tail && state.claim_from(end));
@@ -223,7 +225,7 @@ impl<T: Send + 'static> Writer<T> {
         if tail == 0 {
             return Some(Err(StampedError::NothingSent));
         }
-        let clock = &self.shared.board().clock;
+        let clock = self.shared.clock();
         match state.seq_of_last(tail).filter(|&seq| clock.now() >= seq) {
             Some(seq) => Some(Ok(Seq::new(seq))),
             None => (state.is_disconnected())
@@ -234,18 +236,22 @@ impl<T: Send + 'static> Writer<T> {
     /// Publishes the one value that was pushed. Returns it in the error if the lane is closed.
     #[inline(always)]
     pub(super) fn publish(&mut self) -> Result<(), SendError<T>> {
-        match self.producer.publish() {
+        let state = self.producer.state();
+        state.publish(self.producer.tail());
+        match state.first_flags() {
             0 => Ok(()),
-            WAKE_RECEIVER => {
-                self.shared.notify_published(self.producer.state(), WAKE_RECEIVER);
-                Ok(())
-            }
             flags => self.finish_publish(flags),
         }
     }
 
     #[cold]
+    #[inline(never)]
     fn finish_publish(&mut self, flags: u32) -> Result<(), SendError<T>> {
+        let flags = self.producer.state().complete_flags(flags);
+        if flags & !WAKE_RECEIVER == 0 {
+            self.shared.notify_published(self.producer.state(), flags);
+            return Ok(());
+        }
         match finish_publish(&self.shared, &mut self.producer, flags, 1).pop() {
             None => Ok(()),
             Some(value) => Err(self.send_error(value)),
@@ -306,11 +312,12 @@ impl<T> BatchTarget<T> for LaneBatch<'_, T> {
         self.producer.push(value)
     }
 
-    #[inline]
+    #[inline(always)]
     fn fill(&mut self, values: &mut impl Iterator<Item = T>) -> bool {
         self.producer.fill(values, u64::MAX)
     }
 
+    #[inline(always)]
     fn publish(&mut self, count: usize) -> Vec<T> {
         match self.producer.publish() {
             0 => Vec::new(),

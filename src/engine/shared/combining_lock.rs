@@ -37,6 +37,7 @@ const POISONED: u8 = 3;
 
 /// See the module's documentation.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
+#[repr(C)]
 pub struct CombiningLock<C> {
     word: AtomicU8,
     value: UnsafeCell<C>,
@@ -57,9 +58,12 @@ impl<C> CombiningLock<C> {
     #[inline]
     pub fn try_lock(&self) -> Option<CombiningGuard<'_, C>> {
         // Read first: a failing CAS would take the cache line from the holder. Relaxed: the CAS decides.
-        if self.word.load(Relaxed) != FREE {
-            return None;
-        }
+        if self.word.load(Relaxed) == FREE { self.try_lock_at_once() } else { None }
+    }
+
+    /// Locks the value if it is free, for a caller that expects so: the cache line comes in one step, not in two.
+    #[inline]
+    pub fn try_lock_at_once(&self) -> Option<CombiningGuard<'_, C>> {
         // Acquire: pairs with `release`. Relaxed on failure: the value is not accessed.
         self.word
             .compare_exchange(FREE, HELD, ord!("combine.try", Acquire), Relaxed)
@@ -116,13 +120,6 @@ impl<C> CombiningGuard<'_, C> {
         // Release: passes the value to the next holder. Acquire is not needed: the caller acquires what the requesters
         // had written when it calls `lock_or_request`, since this swap continues the release sequence of their writes.
         word.swap(FREE, ord!("combine.release", Release)) == AGAIN
-    }
-
-    /// Whether another thread has left a request, as of some moment during the call.
-    #[inline]
-    pub fn is_requested(&self) -> bool {
-        // Relaxed: a hint. The release decides.
-        self.lock.word.load(Relaxed) == AGAIN
     }
 
     /// Makes this guard the last one. It stays valid until it is dropped.

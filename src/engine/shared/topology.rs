@@ -156,7 +156,8 @@ impl Topology {
             explicit_seqs.state().advance_to(self.promised.load(Relaxed));
         }
         changes.push_back(change);
-        self.increment_generation();
+        // Relaxed: see `generation`. The lock admits one writer.
+        self.generation.store(self.generation() + 1, Relaxed);
         changes.len()
     }
 
@@ -217,11 +218,5 @@ impl Topology {
             inbox.close();
         }
         is_unchanged
-    }
-
-    /// Called under the list's lock.
-    fn increment_generation(&self) {
-        // Relaxed: see `generation`.
-        self.generation.fetch_add(1, Relaxed);
     }
 }

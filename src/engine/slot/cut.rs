@@ -48,7 +48,7 @@ impl Cut {
         let board = shared.board();
         let (read_point, at) = board
             .read_points
-            .acquire(&board.clock, seen)
+            .acquire(shared.clock(), seen)
             .ok_or(CutError::TooMany(READ_POINTS_MAX))?;
         Ok(Self { shared: shared.clone(), read_point, at })
     }

@@ -106,7 +106,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
         let shared = &self.slot.shared;
         let parker = Arc::new(Parker::default());
         let come = |step| match step {
-            WaitStep::Check => (shared.board().clock.now() >= seq.get()).then_some(()),
+            WaitStep::Check => (shared.clock().now() >= seq.get()).then_some(()),
             WaitStep::BeforePark => None,
         };
         if come(WaitStep::Check).is_none() {
@@ -132,7 +132,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
         poll_fn(|cx| budget.poll_proceed(cx)).await;
         let shared = &self.slot.shared;
         let come = |step| match step {
-            WaitStep::Check => (shared.board().clock.now() >= seq.get()).then_some(()),
+            WaitStep::Check => (shared.clock().now() >= seq.get()).then_some(()),
             WaitStep::BeforePark => None,
         };
         if come(WaitStep::Check).is_none() {

@@ -30,7 +30,7 @@ impl Stats {
         let all = shared.receivers.all();
         // Read before the receivers report. A receiver that has handled everything that it was given by then has
         // reached this clock.
-        let clock = shared.board().clock.now();
+        let clock = shared.clock().now();
         let reports = (all.iter())
             .filter_map(|it| Some((it.destination_id(), it.report(clock, &outbox_index)?)));
         let (ids, reports): (Vec<_>, Vec<_>) = reports.unzip();
@@ -62,7 +62,7 @@ impl Stats {
         let counts = if asks_dispatcher { ask_dispatcher() } else { None };
         let (passes, short_ways) =
             counts.or_else(|| shared.final_pass_counts()).unwrap_or_default();
-        let (clock, published_at) = shared.board().clock.read();
+        let (clock, published_at) = shared.clock().read();
         let assigned = clock - shared.start_seq;
         let clock_age = shared.elapsed_since(published_at).filter(|_| published_at > 0);
         for (receiver, oldest) in receivers.iter_mut().zip(oldest) {

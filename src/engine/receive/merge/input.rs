@@ -118,7 +118,7 @@ where
         }
         // First the flag and the clock, then the look: see `event_reader.rs`.
         let is_closed = self.receiver.is_closed();
-        let clock = self.receiver.shared.board().clock.now();
+        let clock = self.receiver.shared.clock().now();
         self.receiver.events.peek().or_else(|| {
             let end = || clock.max(self.receiver.events.last_seq().get());
             if is_closed { Some(*self.end.get_or_insert_with(end)) } else { None }

@@ -158,7 +158,7 @@ impl<M: 'static> InputSet<M> {
 
     /// Reads the clock, then checks all idle inputs.
     fn check_idle(&mut self, shared: &Shared) {
-        let now = shared.board().clock.now();
+        let now = shared.clock().now();
         let Self { inputs, heads, idle, .. } = self;
         idle.retain(|&index| {
             let state = &mut inputs[index];
@@ -247,7 +247,7 @@ impl<M: 'static> InputSet<M> {
     /// Up to where everything that was meant for one of the inputs was received. Does not count as asking for more.
     pub(super) fn received_up_to(&mut self, shared: &Shared) -> Seq {
         // The clock first: see the module's documentation.
-        let clock = Seq::new(shared.board().clock.now());
+        let clock = Seq::new(shared.clock().now());
         let live = self.inputs.iter_mut().filter(|state| !state.is_finished);
         live.map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }

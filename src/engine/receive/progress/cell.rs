@@ -48,20 +48,23 @@ impl ProgressCell {
     }
 
     /// The receiver has handled everything up to `seq`, which never falls. Wakes the waiters that it concerns.
+    #[inline(always)]
     pub(crate) fn publish(&self, seq: u64) {
         // Release: pairs with `handled`, whose caller sees what the receiver did with its messages.
         self.own.handled.store(seq, ord!("progress.handled.publish", Release));
         // Pairs with the heavy barrier of a waiter: the waiter sees the new progress, or the receiver sees the waiter.
         light!("progress.light");
-        if seq == u64::MAX {
-            // The end also concerns those that wait for nothing else. They add themselves under the list's lock before
-            // their last look.
-            self.waiters.wake(u64::MAX);
-        } else if self.waiters.has_waiters() {
-            // With nothing left, the receiver is at the clock, wherever that is: all waiters have to look.
-            let all = seq >= self.inbox.last_seq();
-            self.waiters.wake(if all { ALL_REACHED } else { seq });
+        // The end also concerns the waiters for nothing else. They add themselves under the list's lock before their
+        // last look.
+        if seq == u64::MAX || self.waiters.has_waiters() {
+            self.wake_waiters(seq);
         }
+    }
+
+    #[cold]
+    fn wake_waiters(&self, seq: u64) {
+        // With nothing left, the receiver is at the clock, wherever that is: all waiters have to look.
+        self.waiters.wake(if seq >= self.inbox.last_seq() { seq.max(ALL_REACHED) } else { seq });
     }
 
     /// The receiver, a stage, is dropped early: its progress stays where it is. The clock was read before the call.

@@ -51,6 +51,8 @@ pub(crate) struct Dependencies {
     ahead: Option<Progress>,
     /// `ahead` as read last. Can be too low, never too high.
     limit: u64,
+    /// Up to here, a message needs no look at all: the limit, or 0 if each message needs more than a publication.
+    limit_at_once: u64,
     /// The limit holds back something that is there.
     blocked: bool,
     /// The entries of a blocked receiver in the waiter lists of the others, and of the clock.
@@ -97,6 +99,7 @@ impl Dependencies {
     }
 
     /// Publishes, for statistics, that the message `next` comes next, or none (0).
+    #[inline]
     pub(crate) fn report_next(&mut self, next: u64) {
         if self.reports_next
             && next != self.reported_next
@@ -129,10 +132,13 @@ impl Dependencies {
     }
 
     /// The receiver returns this message within a batch. Everything before it is handled.
+    #[inline(always)]
     pub(crate) fn begin_message(&mut self, seq: u64) {
         self.publish(seq - 1);
-        self.report_next(seq);
-        self.last_message = seq;
+        if seq > self.limit_at_once {
+            self.report_next(seq);
+            self.last_message = seq;
+        }
     }
 
     /// The receiver returns a notice or the clock, after `last_seq`.
@@ -151,6 +157,7 @@ impl Dependencies {
     /// The receiver becomes a stage. Everything up to `last_seq` counts as handled.
     pub(crate) fn declare_stage(&mut self, last_seq: Seq) {
         self.declared.get_or_insert_with(|| last_seq.get());
+        self.limit_at_once = 0;
     }
 
     /// The stage has handled everything up to `seq`, of what it has returned.
@@ -194,9 +201,9 @@ impl Dependencies {
 
     /// Whether the next message, which is at hand and has this sequence number, may be returned without another look.
     /// Then everything before it is handled.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn allows_at_once(&mut self, seq: u64) -> bool {
-        let allowed = seq <= self.limit() && !self.is_stage() && !self.reports_next;
+        let allowed = seq <= self.limit_at_once;
         if allowed {
             self.blocked = false;
             self.publish(seq - 1);
@@ -209,6 +216,7 @@ impl Dependencies {
         self.publish(seq - 1);
         let allowed = self.cap(seq) == seq;
         self.blocked |= !allowed;
+        self.limit_at_once = if self.is_stage() || self.reports_next { 0 } else { self.limit() };
         allowed
     }
 
@@ -268,7 +276,7 @@ impl Dependencies {
 
     fn add(&mut self, others: &[Progress]) {
         self.ahead = Some(self.ahead.iter().chain(others).cloned().collect());
-        self.limit = 0;
+        (self.limit, self.limit_at_once) = (0, 0);
     }
 }
 

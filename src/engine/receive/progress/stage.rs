@@ -62,7 +62,7 @@ impl<T: Send + 'static> Receiver<T> {
         }
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.is_closed() || self.shared.is_poisoned());
-        let clock = self.shared.board().clock.now();
+        let clock = self.shared.clock().now();
         self.events.publish_handled();
         if let Some(dependencies) = &mut self.events.dependencies
             && (has_sources || self.endpoint.depth() > 0 || dependencies.has_undeclared())

@@ -217,6 +217,7 @@ impl Outbox {
     }
 
     /// Sends to the selected member. If its receiver was dropped meanwhile, selects another one.
+    #[inline]
     fn send_to_one<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,

@@ -16,6 +16,7 @@
 
 use std::any::Any;
 use std::collections::VecDeque;
+use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::task::{Context, Poll, ready};
 
@@ -100,16 +101,20 @@ impl<T: Send + 'static> GroupRoutes<T> {
 
     /// Returns the members that a selection allows, in order, as indices modulo the number of members. There must be
     /// members.
+    #[inline(always)]
     fn candidates(&self, selection: Selection) -> Range<usize> {
         let count = self.members.len();
         match selection {
             Selection::Key(key) => {
-                let weight = |&index: &usize| mix(key ^ self.members[index].seed);
-                let greatest = (0..count).max_by_key(weight).unwrap_or(0);
+                let weights = self.members.iter().map(|member| mix(key ^ member.seed));
+                // Without a branch, which the processor could not predict.
+                let (greatest, _) = weights
+                    .enumerate()
+                    .fold((0, 0), |best, next| select_unpredictable(next.1 >= best.1, next, best));
                 greatest..greatest + 1
             }
             Selection::Next => {
-                let first = self.next % count;
+                let first = if self.next < count { self.next } else { self.next % count };
                 first..first + count
             }
         }
@@ -133,7 +138,31 @@ impl Outbox {
 
     /// Selects a member. With `waits`, the call blocks the thread until the member's lane has a free slot, or is
     /// closed. If it is closed, sending to the member returns the error.
+    #[inline(always)]
     pub(super) fn select_member<T: Send + 'static>(
+        &mut self,
+        group: GroupTarget<T>,
+        selection: Selection,
+        waits: bool,
+    ) -> Result<Target<T>, Reason> {
+        if let Some(routes) = self.groups.get_mut(group.index).and_then(|it| it.routes(group.id))
+            && routes.generation == Some(routes.group.state.generation())
+            && !routes.members.is_empty()
+        {
+            let first = routes.candidates(selection).start;
+            let target = routes.members[first].target;
+            if find_lane(&mut self.targets, target).is_some_and(|it| it.producer.has_free_slot()) {
+                if let Selection::Next = selection {
+                    routes.next = first + 1;
+                }
+                return Ok(target);
+            }
+        }
+        self.wait_for_member(group, selection, waits)
+    }
+
+    #[cold]
+    fn wait_for_member<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
         selection: Selection,

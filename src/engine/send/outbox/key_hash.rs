@@ -20,6 +20,7 @@ impl Hasher for Fnv {
         }
     }
 
+    #[inline]
     fn write_u64(&mut self, word: u64) {
         // Not byte by byte, which is slower. No other program relies on these hashes.
         self.0 = mix(self.0 ^ word);
@@ -42,12 +43,14 @@ impl Hasher for Fnv {
         self.write_u64(word as u64);
     }
 
+    #[inline]
     fn finish(&self) -> u64 {
         mix(self.0)
     }
 }
 
 /// Mixes the bits of a word, one to one. This is the finalizer of MurmurHash3.
+#[inline]
 pub(super) fn mix(mut word: u64) -> u64 {
     word = (word ^ (word >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     word = (word ^ (word >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);

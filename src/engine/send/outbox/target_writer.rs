@@ -39,7 +39,7 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
         if self.free_log_entries() == 0 { Err(value) } else { self.lane.producer.push(value) }
     }
 
-    /// Writes into the lane only. [`publish_all`](TargetWriter::publish_all) writes the log, when it knows how many.
+    /// Writes into the lane only. [`publish_last`](TargetWriter::publish_last) writes the log, when it knows how many.
     #[inline]
     fn fill(&mut self, values: &mut impl Iterator<Item = T>) -> bool {
         let max = self.free_log_entries();
@@ -47,7 +47,7 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
     }
 
     fn publish(&mut self, count: usize) -> Vec<T> {
-        match self.publish_all() {
+        match self.publish_last(self.pending()) {
             0 => Vec::new(),
             flags => self.finish_publish(flags, count),
         }
@@ -95,23 +95,44 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         *self.log_limit - (*self.log_tail + self.pending())
     }
 
-    /// Publishes everything that was written. Returns the flags of the lane, with those that only the log can have.
-    #[inline]
-    pub(super) fn publish_all(&mut self) -> u32 {
-        let count = self.pending();
-        self.log.write(*self.log_tail, count, self.index);
-        *self.log_tail += count;
+    /// Sends one value. The rare cases get a copy of the writer, so that it stays in registers here.
+    #[inline(always)]
+    pub(super) fn send(mut self, value: T) -> Result<(), SendError<T>> {
+        if self.log_tail == self.log_limit {
+            return Self { ..self }.wait_and_send(value);
+        }
+        if let Err(value) = self.lane.producer.push_if_known_free(value) {
+            return Self { ..self }.wait_and_send(value);
+        }
+        match self.publish_last(1) {
+            0 => Ok(()),
+            flags => Self { ..self }.finish_send(flags),
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn wait_and_send(mut self, value: T) -> Result<(), SendError<T>> {
+        if self.wait_for_free_slots() { self.send(value) } else { Err(self.send_error(value)) }
+    }
+
+    /// Publishes the `count` values that were written. Returns the first flags of the lane, with those that only the log
+    /// can have.
+    #[inline(always)]
+    fn publish_last(&mut self, count: u64) -> u32 {
+        let (lane, log, position) = (self.lane.producer.state(), self.log, *self.log_tail);
+        log.write(position, count, self.index);
+        *self.log_tail = position + count;
         self.published += count;
-        let producer = &self.lane.producer;
-        producer.state().publish(producer.tail());
-        self.log.state().publish(*self.log_tail);
-        let log_flags = self.log.state().check_flags() & (NEEDS_PASS | REVOKED | SUSPENDED);
-        producer.state().check_flags() | log_flags
+        lane.publish(self.lane.producer.tail());
+        log.state().publish(position + count);
+        log.state().first_flags() & (NEEDS_PASS | REVOKED | SUSPENDED) | lane.first_flags()
     }
 
     /// Acts on the flags of a publication of `count` values. Returns the values that were not sent, in order.
     #[cold]
     fn finish_publish(&mut self, flags: u32, count: usize) -> Vec<T> {
+        let flags = flags | self.lane.producer.state().complete_flags(flags);
         if flags & NEEDS_PASS != 0 {
             // For the log, since the dispatcher polls that, and not the lanes of an outbox.
             self.shared.notify_dispatcher(self.log.state());
@@ -146,7 +167,8 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
 
     /// Acts on the flags of a publication of one value.
     #[cold]
-    pub(super) fn finish_send(&mut self, flags: u32) -> Result<(), SendError<T>> {
+    #[inline(never)]
+    fn finish_send(mut self, flags: u32) -> Result<(), SendError<T>> {
         match self.finish_publish(flags, 1).pop() {
             None => Ok(()),
             Some(value) => Err(self.send_error(value)),
@@ -155,7 +177,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
 
     /// The error for a value that cannot be sent.
     #[cold]
-    pub(super) fn send_error(&self, value: T) -> SendError<T> {
+    fn send_error(&self, value: T) -> SendError<T> {
         SendError { value, reason: self.reason() }
     }
 }

@@ -1,0 +1,44 @@
+//! The mechanisms that serve only speed, each with a switch, so that `cargo perf ablation` can measure what it is worth.
+//!
+//! With the feature `ablation`, `MAINSPRING_WITHOUT=fast-path` in the environment switches one off. Without the feature
+//! the switches are constants. The [barrier](mod@super::barrier) has a switch of its own, in every build.
+
+use std::sync::LazyLock;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mechanism {
+    /// A receiver assigns the sequence numbers of its own lane, without a pass.
+    FastPath,
+    /// After a burst, a receiver waits for several messages.
+    Coalescing,
+    /// A task parks without a pass, and its sender wakes it without one.
+    DirectWake,
+    /// A sender wakes a parked thread before it runs the pass.
+    EarlyWake,
+    /// An outbox gets one run for each target of 64 messages.
+    OutboxWindow,
+    /// Passes do not poll lanes that were silent for long.
+    IdleLanes,
+    HandOff,
+}
+
+impl Mechanism {
+    #[inline]
+    pub(crate) fn is_on(self) -> bool {
+        static OFF: LazyLock<Option<Mechanism>> = LazyLock::new(Mechanism::from_environment);
+        !cfg!(feature = "ablation") || *OFF != Some(self)
+    }
+
+    fn from_environment() -> Option<Self> {
+        Some(match std::env::var("MAINSPRING_WITHOUT").ok()?.as_str() {
+            "fast-path" => Self::FastPath,
+            "coalescing" => Self::Coalescing,
+            "direct-wake" => Self::DirectWake,
+            "early-wake" => Self::EarlyWake,
+            "outbox-window" => Self::OutboxWindow,
+            "idle-lanes" => Self::IdleLanes,
+            "hand-off" => Self::HandOff,
+            _ => return None,
+        })
+    }
+}
