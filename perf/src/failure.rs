@@ -1,12 +1,14 @@
 //! The reasons for which a run has no result. A slow run is no failure.
 
-use std::fmt;
 use std::time::Duration;
+use std::{fmt, io};
+
+pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
 
 /// Why a run has no result.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The contender could not be set up, or does not support the scenario.
+    /// The contender could not be set up.
     SetUp(String),
     /// A channel closed before all messages were received.
     Closed,
@@ -18,15 +20,21 @@ pub(crate) enum Failure {
     Died,
     /// The user or the system has interrupted the program.
     Interrupted,
-    /// The results could not be saved.
-    Unsaved(std::io::Error),
+    /// A file, a socket or the standard output has failed.
+    Io(io::Error),
+    /// A child process could not be started, or has failed.
+    Child(String),
     /// The system could not start a thread.
-    Thread(std::io::Error),
+    Thread(io::Error),
     /// One of the failures above, and the trial or contender that it concerns.
     In(String, Box<Self>),
 }
 
 impl Failure {
+    pub(crate) fn set_up(why: impl fmt::Display) -> Self {
+        Self::SetUp(why.to_string())
+    }
+
     /// Adds the trial or contender to the failure.
     pub(crate) fn of(self, place: impl Into<String>) -> Self {
         Self::In(place.into(), Box::new(self))
@@ -46,9 +54,22 @@ impl fmt::Display for Failure {
             }
             Self::Died => write!(f, "a thread panicked"),
             Self::Interrupted => write!(f, "interrupted"),
-            Self::Unsaved(error) => write!(f, "the results cannot be saved: {error}"),
+            Self::Io(error) => write!(f, "{error}"),
+            Self::Child(why) => write!(f, "{why}"),
             Self::Thread(error) => write!(f, "no thread: {error}"),
             Self::In(place, failure) => write!(f, "{place}: {failure}"),
         }
     }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+/// Fails if what was received differs from what was sent.
+#[inline]
+pub(crate) fn check(what: &'static str, sent: u64, received: u64) -> Result<()> {
+    if sent == received { Ok(()) } else { Err(Failure::Wrong { what, sent, received }) }
 }

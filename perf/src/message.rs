@@ -6,13 +6,16 @@
 use std::array;
 use std::ops::Range;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Result, check};
 
 /// The size of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Payload {
+    #[value(name = "8")]
     Word,
+    #[value(name = "64")]
     Line,
+    #[value(name = "1024")]
     Page,
 }
 
@@ -38,7 +41,7 @@ impl Payload {
 
 /// A message made from a number. It is `Copy` because some contenders hand out only references to
 /// their slots.
-pub(crate) trait Message: Copy + Send + Sync + 'static {
+pub(crate) trait Message: Copy + Send + Sync + Unpin + 'static {
     fn of(value: u64) -> Self;
     /// A number that depends on every byte. A receiver adds up these numbers.
     fn checksum(&self) -> u64;
@@ -146,9 +149,9 @@ pub(crate) struct Expected {
 
 impl Expected {
     /// All messages of these senders.
-    pub(crate) fn of<T: Message>(senders: impl Iterator<Item = Range<u64>>) -> Self {
+    pub(crate) fn of<T: Message>(senders: impl IntoIterator<Item = Range<u64>>) -> Self {
         let mut expected = Self::default();
-        senders.flatten().for_each(|value| expected.add::<T>(value));
+        senders.into_iter().flatten().for_each(|value| expected.add::<T>(value));
         expected
     }
 
@@ -159,29 +162,23 @@ impl Expected {
     }
 
     /// Checks the messages of all receivers together.
-    pub(crate) fn check_all(&self, received: &[Self]) -> Result<(), Failure> {
+    pub(crate) fn check_all(&self, received: &[Self]) -> Result<()> {
         let count = received.iter().map(|expected| expected.count).sum();
-        if count != self.count {
-            let what = "number of messages";
-            return Err(Failure::Wrong { what, sent: self.count, received: count });
-        }
+        check("number of messages", self.count, count)?;
         self.check(received.iter().fold(0, |sum, expected| sum.wrapping_add(expected.sum)))
     }
 
     /// Subtracts received messages. Fails if there were more than expected.
     #[inline]
-    pub(crate) fn subtract(&mut self, count: usize) -> Result<(), Failure> {
+    pub(crate) fn subtract(&mut self, count: usize) -> Result<()> {
         let wrong =
             Failure::Wrong { what: "number of messages", sent: self.count, received: count as u64 };
         self.count = self.count.checked_sub(count as u64).ok_or(wrong)?;
         Ok(())
     }
 
-    pub(crate) fn check(&self, sum: u64) -> Result<(), Failure> {
-        match sum == self.sum {
-            true => Ok(()),
-            false => Err(Failure::Wrong { what: "sum", sent: self.sum, received: sum }),
-        }
+    pub(crate) fn check(&self, sum: u64) -> Result<()> {
+        check("sum", self.sum, sum)
     }
 }
 
@@ -208,7 +205,7 @@ mod tests {
 
     #[test]
     fn expected_messages_are_counted_and_added_up() {
-        let expected = Expected::of::<u64>([1..4, 10..12].into_iter());
+        let expected = Expected::of::<u64>([1..4, 10..12]);
         assert_eq!((expected.count, expected.sum), (5, 27));
         assert!(expected.check(27).is_ok());
         assert!(expected.check(28).is_err());
@@ -216,7 +213,7 @@ mod tests {
 
     #[test]
     fn several_receivers_are_checked_together() {
-        let expected = Expected::of::<u64>([1..4, 10..12].into_iter());
+        let expected = Expected::of::<u64>([1..4, 10..12]);
         let [one, other] = [1..4, 10..12].map(|part| Expected::of::<u64>(std::iter::once(part)));
         assert!(expected.check_all(&[one, Expected::default(), other]).is_ok());
         assert!(expected.check_all(&[one]).is_err());

@@ -1,44 +1,175 @@
-//! The report: a page, pictures and a Markdown file. All of it comes from the [`Document`] alone.
+//! The report. All of it comes from a [`Document`], so it can be written again later.
 //!
 //! ```text
-//!  json::Document ─▶ targets    the targets, and whether they were reached
-//!                 ─▶ summary    mainspring beside each peer, in one picture
-//!                 ─▶ figures    each scenario: bars or latency curves
-//!                        │
-//!                        ├─▶ page      index.html
-//!                        ├─▶ figures   pictures/*.svg
-//!                        └─▶ markdown  RESULTS.md
+//!  DIR/results.json     every run
+//!      results.csv      the medians and quartiles ── plot.py ──▶ pictures/*.svg
+//!      RESULTS.md       the tables, in the form of perf/RESULTS.md
 //! ```
-//!
-//! The page and the Markdown file share their tables and texts, so they cannot differ.
-//!
-//! Reading order: [`folder`] (where the report goes), [`prose`] and [`labels`] (its texts),
-//! [`targets`], [`summary`], [`figures`] with [`bars`], [`curve`] and their axes in [`scale`],
-//! [`table`], [`markup`] (HTML and SVG elements), and finally [`page`] and [`markdown`].
 
-mod bars;
-mod curve;
-mod figures;
-pub(crate) mod folder;
-mod labels;
-mod markdown;
-mod markup;
-mod page;
-mod prose;
-mod scale;
-mod summary;
-mod table;
-pub(crate) mod targets;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{fs, io};
 
-use std::io;
+use crate::message::Payload;
+use crate::results::{Comparison, Document, Row};
+use crate::stats::Quartiles;
+use crate::tables::{self, digits, middle};
+use crate::{ablation, progress, targets};
 
-use self::folder::Folder;
-use crate::json::Document;
+const JSON: &str = "results.json";
+const CSV: &str = "results.csv";
+const MARKDOWN: &str = "RESULTS.md";
+const PICTURES: &str = "pictures";
+/// The next `results.json`, until it is complete.
+const PARTIAL: &str = ".results.json.partial";
 
-/// Writes the results, the page, the Markdown file and the pictures.
-pub(crate) fn write(document: &Document, folder: &Folder) -> io::Result<()> {
-    folder.save(document)?;
-    folder.put("index.html", &page::page(document))?;
-    folder.put("RESULTS.md", &markdown::markdown(document))?;
-    folder.put_pictures(&figures::files(document))
+/// The heading of the only section that is edited and not generated.
+const REASONS: &str = "## Why targets are missed\n";
+/// Measures that the data has, and the table of ratios omits.
+const DETAILS: [&str; 4] = ["interval", "latency p90", "latency p99.9", "latency p99.99"];
+
+/// The writable folder of a report.
+pub(crate) struct Folder(PathBuf);
+
+impl Folder {
+    /// Opens or creates the folder. Unless `force` is set, it must be empty or hold only a report.
+    pub(crate) fn open(path: &Path, force: bool) -> io::Result<Self> {
+        fs::create_dir_all(path)?;
+        // The names are not enough, because other programs use them, too.
+        let is_report = read(&path.join(JSON)).is_ok();
+        for entry in fs::read_dir(path)? {
+            let name = entry?.file_name();
+            let is_known =
+                is_report && [JSON, CSV, MARKDOWN, PICTURES].iter().any(|it| name == *it);
+            if !(force || is_known || name == PARTIAL) {
+                let why = format!(
+                    "it holds {name:?}, which is no part of a report (--force: write anyway)"
+                );
+                return Err(io::Error::other(why));
+            }
+        }
+        fs::write(path.join(PARTIAL), "")?;
+        fs::remove_file(path.join(PARTIAL))?;
+        Ok(Self(path.into()))
+    }
+
+    /// Saves the results. Replaces the previous ones atomically.
+    pub(crate) fn save(&self, document: &Document) -> io::Result<()> {
+        fs::write(self.0.join(PARTIAL), serde_json::to_vec_pretty(document)?)?;
+        fs::rename(self.0.join(PARTIAL), self.0.join(JSON))
+    }
+
+    /// Writes the whole report, and returns the path of its tables. The pictures need Python.
+    pub(crate) fn write(&self, document: &Document) -> io::Result<PathBuf> {
+        self.save(document)?;
+        fs::write(self.0.join(CSV), csv(document))?;
+        fs::write(self.0.join(MARKDOWN), markdown(document, &self.reasons()))?;
+        let mut plot = Command::new("python3");
+        plot.args(["-I", "-c", include_str!("../plot.py")]).arg(&self.0);
+        if !plot.status().is_ok_and(|status| status.success()) {
+            progress::print_line(
+                "warning: no pictures, because python3 could not run perf/plot.py",
+            );
+        }
+        Ok(self.0.join(MARKDOWN))
+    }
+
+    /// The edited section, from the repository's file or from this folder's, whichever is newer.
+    fn reasons(&self) -> String {
+        let files = [Path::new(env!("CARGO_MANIFEST_DIR")), &self.0].map(|it| it.join(MARKDOWN));
+        let sections = files.iter().filter_map(|file| {
+            let text = fs::read_to_string(file).ok()?;
+            let section = text.split_once(REASONS)?.1.split("\n## ").next()?;
+            Some((file.metadata().ok()?.modified().ok()?, section.to_owned()))
+        });
+        sections.max().map(|(_, section)| section).unwrap_or_default()
+    }
+}
+
+/// Reads saved results.
+pub(crate) fn read(path: &Path) -> io::Result<Document> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+fn rows(document: &Document) -> impl Iterator<Item = (&Comparison, &Row)> {
+    document.trials.iter().flat_map(|trial| trial.results.iter().map(move |row| (trial, row)))
+}
+
+fn csv(document: &Document) -> String {
+    let mut csv = String::from(
+        "scenario,setting,per,contender,bytes,batch,low_ns,median_ns,high_ns,peer_over_ours,void\n",
+    );
+    for (Comparison { scenario, bytes, batch, .. }, row) in rows(document) {
+        for text in [scenario, &row.setting, &row.per, &row.contender] {
+            csv += &format!("\"{}\",", text.replace('"', "\"\""));
+        }
+        let Quartiles { low, median, high } = row.samples.ns;
+        let ratio =
+            row.peer_over_ours.map(|it| it.of_rounds.median.to_string()).unwrap_or_default();
+        csv += &format!("{bytes},{batch},{low},{median},{high},{ratio},{}\n", row.void);
+    }
+    csv
+}
+
+fn markdown(document: &Document, reasons: &str) -> String {
+    let section = |legend, table: Option<String>| {
+        table.map_or_else(|| "Not measured.".into(), |table| format!("{legend}\n\n{table}"))
+    };
+    format!(
+        include_str!("report.md"),
+        facts = facts(document).join("\n- "),
+        targets = section(targets::LEGEND, targets::table(document)),
+        reasons = reasons,
+        ablation = section(ablation::LEGEND, ablation::table(document)),
+        ratios = ratios(document),
+        rates = rates(document),
+    )
+}
+
+fn facts(document: &Document) -> Vec<String> {
+    let Document { command, machine, began, took_s, trials, planned, .. } = document;
+    let rounds = trials.iter().map(Comparison::rounds).min().unwrap_or(0);
+    let line = Quartiles::of(trials.iter().flat_map(|trial| trial.line_ns.runs_ns.clone()));
+    let mut facts = vec![
+        format!("Command: `{command}`, started {began}, took {took_s:.0} s"),
+        format!("Machine: {machine}"),
+        format!("Trials: {} of {planned}, each of at least {rounds} rounds", trials.len()),
+        format!(
+            "Round trip of a cache line: {} ns (middle half {})",
+            digits(line.median),
+            middle(line)
+        ),
+        format!("Versions: {}", tables::versions(document)),
+    ];
+    facts.extend(document.failure.iter().map(|failure| format!("**Incomplete**: {failure}")));
+    facts.extend(document.quick.then(|| format!("**{}**", tables::QUICK)));
+    if machine.load.is_some_and(|load| load > machine.cores as f64) {
+        facts.push("**The machine was busy before the first run.**".into());
+    }
+    facts
+}
+
+fn label(trial: &Comparison, row: &Row) -> String {
+    let label = tables::label(&trial.scenario, trial.batch, &row.setting, &row.per);
+    if trial.bytes == Payload::Word.bytes() { label } else { format!("{label}, {} B", trial.bytes) }
+}
+
+fn ratios(document: &Document) -> String {
+    let rows = document.trials.iter().flat_map(|trial| {
+        trial.pairings().filter(|it| !DETAILS.contains(&it.peer.per.as_str())).map(|it| {
+            let (label, peer) = (label(trial, it.peer), it.peer.contender.clone());
+            let [ours, theirs] = [it.ours, it.peer].map(|row| digits(row.samples.ns.median));
+            [label, peer, tables::signed(&it), middle(it.ratio), ours, theirs]
+        })
+    });
+    tables::markdown(["scenario", "peer", "ratio", "middle half", "ours, ns", "peer, ns"], rows)
+}
+
+fn rates(document: &Document) -> String {
+    let ours = rows(document).filter(|(_, row)| row.peer_over_ours.is_none());
+    let rows = ours.filter_map(|(trial, row)| {
+        let rate = row.rate_to_alone?.of_rounds;
+        Some([label(trial, row), digits(rate.median), middle(rate)])
+    });
+    tables::markdown(["scenario", "rate to alone", "middle half"], rows)
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The median of some samples, and the limits of their middle half.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Quartiles {
     pub(crate) low: f64,
     pub(crate) median: f64,
@@ -17,6 +17,11 @@ impl Quartiles {
         sorted.sort_by(f64::total_cmp);
         let at = |share| quantile(&sorted, share);
         Self { low: at(0.25), median: at(0.5), high: at(0.75) }
+    }
+
+    /// The quartiles of `above` divided by `below`, round by round.
+    pub(crate) fn of_ratios(above: &[f64], below: &[f64]) -> Self {
+        Self::of(above.iter().zip(below).map(|(above, below)| above / below))
     }
 
     /// The width of the middle half divided by the median.

@@ -1,136 +1,109 @@
-//! Runs all trials, one after the other, within a time limit.
+//! Runs trials, one after the other, optionally within a time limit.
 //!
-//! ```text
-//!  for each trial:   one round with every peer  ──▶  peer_selection
-//!                    its share of the remaining time  ──▶  rounds
-//!                    save the results
-//! ```
+//! With a limit, a trial saves time in two ways:
 //!
-//! `cargo perf all` without `--full` has to end within a quarter of an hour, on any machine and
-//! with any number of scenarios. So a trial gets a share of the remaining time, in proportion to
-//! its planned runs. It gets more if the other trials will not need theirs. It does as many rounds
-//! as fit, but at least [`ROUNDS_MIN`].
+//! - **Fewer peers.** A *probe* of one round finds the fastest peers. A fixed list would need
+//!   maintenance, and would let mainspring choose its competition.
+//! - **Fewer rounds.** The trial does as many as fit into its share of the remaining time.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 
-use crate::compare::{Comparison, Trial};
-use crate::failure::Failure;
-use crate::peer_selection;
-use crate::progress::Progress;
+use crate::contenders::ContenderId;
+use crate::failure::{Failure, Result};
+use crate::results::Comparison;
+use crate::trial::Trial;
+use crate::{progress, targets};
 
+/// The number of peers that qualify by their speed.
+const FASTEST: usize = 2;
 /// Fewer rounds have no middle half.
 const ROUNDS_MIN: u64 = 3;
 /// The estimate for the remaining trials allows them this many times the duration of the trials so
 /// far.
 const SAFETY_FACTOR: f64 = 1.25;
 
-/// How the trials run.
-#[derive(Debug, Default)]
-pub(crate) struct SuiteOptions {
-    /// The time limit for all trials together.
-    pub(crate) limit: Option<Duration>,
-    /// Whether only the fastest peers take part ([`peer_selection`]).
-    pub(crate) select_peers: bool,
-    pub(crate) interrupt: Interrupt,
-}
-
-/// Runs the trials until one fails. `save` gets all results after each trial.
+/// Runs the trials until one fails. `keep` gets the results of each.
 pub(crate) fn run(
     trials: &[Trial],
-    options: &SuiteOptions,
-    mut save: impl FnMut(&[Comparison]) -> Result<(), Failure>,
-) -> (Vec<Comparison>, Result<(), Failure>) {
-    let mut budget = Budget::of(trials, options.limit);
-    let progress = Progress::of(trials, budget.until);
-    let mut comparisons = Vec::with_capacity(trials.len());
-    let mut result = Ok(());
-    for trial in trials {
-        progress.begin(trial);
-        let began = Instant::now();
-        let share = budget.next(trial.steps());
-        let done = run_trial(trial, options, share, &progress);
-        let done = done.map_err(|failure| failure.of(trial.to_string())).and_then(|comparison| {
-            progress.end(&comparison, began.elapsed());
-            comparisons.push(comparison);
-            save(&comparisons)
-        });
-        if let Err(failure) = done {
-            result = Err(failure);
-            break;
+    limit: Option<Duration>,
+    interrupt: &Interrupt,
+    mut keep: impl FnMut(Comparison) -> Result<()>,
+) -> Result<()> {
+    let (start, planned) = (Instant::now(), trials.iter().map(Trial::runs).sum());
+    let bar = progress::bar(planned);
+    let step = || {
+        bar.inc(1);
+        interrupt.check()
+    };
+    for (nth, trial) in (1..).zip(trials) {
+        bar.set_message(trial.to_string());
+        let (began, done) = (Instant::now(), bar.position());
+        let runs = [done, trial.runs(), planned - done - trial.runs()];
+        let comparison = match limit {
+            Some(limit) => run_until(trial, began + share(limit, began - start, runs), step),
+            None => trial.run(|_| true, step),
+        };
+        let comparison = comparison.map_err(|failure| failure.of(trial.to_string()))?;
+        bar.set_position(done + trial.runs());
+        if bar.is_hidden() {
+            let (of, rounds, took) = (trials.len(), comparison.rounds(), began.elapsed());
+            progress::print_line(format!("[{nth}/{of}] {trial}: {rounds} rounds in {took:.1?}"));
         }
+        keep(comparison)?;
     }
-    progress.finish();
-    (comparisons, result)
+    Ok(())
 }
 
-/// The remaining time and the remaining planned runs.
-struct Budget {
-    until: Option<Instant>,
-    began: Instant,
-    planned: u64,
-    steps: u64,
-}
-
-impl Budget {
-    fn of(trials: &[Trial], limit: Option<Duration>) -> Self {
-        let (began, planned) = (Instant::now(), trials.iter().map(Trial::steps).sum());
-        Self { until: limit.map(|limit| began + limit), began, planned, steps: planned }
-    }
-
-    /// The duration of the next trial, which has `steps` planned runs. `None` without a time limit.
-    fn next(&mut self, steps: u64) -> Option<Duration> {
-        let now = Instant::now();
-        let time = self.until.map(|until| until.saturating_duration_since(now));
-        let share = time.map(|time| share(time, steps, self, now - self.began));
-        self.steps -= steps;
-        share
-    }
-}
-
-/// The trial's share in proportion to its runs, or all the time that the other trials will not need
-/// if they keep the pace so far.
-fn share(time: Duration, steps: u64, budget: &Budget, spent: Duration) -> Duration {
-    let fair = time.mul_f64(steps as f64 / budget.steps.max(1) as f64);
-    let done = budget.planned - budget.steps;
-    if done == 0 {
+/// The time for a trial, from the planned runs before it, of it and after it.
+///
+/// It is in proportion to the runs, or all that the later trials will not need at the pace so far.
+fn share(limit: Duration, spent: Duration, runs: [u64; 3]) -> Duration {
+    let (left, [before, own, after]) = (limit.saturating_sub(spent), runs.map(|runs| runs as f64));
+    let fair = left.mul_f64(own / (own + after));
+    if before == 0.0 {
         return fair;
     }
-    let others = (budget.steps - steps) as f64 / done as f64 * SAFETY_FACTOR;
-    fair.max(time.saturating_sub(spent.mul_f64(others)))
+    fair.max(left.saturating_sub(spent.mul_f64(after / before * SAFETY_FACTOR)))
 }
 
-fn run_trial(
-    trial: &Trial,
-    options: &SuiteOptions,
-    share: Option<Duration>,
-    progress: &Progress,
-) -> Result<Comparison, Failure> {
+fn run_until(trial: &Trial, end: Instant, step: impl Fn() -> Result<()>) -> Result<Comparison> {
+    let probe = |contenders| Trial { contenders, rounds: 1, ..trial.clone() }.run(|_| true, &step);
+    let chosen = Trial { contenders: select(trial, probe)?, ..trial.clone() };
     let began = Instant::now();
-    let steps = Cell::new(0);
-    let step = || {
-        steps.set(steps.get() + 1);
-        progress.step();
-        options.interrupt.check()
-    };
-    let mut chosen = trial.clone();
-    if options.select_peers && peer_selection::needs_selection(trial) {
-        let probe = Comparison::run(&Trial { runs: 1, ..trial.clone() }, |_| true, step)?;
-        chosen.contenders = peer_selection::select_peers(&probe);
+    // The next round takes as long as the previous ones on average.
+    let fits = |rounds| Instant::now() + began.elapsed() / rounds <= end;
+    chosen.run(|rounds| rounds < ROUNDS_MIN || fits(rounds as u32), &step)
+}
+
+/// Selects crossbeam-channel, clocked-dispatch, the peers of targets, and the fastest other peers.
+///
+/// Mainspring's other drives take part only if there are no peers.
+fn select(
+    trial: &Trial,
+    probe: impl FnOnce(Vec<ContenderId>) -> Result<Comparison>,
+) -> Result<Vec<ContenderId>> {
+    use ContenderId::{ClockedDispatch, Crossbeam, Mainspring};
+
+    let all = || trial.contenders.iter().copied();
+    if all().all(ContenderId::is_mainspring) {
+        return Ok(all().collect());
     }
-    let first = Instant::now();
-    let has_time = |rounds: u64| {
-        // The next round takes as long as the previous ones on average.
-        let next = first.elapsed().div_f64(rounds.max(1) as f64);
-        rounds < ROUNDS_MIN || share.is_none_or(|share| began.elapsed() + next <= share)
-    };
-    let comparison = Comparison::run(&chosen, has_time, step)?;
-    progress.replace_planned(trial.steps(), steps.get());
-    Ok(comparison)
+    let is_fixed =
+        |id| matches!(id, Mainspring | Crossbeam | ClockedDispatch) || targets::need(trial, id);
+    let mut others: Vec<_> = all().filter(|&id| !is_fixed(id) && !id.is_mainspring()).collect();
+    if others.len() > FASTEST {
+        let rows = probe(others.clone())?.results;
+        let first_row = |id: &ContenderId| rows.iter().find(|row| row.contender == id.name());
+        let ns =
+            |id: &ContenderId| first_row(id).map_or(f64::INFINITY, |row| row.samples.ns.median);
+        others.sort_by(|a, b| ns(a).total_cmp(&ns(b)));
+        others.truncate(FASTEST);
+    }
+    Ok(all().filter(|&id| is_fixed(id) || others.contains(&id)).collect())
 }
 
 /// Whether the user or the system has interrupted the program. The second signal ends it at once.
@@ -139,20 +112,19 @@ pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     /// Handles SIGINT (Ctrl-C) and SIGTERM.
-    pub(crate) fn listen() -> Result<Self, Failure> {
+    pub(crate) fn listen() -> Result<Self> {
         let asked = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
             let (first, second) = (Arc::clone(&asked), Arc::clone(&asked));
             // The shutdown is registered first: it takes effect only if an earlier signal has set
             // the flag.
             signal_hook::flag::register_conditional_shutdown(signal, 1, second)
-                .and_then(|_| signal_hook::flag::register(signal, first))
-                .map_err(|error| Failure::SetUp(error.to_string()))?;
+                .and_then(|_| signal_hook::flag::register(signal, first))?;
         }
         Ok(Self(asked))
     }
 
-    fn check(&self) -> Result<(), Failure> {
+    pub(crate) fn check(&self) -> Result<()> {
         // Relaxed: the flag publishes no other data.
         match self.0.load(Ordering::Relaxed) {
             true => Err(Failure::Interrupted),
@@ -164,74 +136,31 @@ impl Interrupt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contenders::ContenderId;
-    use crate::message::Payload;
-    use crate::scenario::{self, Load};
+    use crate::contenders::ContenderId::*;
+    use crate::results::tests::document;
+    use crate::scenario::ALONE;
+    use crate::trial::{Effort, case};
 
-    fn trial(name: &str, contenders: &[ContenderId], runs: u64) -> Trial {
-        let scenario = scenario::ALL.iter().find(|scenario| scenario.name == name).unwrap();
-        let load = Load::of(64);
-        Trial { scenario, contenders: contenders.to_vec(), payload: Payload::Word, load, runs }
+    #[test]
+    fn a_trial_without_time_has_the_minimum_of_rounds() {
+        let trial = case("diamond").trial(Effort::default());
+        assert_eq!(run_until(&trial, Instant::now(), || Ok(())).unwrap().rounds(), 3);
     }
 
     #[test]
-    fn a_trial_has_the_minimum_of_rounds_without_time_and_all_with_it() {
-        let trials = [trial("same-thread", &[ContenderId::Mainspring], 7)];
-        let rounds = |limit| {
-            let options = SuiteOptions { limit, ..SuiteOptions::default() };
-            let (comparisons, result) = run(&trials, &options, |_| Ok(()));
-            result.unwrap();
-            comparisons[0].rounds()
-        };
-        assert_eq!(rounds(Some(Duration::ZERO)), 3);
-        assert_eq!(rounds(None), 7);
-    }
-
-    #[test]
-    fn remaining_time_is_shared_in_proportion_to_the_runs() {
-        let budget = |steps| Budget { until: None, began: Instant::now(), planned: 20, steps };
+    fn a_trial_gets_its_share_and_the_time_that_the_others_will_not_need() {
         let seconds = Duration::from_secs;
-        // There is no pace yet: the trial gets its proportional share.
-        assert_eq!(share(seconds(100), 5, &budget(20), seconds(0)), seconds(25));
-        // Eight runs took 80 s, so the nine others need 112 s. Nothing is left over.
-        assert_eq!(share(seconds(100), 3, &budget(12), seconds(80)), seconds(25));
-        // Eight runs took 8 s: the trial gets all the time that the others will not need.
-        assert_eq!(share(seconds(100), 3, &budget(12), seconds(8)), Duration::from_millis(88_750));
-        // The last trial gets all the remaining time.
-        assert_eq!(share(seconds(100), 12, &budget(12), seconds(80)), seconds(100));
+        assert_eq!(share(seconds(100), seconds(0), [0, 5, 15]), seconds(25));
+        assert_eq!(share(seconds(180), seconds(80), [8, 3, 9]), seconds(25));
+        assert_eq!(share(seconds(108), seconds(8), [8, 4, 8]), seconds(90));
     }
 
     #[test]
-    fn the_selected_peers_have_results() {
-        let contenders = [
-            ContenderId::Mainspring,
-            ContenderId::Thread,
-            ContenderId::Crossbeam,
-            ContenderId::Rtrb,
-        ];
-        let trials = [trial("one-to-one", &contenders, 3)];
-        let options = SuiteOptions { select_peers: true, ..SuiteOptions::default() };
-        let (comparisons, result) = run(&trials, &options, |_| Ok(()));
-        result.unwrap();
-        let contenders = &comparisons[0].trial.contenders;
-        assert_eq!(
-            contenders,
-            &[ContenderId::Mainspring, ContenderId::Crossbeam, ContenderId::Rtrb]
-        );
-        assert_eq!(comparisons[0].rows().len(), 3);
-    }
-
-    #[test]
-    fn an_interrupt_keeps_the_results_so_far() {
-        let trials = [1, 2].map(|_| trial("same-thread", &[ContenderId::Mainspring], 3));
-        let options = SuiteOptions::default();
-        let asked = options.interrupt.clone();
-        let ask = |_: &[Comparison]| {
-            asked.0.store(true, Ordering::Relaxed);
-            Ok(())
-        };
-        let (comparisons, result) = run(&trials, &options, ask);
-        assert_eq!(comparisons.len(), 1);
-        assert!(result.unwrap_err().to_string().contains("interrupted"));
+    fn the_two_fastest_join_the_fixed_peers() {
+        let contenders = vec![Mainspring, Thread, Crossbeam, Rtrb, Kanal, Flume, Std];
+        let trial = Trial { contenders, ..case("one-to-one").trial(Effort::default()) };
+        let runs = [(Kanal, ALONE, [2.0; 3]), (Flume, ALONE, [3.0; 3]), (Std, ALONE, [1.0; 3])];
+        let selected = select(&trial, |_| Ok(document("one-to-one", &runs).trials.remove(0)));
+        assert_eq!(selected.unwrap(), [Mainspring, Crossbeam, Rtrb, Kanal, Std]);
     }
 }

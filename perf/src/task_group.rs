@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Barrier;
 use tokio::task::{JoinHandle, yield_now};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Result};
 use crate::thread_group::{TimedResult, sum_up};
 
 /// The kind of tokio runtime.
@@ -59,11 +59,7 @@ pub(crate) struct TaskGroup<R> {
 impl<R: Send + 'static> TaskGroup<R> {
     /// Prepares for `size` tasks. They start once all of them were spawned, after yielding for
     /// `spin_up`.
-    pub(crate) fn new(
-        size: usize,
-        spin_up: Duration,
-        runtime_kind: RuntimeKind,
-    ) -> Result<Self, Failure> {
+    pub(crate) fn new(size: usize, spin_up: Duration, runtime_kind: RuntimeKind) -> Result<Self> {
         let runtime = match runtime_kind {
             RuntimeKind::TwoWorkers => Builder::new_multi_thread().worker_threads(2).build(),
             RuntimeKind::OneThread => Builder::new_current_thread().build(),
@@ -85,7 +81,7 @@ impl<R: Send + 'static> TaskGroup<R> {
     }
 
     /// Waits for all tasks. Returns the time from the first start to the last end, and the results.
-    pub(crate) fn join(self, timeout: Duration) -> Result<(Duration, Vec<R>), Failure> {
+    pub(crate) fn join(self, timeout: Duration) -> Result<(Duration, Vec<R>)> {
         let Self { runtime, tasks, .. } = self;
         let (result_sender, results) = mpsc::channel();
         let body = move || {

@@ -16,7 +16,7 @@ use std::sync::{Arc, Barrier, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Result};
 
 /// The result of a thread, with the times of its start and end.
 #[derive(Debug)]
@@ -49,10 +49,7 @@ pub(crate) struct StartBarrier {
 
 impl StartBarrier {
     /// Waits for all other threads, then runs `work`. Both its start and its end count.
-    pub(crate) fn measure<R>(
-        &self,
-        work: impl FnOnce() -> Result<R, Failure>,
-    ) -> Result<Timed<R>, Failure> {
+    pub(crate) fn measure<R>(&self, work: impl FnOnce() -> Result<R>) -> Result<Timed<R>> {
         self.wait();
         let began = Instant::now();
         let result = work()?;
@@ -69,25 +66,19 @@ impl StartBarrier {
 
     /// Waits for all other threads, then runs `work`. Its end does not count, because a run ends
     /// with its receivers.
-    pub(crate) fn measure_start<R>(
-        &self,
-        work: impl FnOnce() -> Result<R, Failure>,
-    ) -> Result<Timed<R>, Failure> {
+    pub(crate) fn measure_start<R>(&self, work: impl FnOnce() -> Result<R>) -> Result<Timed<R>> {
         let Timed { span, result } = self.measure(work)?;
         Ok(Timed { span: span.map(|(began, _)| (began, began)), result })
     }
 
     /// Waits for all other threads, then runs `work`. Neither its start nor its end counts, because
     /// it only disturbs the others.
-    pub(crate) fn run_unmeasured<R>(
-        &self,
-        work: impl FnOnce() -> Result<R, Failure>,
-    ) -> Result<Timed<R>, Failure> {
+    pub(crate) fn run_unmeasured<R>(&self, work: impl FnOnce() -> Result<R>) -> Result<Timed<R>> {
         Ok(Timed { span: None, ..self.measure(work)? })
     }
 }
 
-pub(crate) type TimedResult<R> = Result<Timed<R>, Failure>;
+pub(crate) type TimedResult<R> = Result<Timed<R>>;
 
 type Work<R> = Box<dyn FnOnce(&StartBarrier) -> TimedResult<R> + Send>;
 
@@ -115,12 +106,12 @@ impl<R: Send + 'static> ThreadGroup<R> {
         &mut self,
         name: &str,
         work: impl FnOnce(&StartBarrier) -> TimedResult<R> + Send + 'static,
-    ) -> Result<(), Failure> {
+    ) -> Result<()> {
         self.spawn_boxed(name, Box::new(work))
     }
 
     /// Apart from `spawn`, which is compiled for each scenario and contender.
-    fn spawn_boxed(&mut self, name: &str, work: Work<R>) -> Result<(), Failure> {
+    fn spawn_boxed(&mut self, name: &str, work: Work<R>) -> Result<()> {
         let (barrier, result_sender) = (self.barrier.clone(), self.result_sender.clone());
         let body = move || {
             let result = catch_unwind(AssertUnwindSafe(|| work(&barrier)));
@@ -134,7 +125,7 @@ impl<R: Send + 'static> ThreadGroup<R> {
 
     /// Waits for all threads. Returns the time from the first start to the last end, and the
     /// results.
-    pub(crate) fn join(self, timeout: Duration) -> Result<(Duration, Vec<R>), Failure> {
+    pub(crate) fn join(self, timeout: Duration) -> Result<(Duration, Vec<R>)> {
         let deadline = Instant::now() + timeout;
         let mut found = Vec::with_capacity(self.threads.len());
         for _ in &self.threads {

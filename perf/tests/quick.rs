@@ -18,30 +18,31 @@ const LARGER: usize = 2 * 2 * 2;
 /// bytes only.
 fn rows(scenario: &str) -> usize {
     match scenario {
-        "one-to-one" => LARGER + 2 * 17,
-        "many-to-many" | "same-thread" | "same-thread-burst" => LARGER + 2 * 15,
-        "many-to-one-4" | "many-to-one-8" => LARGER + 2 * 16,
+        "one-to-one" => LARGER + 2 * 20,
+        "many-to-many" | "same-thread" | "same-thread-burst" => LARGER + 2 * 18,
+        "many-to-one-4" | "many-to-one-8" => LARGER + 2 * 19,
         "many-to-many-random" => LARGER + 2 * 3,
         "broadcast" => LARGER + 2 * 6,
         "broadcast-by-ref" => LARGER + 2 * 3,
         "total-order" => LARGER + 2 * 10,
         "total-order-4" => LARGER + 2 * 9,
-        "keyed" | "by-turn" => 2,
+        "keyed" | "by-turn" | "log-pipeline" | "visits" => 5,
+        "busy-wakeup" => 4 * 2,
         "diamond" | "pipeline" => 2 * 2,
         "merge" => 2 * 3,
-        "ping-pong" => 2 * (LARGER + 2 * 17),
+        "ping-pong" => 2 * (LARGER + 2 * 20),
         "ping-pong-events" => 3 * 2 * 2,
-        "ping-pong-parked" => 2 * 8,
-        "idle-wakeup" => 3 * 8,
-        "latency-under-load" => 3 * 6 * 9,
+        "ping-pong-parked" => 2 * 10,
+        "idle-wakeup" => 3 * 10,
+        "latency-under-load" => 3 * 6 * 12,
         "marks" => 2 * 3,
         "publishes" => 3 * (4 + 2 * 2),
         "parked-neighbours" => 2 * (2 * 3),
         "slow-receiver" | "thousand-lanes" => 2 * (2 * 2),
-        "churn" => 2 * (2 * 3 + 2),
+        "churn" => 2 * 5 * (3 + 1),
         "busy-receiver" => 2 * 3,
-        "async-one-to-one" | "async-four-to-one" | "local-one-to-one" | "local-four-to-one" => 5,
-        "async-request-reply" | "local-request-reply" | "async-ask" | "local-ask" => 2 * 5,
+        "async-one-to-one" | "async-four-to-one" | "local-one-to-one" | "local-four-to-one" => 7,
+        "async-request-reply" | "local-request-reply" | "async-ask" | "local-ask" => 2 * 7,
         other => panic!("{other} is new"),
     }
 }
@@ -51,13 +52,14 @@ fn each_scenario_has_its_rows() {
     let output = perf(&["--quick"]);
     let tables = stdout(&output);
     assert!(output.status.success(), "{tables}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert!(tables.ends_with("Not measured: 0.\n"), "{tables}");
     assert!(tables.contains("figures mean nothing"), "{tables}");
     let list = stdout(&perf(&["list"]));
     // The lines below a name are indented.
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 36, "{list}");
+    assert_eq!(names.len(), 39, "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
@@ -123,8 +125,19 @@ fn a_wrong_argument_ends_with_status_2() {
     assert_eq!(output.status.code(), Some(2));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(stderr.contains("one-to-one") && !stderr.contains("panicked"), "{stderr}");
-    let output = perf(&["churn", "--against", "rtrb"]);
-    assert_eq!(output.status.code(), Some(2));
+    let wrong = [
+        "churn --against rtrb",
+        "--payload 9",
+        "--runs 0",
+        "--capacity 1",
+        "--against x",
+        "targets merge",
+        "ablation x",
+        "count x",
+    ];
+    for args in wrong {
+        assert_eq!(perf(&args.split(' ').collect::<Vec<_>>()).status.code(), Some(2), "{args}");
+    }
 }
 
 #[test]
@@ -134,4 +147,25 @@ fn nodes_are_compared_with_plain_connections() {
         let row = table.lines().find(|line| line.starts_with(&format!("| {name} ")));
         assert!(row.is_some_and(|row| row.matches(" × ").count() == 2), "{table}");
     }
+}
+
+#[test]
+fn the_trials_of_the_targets_measure_every_target_and_no_other_peer() {
+    let tables = stdout(&perf(&["targets", "--quick", "--runs", "1"]));
+    assert!(tables.ends_with("Not measured: 0.\n"), "{tables}");
+    assert!(tables.contains("rapidfire") && !tables.contains("flume"), "{tables}");
+}
+
+#[test]
+fn every_case_of_every_mechanism_can_be_measured() {
+    let output = perf(&["ablation", "--quick", "--runs", "1"]);
+    assert!(output.status.success() && stdout(&output).contains("| membarrier "), "{output:?}");
+}
+
+#[test]
+fn a_count_without_valgrind_says_what_to_install() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_perf"));
+    let output = command.arg("count").env("PATH", "").output().expect("perf runs");
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("install valgrind"), "{output:?}");
 }

@@ -50,12 +50,6 @@ fn read(path: PathBuf) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Fails if an element is not closed or a text is not escaped.
-fn parsed(text: &str) -> roxmltree::Document<'_> {
-    let text = text.strip_prefix("<!DOCTYPE html>\n").unwrap_or(text);
-    roxmltree::Document::parse(text).unwrap_or_else(|error| panic!("{error}\n{text}"))
-}
-
 fn all<'a>(value: &'a Value, name: &str) -> &'a [Value] {
     value[name].as_array().map_or(&[], Vec::as_slice)
 }
@@ -65,39 +59,37 @@ fn word<'a>(value: &'a Value, name: &str) -> &'a str {
 }
 
 #[test]
-fn each_trial_and_each_row_is_on_the_page() {
+fn each_row_is_in_the_data_and_in_a_picture() {
     let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
-    let page = read(report(&results, &dir).join("index.html"));
-    let page = parsed(&page);
-    let tables: Vec<_> = page
-        .descendants()
-        .filter(|node| node.has_tag_name("details"))
-        .flat_map(|node| node.descendants().filter(|node| node.has_tag_name("tr")))
-        .map(|row| row.descendants().filter_map(|node| node.text()).collect::<Vec<_>>())
-        .collect();
-    for trial in all(&results, "trials") {
-        let scenario = word(trial, "scenario");
-        let section = page.descendants().find(|node| node.attribute("id") == Some(scenario));
-        let section = section.unwrap_or_else(|| panic!("no section of {scenario}"));
-        let pictures = section.descendants().filter(|node| node.has_tag_name("figure")).count();
-        assert!(pictures >= 2, "{pictures} pictures of {scenario}");
-        let rows = section.descendants().filter(|node| node.has_tag_name("tr")).count();
-        let trials = all(&results, "trials").iter().filter(|t| t["scenario"] == scenario);
-        let due: usize = trials.map(|trial| all(trial, "results").len() + 1).sum();
-        assert_eq!(rows, due, "rows of {scenario}");
-        for row in all(trial, "results") {
-            let contender = word(row, "contender");
-            assert!(tables.iter().any(|cells| cells.contains(&contender)), "{contender}");
-        }
+    let out = report(&results, &dir);
+    let rows: usize = all(&results, "trials").iter().map(|trial| all(trial, "results").len()).sum();
+    assert_eq!(read(out.join("results.csv")).lines().count(), 1 + rows);
+    if Command::new("python3").arg("--version").output().is_ok() {
+        let pictures = fs::read_dir(out.join("pictures")).expect("pictures");
+        let drawn: String = pictures.map(|file| read(file.expect("a picture").path())).collect();
+        assert_eq!(drawn.matches("<path ").count(), rows);
     }
+}
+
+#[test]
+fn a_new_report_keeps_the_edited_section() {
+    let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
+    let file = report(&results, &dir).join("RESULTS.md");
+    let heading = "## Why targets are missed\n";
+    let edited =
+        read(file.clone()).replace(heading, &format!("{heading}\n### keyed\n\nA reason.\n"));
+    fs::write(&file, &edited).expect("the file is written");
+    report(&results, &dir);
+    assert!(edited.contains("A reason."));
+    assert_eq!(read(file), edited);
 }
 
 #[test]
 fn the_ratios_in_the_markdown_are_those_of_the_results() {
     let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
     let markdown = read(report(&results, &dir).join("RESULTS.md"));
-    let (_, markdown) =
-        markdown.split_once("## Mainspring compared with each peer").expect("the ratios");
+    let (_, markdown) = markdown.split_once("## Ratios").expect("the ratios");
+    let markdown = markdown.split(' ').filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ");
     let mut found = 0;
     for trial in all(&results, "trials") {
         let sent = if trial["batch"] == 1 { "single" } else { "in 32s" };
@@ -127,42 +119,6 @@ fn the_ratios_in_the_markdown_are_those_of_the_results() {
     // `one-to-one` has two peers, `slow-receiver` one peer in two settings, and `ping-pong` two
     // peers and two measures. Each has two forms.
     assert_eq!(found, 2 * 2 + 2 * 2 + 2 * 2 * 2, "{markdown}");
-}
-
-#[test]
-fn special_characters_are_shown_literally() {
-    let (mut results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
-    let strange = "<script>|\"&'</td>";
-    results["failure"] = strange.into();
-    results["machine"]["model"] = strange.into();
-    results["trials"][0]["about"] = strange.into();
-    results["trials"][0]["doubts"] = vec![strange].into();
-    for row in results["trials"][0]["results"].as_array_mut().expect("results") {
-        if row["contender"] == "rtrb" {
-            row["contender"] = strange.into();
-        }
-    }
-    let out = report(&results, &dir);
-    let page = read(out.join("index.html"));
-    assert!(!page.contains("<script"), "{page}");
-    let shown = parsed(&page).descendants().filter_map(|node| node.text()).collect::<String>();
-    assert!(shown.matches(strange).count() >= 5, "{shown}");
-    for picture in fs::read_dir(out.join("pictures")).expect("pictures") {
-        parsed(&read(picture.expect("a picture").path()));
-    }
-    let markdown = read(out.join("RESULTS.md"));
-    assert!(markdown.lines().any(|line| line.contains("\\<script>\\|")), "{markdown}");
-}
-
-#[test]
-fn the_page_loads_no_other_files() {
-    let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
-    let page = read(report(&results, &dir).join("index.html"));
-    for node in parsed(&page).descendants() {
-        assert!(!["script", "link", "img", "iframe"].contains(&node.tag_name().name()), "{node:?}");
-        let links = node.attributes().filter(|it| ["src", "href"].contains(&it.name()));
-        links.for_each(|link| assert!(link.value().starts_with('#'), "{link:?}"));
-    }
 }
 
 #[test]
@@ -206,6 +162,6 @@ fn an_interrupt_leaves_a_report_of_the_finished_trials() {
     let results: Value = serde_json::from_str(&read(out.join("results.json"))).expect("JSON");
     assert!(word(&results, "failure").contains("interrupted"), "{results}");
     assert!(!all(&results, "trials").is_empty(), "{results}");
-    let page = read(out.join("index.html"));
-    assert!(page.contains("Incomplete: ") && page.contains("id=\"one-to-one\""), "{page}");
+    let page = read(out.join("RESULTS.md"));
+    assert!(page.contains("**Incomplete**") && page.contains("| one-to-one, single"), "{page}");
 }

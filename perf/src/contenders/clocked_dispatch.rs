@@ -12,14 +12,15 @@ use clocked_dispatch::{ClockedBroadcaster, ClockedReceiver, ClockedSender, Dispa
 use parking_lot::Mutex;
 
 use super::{
-    ChannelKind, Closed, Contender, GROUP_SIZE, NewGroup, NewOrder, NewReceiver, Order,
-    OrderedReceiver, Receiver, Sender, Shape, unsupported,
+    Addressed, Broadcast, Closed, FanIn, GROUP_SIZE, Group, Order, Ordered, OrderedReceiver, Pair,
+    Receiver, SENDERS, Sender,
 };
-use crate::failure::Failure;
+use crate::failure::{Failure, Result};
 use crate::message::Message;
+use crate::scenario::Load;
 
+#[derive(Default)]
 pub(crate) struct ClockedDispatch {
-    capacity: usize,
     /// The dispatcher, which has the message type of the first channel.
     dispatcher: Mutex<Option<Box<dyn Any + Send>>>,
     /// The number of names so far. Each channel end needs a unique name.
@@ -31,65 +32,55 @@ impl ClockedDispatch {
         // Relaxed: each name is used once, and their order does not matter.
         self.named.fetch_add(1, Relaxed).to_string()
     }
+}
 
-    /// Opens a channel of the only dispatcher.
-    fn channel<T: Message>(&self) -> Result<(ClockedSender<T>, ClockedReceiver<T>), Failure> {
+impl FanIn for ClockedDispatch {
+    type Address<T: Message> = ClockedSender<T>;
+    type Sender<T: Message> = ClockedSender<T>;
+    type Receiver<T: Message> = ClockedReceiver<T>;
+
+    fn receiver<T: Message>(&self, load: &Load) -> Result<Addressed<Self, T>> {
         let mut dispatcher = self.dispatcher.lock();
         let dispatcher = dispatcher
-            .get_or_insert_with(|| Box::new(clocked_dispatch::new::<T>(self.capacity)))
+            .get_or_insert_with(|| Box::new(clocked_dispatch::new::<T>(load.capacity)))
             .downcast_ref::<Dispatcher<T>>()
             .ok_or_else(|| Failure::SetUp("a dispatcher has one message type".into()))?;
         Ok(dispatcher.new(self.name(), self.name()))
     }
-}
 
-impl Contender for ClockedDispatch {
-    type Address<T: Message> = ClockedSender<T>;
-    type Sender<T: Message> = ClockedSender<T>;
-    type Router<T: Message> = Vec<ClockedSender<T>>;
-    type Receiver<T: Message> = ClockedReceiver<T>;
-
-    fn open(capacity: usize) -> Result<Self, Failure> {
-        Ok(Self { capacity, dispatcher: Mutex::new(None), named: AtomicUsize::new(0) })
-    }
-
-    fn receiver<T: Message>(&self, _kind: ChannelKind) -> NewReceiver<Self, T> {
-        self.channel()
-    }
-
-    fn sender<T: Message>(&self, to: &ClockedSender<T>) -> Result<ClockedSender<T>, Failure> {
+    fn sender<T: Message>(&self, to: &ClockedSender<T>) -> Result<ClockedSender<T>> {
         Ok(to.clone(self.name()))
     }
+}
 
-    fn router<T: Message>(
-        &self,
-        to: &[ClockedSender<T>],
-    ) -> Result<Vec<ClockedSender<T>>, Failure> {
-        to.iter().map(|to| self.sender(to)).collect()
+impl Pair for ClockedDispatch {
+    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
+        self.receiver::<T>(load)
     }
+}
 
-    fn broadcast<T: Message>(&self, shape: Shape) -> NewGroup<impl Sender<T>, impl Receiver<T>> {
-        let Shape::Star = shape else { return Err(unsupported()) };
-        let (first, receiver) = self.channel::<T>()?;
+impl Broadcast for ClockedDispatch {
+    fn broadcast<T: Message>(&self, load: &Load) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let (first, receiver) = self.receiver::<T>(load)?;
         // This comes first, because the other senders close their channels when they go.
         let sender = first.into_broadcaster();
         let mut receivers = vec![receiver];
         for _ in 1..GROUP_SIZE {
-            receivers.push(self.channel::<T>()?.1);
+            receivers.push(self.receiver::<T>(load)?.1);
         }
         Ok((sender, receivers))
     }
+}
 
+impl Order for ClockedDispatch {
     fn order<T: Message>(
         &self,
-        senders: usize,
+        load: &Load,
         receivers: usize,
-    ) -> NewOrder<impl Sender<T>, impl OrderedReceiver<T>> {
-        let channels =
-            (0..receivers).map(|_| self.channel::<T>()).collect::<Result<Vec<_>, _>>()?;
-        let (to, receivers): (Vec<_>, Vec<_>) = channels.into_iter().unzip();
-        let senders = (0..senders).map(|nth| self.sender(&to[nth % to.len()]));
-        Ok(Order { senders: senders.collect::<Result<Vec<_>, _>>()?, receivers })
+    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
+        let channels = (0..receivers).map(|_| self.receiver::<T>(load));
+        let (to, ends): (Vec<_>, Vec<_>) = channels.collect::<Result<_>>()?;
+        Ok(((0..SENDERS).map(|nth| to[nth % receivers].clone(self.name())).collect(), ends))
     }
 }
 
@@ -99,24 +90,12 @@ impl<T: Message> Sender<T> for ClockedSender<T> {
         Self::send(self, value);
         Ok(())
     }
-
-    #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        values.for_each(|value| Self::send(self, value));
-        Ok(())
-    }
 }
 
 impl<T: Message> Sender<T> for ClockedBroadcaster<T> {
     #[inline]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         self.broadcast(value);
-        Ok(())
-    }
-
-    #[inline]
-    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        values.for_each(|value| self.broadcast(value));
         Ok(())
     }
 }
@@ -137,7 +116,7 @@ impl<T: Message> OrderedReceiver<T> for ClockedReceiver<T> {
         take(seq, value);
         let mut taken = 1;
         while taken < max
-            && let Ok((Some(value), seq)) = self.try_recv()
+            && let Ok((Some(value), seq)) = Self::try_recv(self)
         {
             take(seq as u64, value);
             taken += 1;

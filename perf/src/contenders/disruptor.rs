@@ -1,5 +1,5 @@
 //! disruptor: one ring whose slots are claimed, written and published. One sender gets its cheaper
-//! single-producer form. `disruptor/order.rs` uses the positions in the ring as a total order.
+//! single-producer form.
 //!
 //! The receivers poll in threads of the scenario, which has to know when a receiver has everything.
 //! One poll finds all published messages. For single receives, up to 64 messages are copied out of
@@ -10,10 +10,7 @@
 //! more threads than cores. This contender uses `try_publish` and polls, with the waiting of
 //! [`waiting`].
 
-mod order;
-
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use disruptor::{
     BusySpinWithSpinLoopHint, EventGuard, EventPoller, MultiConsumerBarrier, MultiProducer,
@@ -22,26 +19,20 @@ use disruptor::{
 };
 
 use super::{
-    ChannelKind, Closed, Contender, GROUP_SIZE, NewGroup, NewOrder, NewReceiver, OrderedReceiver,
-    Receiver, Sender, Shape, waiting,
+    Addressed, Broadcast, Closed, FanIn, GROUP_SIZE, Group, Order, Ordered, OrderedReceiver, Pair,
+    Receiver, SENDERS, Sender, Shape, Stages, waiting,
 };
-use crate::failure::Failure;
-use crate::message::Message;
+use crate::failure::Result;
+use crate::message::{Message, sender_of};
+use crate::scenario::Load;
 
 /// Messages copied out of one poll for single receives, at most.
 const POLLED: u64 = 64;
-/// The smallest ring that supports several senders.
-const CAPACITY_MIN: usize = 64;
+/// The strategy of the crate's own consumer threads, which are not used here.
+const WAIT: BusySpinWithSpinLoopHint = BusySpinWithSpinLoopHint;
 
-pub(crate) struct Disruptor {
-    capacity: usize,
-}
-
-/// A producer that can be cloned, or the only one, until a sender takes it.
-pub(crate) enum ProducerAddress<T> {
-    Multi(MultiProducer<T, SingleConsumerBarrier>),
-    Single(Arc<Mutex<Option<SingleProducer<T, SingleConsumerBarrier>>>>),
-}
+#[derive(Default)]
+pub(crate) struct Disruptor;
 
 pub(crate) enum Publisher<T> {
     Multi(MultiProducer<T, SingleConsumerBarrier>),
@@ -63,94 +54,65 @@ pub(crate) struct Subscriber<T> {
     polled: VecDeque<T>,
 }
 
-impl Contender for Disruptor {
-    type Address<T: Message> = ProducerAddress<T>;
+impl Pair for Disruptor {
+    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
+        let builder = build_single_producer(load.capacity.next_power_of_two(), || T::of(0), WAIT);
+        let (poller, builder) = builder.new_event_poller();
+        Ok((Publisher::Single(builder.build()), Subscriber::new(Poller::Single(poller))))
+    }
+}
+
+impl FanIn for Disruptor {
+    type Address<T: Message> = MultiProducer<T, SingleConsumerBarrier>;
     type Sender<T: Message> = Publisher<T>;
-    type Router<T: Message> = Vec<Publisher<T>>;
     type Receiver<T: Message> = Subscriber<T>;
 
-    fn open(capacity: usize) -> Result<Self, Failure> {
-        Ok(Self { capacity: capacity.next_power_of_two() })
+    fn receiver<T: Message>(&self, load: &Load) -> Result<Addressed<Self, T>> {
+        let builder = build_multi_producer(load.capacity.next_power_of_two(), || T::of(0), WAIT);
+        let (poller, builder) = builder.new_event_poller();
+        Ok((builder.build(), Subscriber::new(Poller::Multi(poller))))
     }
 
-    fn receiver<T: Message>(&self, kind: ChannelKind) -> NewReceiver<Self, T> {
-        let capacity = match kind {
-            ChannelKind::ManySenders | ChannelKind::OneSender => self.capacity,
-            ChannelKind::Small(capacity) => capacity.next_power_of_two(),
-        };
-        // The strategy of the crate's own consumer threads, which are not used here.
-        let wait = BusySpinWithSpinLoopHint;
-        let (address, poller) = match kind {
-            ChannelKind::OneSender => {
-                let builder = build_single_producer(capacity, || T::of(0), wait);
-                let (poller, builder) = builder.new_event_poller();
-                let producer = Arc::new(Mutex::new(Some(builder.build())));
-                (ProducerAddress::Single(producer), Poller::Single(poller))
-            }
-            ChannelKind::ManySenders | ChannelKind::Small(_) => {
-                let capacity = capacity.max(CAPACITY_MIN);
-                let builder = build_multi_producer(capacity, || T::of(0), wait);
-                let (poller, builder) = builder.new_event_poller();
-                (ProducerAddress::Multi(builder.build()), Poller::Multi(poller))
-            }
-        };
-        Ok((address, Subscriber::new(poller)))
+    fn sender<T: Message>(&self, to: &Self::Address<T>) -> Result<Publisher<T>> {
+        Ok(Publisher::Multi(to.clone()))
     }
+}
 
-    fn sender<T: Message>(&self, to: &ProducerAddress<T>) -> Result<Publisher<T>, Failure> {
-        match to {
-            ProducerAddress::Multi(producer) => Ok(Publisher::Multi(producer.clone())),
-            ProducerAddress::Single(producer) => {
-                let producer = producer.lock().unwrap_or_else(PoisonError::into_inner).take();
-                let refused = || Failure::SetUp("this ring has only one sender".into());
-                producer.map(Publisher::Single).ok_or_else(refused)
-            }
-        }
-    }
-
-    fn router<T: Message>(&self, to: &[ProducerAddress<T>]) -> Result<Vec<Publisher<T>>, Failure> {
-        to.iter().map(|address| self.sender(address)).collect()
-    }
-
-    fn broadcast<T: Message>(&self, shape: Shape) -> NewGroup<impl Sender<T>, impl Receiver<T>> {
-        let builder = build_single_producer(self.capacity, || T::of(0), BusySpinWithSpinLoopHint);
-        // The builder changes its type with each of the first two pollers of a stage.
+impl Broadcast for Disruptor {
+    fn broadcast<T: Message>(&self, load: &Load) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let builder = build_single_producer(load.capacity.next_power_of_two(), || T::of(0), WAIT);
+        // The builder changes its type with its pollers.
         let (first, builder) = builder.new_event_poller();
-        let (sender, pollers) = match shape {
-            Shape::Star => {
-                let (second, mut builder) = builder.new_event_poller();
-                let mut pollers = vec![Poller::Single(first), Poller::Single(second)];
-                while pollers.len() < GROUP_SIZE {
-                    let (next, with_it) = builder.new_event_poller();
-                    pollers.push(Poller::Single(next));
-                    builder = with_it;
-                }
-                (Publisher::ToAll(builder.build()), pollers)
-            }
+        let (second, builder) = builder.new_event_poller();
+        let (third, builder) = builder.new_event_poller();
+        let (fourth, builder) = builder.new_event_poller();
+        let pollers: [_; GROUP_SIZE] = [first, second, third, fourth].map(Poller::Single);
+        Ok((Publisher::ToAll(builder.build()), Vec::from(pollers.map(Subscriber::new))))
+    }
+}
+
+impl Stages for Disruptor {
+    fn stages<T: Message>(
+        &self,
+        load: &Load,
+        shape: Shape,
+    ) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let builder = build_single_producer(load.capacity.next_power_of_two(), || T::of(0), WAIT);
+        let (first, builder) = builder.new_event_poller();
+        let (producer, second, third) = match shape {
             Shape::Diamond => {
                 let (second, builder) = builder.new_event_poller();
-                let (last, builder) = builder.and_then().new_event_poller();
-                let both = [first, second].map(Poller::Single);
-                let pollers = both.into_iter().chain([Poller::AfterAll(last)]).collect();
-                (Publisher::Single(builder.build()), pollers)
+                let (third, builder) = builder.and_then().new_event_poller();
+                (builder.build(), Poller::Single(second), Poller::AfterAll(third))
             }
             Shape::Pipeline => {
                 let (second, builder) = builder.and_then().new_event_poller();
                 let (third, builder) = builder.and_then().new_event_poller();
-                let after = [second, third].map(Poller::AfterOne);
-                let pollers = [Poller::Single(first)].into_iter().chain(after).collect();
-                (Publisher::Single(builder.build()), pollers)
+                (builder.build(), Poller::AfterOne(second), Poller::AfterOne(third))
             }
         };
-        Ok((sender, pollers.into_iter().map(Subscriber::new).collect()))
-    }
-
-    fn order<T: Message>(
-        &self,
-        senders: usize,
-        receivers: usize,
-    ) -> NewOrder<impl Sender<T>, impl OrderedReceiver<T>> {
-        order::open(self.capacity.max(CAPACITY_MIN), senders, receivers)
+        let stages = [Poller::Single(first), second, third].map(Subscriber::new);
+        Ok((Publisher::Single(producer), Vec::from(stages)))
     }
 }
 
@@ -257,32 +219,103 @@ fn read<T: Message, B>(
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// A total order on one ring: the position of a message in the ring is its sequence number.
+///
+/// All receivers read the whole ring, count the positions, and skip the messages of others. So one
+/// slow receiver blocks every sender.
+impl Order for Disruptor {
+    fn order<T: Message>(
+        &self,
+        load: &Load,
+        receivers: usize,
+    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
+        let builder = build_multi_producer(load.capacity.next_power_of_two(), || T::of(0), WAIT);
+        let (first, builder) = builder.new_event_poller();
+        let mut pollers = vec![Poller::Multi(first)];
+        let publishers = if receivers == 1 {
+            let producer = builder.build();
+            (0..SENDERS).map(|_| Publisher::Multi(producer.clone())).collect::<Vec<_>>()
+        } else {
+            let (second, mut builder) = builder.new_event_poller();
+            pollers.push(Poller::Multi(second));
+            while pollers.len() < receivers {
+                let (next, with_it) = builder.new_event_poller();
+                pollers.push(Poller::Multi(next));
+                builder = with_it;
+            }
+            let producer = builder.build();
+            (0..SENDERS).map(|_| Publisher::ManyToAll(producer.clone())).collect()
+        };
+        let of = |(index, poller)| RingReader {
+            poller,
+            share: RingShare { index, receivers },
+            last: 0,
+            polled: VecDeque::with_capacity(POLLED as usize),
+        };
+        Ok((publishers, pollers.into_iter().enumerate().map(of).collect()))
+    }
+}
 
-    #[test]
-    fn everything_is_received_before_the_end() {
-        for kind in [ChannelKind::OneSender, ChannelKind::ManySenders] {
-            let ring = Disruptor::open(64).unwrap();
-            let (address, mut receiver) = ring.receiver::<u64>(kind).unwrap();
-            let mut sender = ring.sender(&address).unwrap();
-            drop(address);
-            sender.send_batch(1..3).unwrap();
-            assert_eq!(receiver.recv().unwrap(), 1);
-            sender.send_batch(3..6).unwrap();
-            drop(sender);
-            let mut received = Vec::new();
-            while receiver.recv_batch(2, |value| received.push(value)).is_ok() {}
-            assert_eq!(received, [2, 3, 4, 5], "{kind:?}");
+/// The messages that belong to a receiver.
+#[derive(Clone, Copy)]
+struct RingShare {
+    index: usize,
+    receivers: usize,
+}
+
+impl RingShare {
+    #[inline]
+    fn contains(self, value: &impl Message) -> bool {
+        self.receivers == 1 || sender_of(value.key()) % self.receivers == self.index
+    }
+}
+
+struct RingReader<T> {
+    poller: Poller<T>,
+    share: RingShare,
+    /// The position that was read last.
+    last: u64,
+    /// Messages that were polled but not yet received.
+    polled: VecDeque<(u64, T)>,
+}
+
+impl<T: Message> RingReader<T> {
+    /// Polls once. Returns the number of messages for this receiver.
+    #[inline]
+    fn poll(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
+        let (share, mut received) = (self.share, 0);
+        let last = &mut self.last;
+        self.poller.poll(max as u64, |value| {
+            *last += 1;
+            if share.contains(value) {
+                received += 1;
+                take(*last, *value);
+            }
+        })?;
+        Ok(received)
+    }
+}
+
+impl<T: Message> OrderedReceiver<T> for RingReader<T> {
+    #[inline]
+    fn recv(&mut self) -> Result<(u64, T), Closed> {
+        while self.polled.is_empty() {
+            let mut polled = std::mem::take(&mut self.polled);
+            let done = self.poll(POLLED as usize, |seq, value| polled.push_back((seq, value)));
+            self.polled = polled;
+            done?;
         }
+        self.polled.pop_front().ok_or(Closed)
     }
 
-    #[test]
-    fn the_single_producer_ring_has_one_sender() {
-        let ring = Disruptor::open(64).unwrap();
-        let (address, _receiver) = ring.receiver::<u64>(ChannelKind::OneSender).unwrap();
-        assert!(ring.sender(&address).is_ok());
-        assert!(ring.sender(&address).is_err());
+    #[inline]
+    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
+        let left = self.polled.len().min(max);
+        self.polled.drain(..left).for_each(|(seq, value)| take(seq, value));
+        let mut taken = left;
+        while taken == 0 {
+            taken = self.poll(max, &mut take)?;
+        }
+        Ok(taken)
     }
 }

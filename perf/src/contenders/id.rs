@@ -1,160 +1,105 @@
-//! The names of all contenders, their descriptions, and the lists of contenders that scenarios
-//! share.
-//!
-//! Channels that put a waiting thread to sleep at once take part twice: as they are, and with
-//! `-spin`, where the thread polls for a while first. Polling is many times faster if the answer
-//! comes soon, and slower if all cores are busy. Scenarios that measure the wake-up of sleeping
-//! threads have only the plain form, because polling does not help there.
+//! All contenders: their types, names, packages and descriptions.
 
 use mainspring::Idle;
 
-/// A contender, by name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum ContenderId {
-    Mainspring,
-    /// Mainspring with a dispatcher thread that parks when idle.
-    Thread,
-    /// Mainspring with a dispatcher thread that yields when idle.
-    Yield,
-    Crossbeam,
-    /// Several channels of crossbeam-channel, received with `select!`.
-    Select,
-    Rtrb,
-    Disruptor,
-    Bus,
-    /// tokio's broadcast channel, used from threads.
-    TokioBroadcast,
-    /// tokio's channel with many senders.
-    TokioMpsc,
-    TokioMpscSpin,
-    Flume,
-    FlumeSpin,
-    Kanal,
-    KanalSpin,
-    /// The channel of the standard library.
-    Std,
-    StdSpin,
-    Thingbuf,
-    ThingbufSpin,
-    ClockedDispatch,
-    AsyncChannel,
-    MutexCrossbeam,
-    MutexRtrb,
-    SequencerCrossbeam,
-    SequencerRtrb,
-    ReceiverSequencer,
-    TokioWatch,
-    ArcSwap,
+macro_rules! contenders {
+    ($($id:ident: $adapter:ty = $name:literal in $package:literal, $about:literal;)*) => {
+        /// A contender, by name.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum ContenderId { $($id),* }
+
+        /// The adapter of each [`ContenderId`]. Contenders with one adapter share their machine code.
+        pub(crate) mod types {
+            use crate::contenders::*;
+            $(pub(crate) type $id = $adapter;)*
+        }
+
+        impl ContenderId {
+            pub(crate) const ALL: &[Self] = &[$(Self::$id),*];
+
+            /// The name on the command line and in reports.
+            pub(crate) fn name(self) -> &'static str { [$($name),*][self as usize] }
+            /// The package whose version a report shows.
+            pub(crate) fn package(self) -> &'static str { [$($package),*][self as usize] }
+            pub(crate) fn about(self) -> &'static str { [$($about),*][self as usize] }
+        }
+    };
+}
+
+contenders! {
+    Mainspring: mainspring::Mainspring = "mainspring" in "mainspring",
+        "mainspring; a waiting thread runs the dispatcher (Drive::Callers)";
+    Thread: mainspring::Mainspring = "mainspring-thread" in "mainspring",
+        "mainspring with a dispatcher thread that parks when idle (Drive::Thread, Idle::Park)";
+    Yield: mainspring::Mainspring = "mainspring-yield" in "mainspring",
+        "mainspring with a dispatcher thread that yields when idle (Drive::Thread, Idle::Yield)";
+    Crossbeam: channels::Crossbeam = "crossbeam-channel" in "crossbeam-channel",
+        "crossbeam_channel::bounded, one channel for each receiver";
+    Select: select::Select = "crossbeam-select" in "crossbeam-channel",
+        "four channels of crossbeam_channel, received with select!";
+    Rtrb: rtrb::Rtrb = "rtrb" in "rtrb",
+        "a plain ring with one sender and one receiver; waiting threads spin, then yield";
+    Disruptor: disruptor::Disruptor = "disruptor" in "disruptor",
+        "one ring that all receivers read by polling";
+    Bus: broadcasts::Bus = "bus" in "bus",
+        "a broadcast ring with one sender";
+    TokioBroadcast: broadcasts::TokioBroadcast = "tokio" in "tokio",
+        "tokio::sync::broadcast, used from threads";
+    TokioMpsc: channels::TokioMpsc = "tokio-mpsc" in "tokio",
+        "tokio::sync::mpsc::channel (bounded), used from tasks, or from threads (blocking_recv)";
+    TokioMpscSpin: channels::TokioMpsc = "tokio-mpsc-spin" in "tokio",
+        "tokio-mpsc from threads; waiting threads spin and yield before they sleep";
+    Flume: channels::Flume = "flume" in "flume",
+        "flume::bounded, used from tasks (recv_async), or from threads (recv)";
+    FlumeSpin: channels::Flume = "flume-spin" in "flume",
+        "flume from threads; waiting threads spin and yield before they sleep";
+    Kanal: channels::Kanal = "kanal" in "kanal",
+        "kanal::bounded, which spins briefly before it sleeps";
+    KanalSpin: channels::Kanal = "kanal-spin" in "kanal",
+        "kanal; waiting threads spin and yield before they call its blocking operations";
+    Std: channels::Std = "std-mpsc" in "std",
+        "std::sync::mpsc::sync_channel";
+    StdSpin: channels::Std = "std-mpsc-spin" in "std",
+        "std-mpsc; waiting threads spin and yield before they sleep";
+    Thingbuf: channels::Thingbuf = "thingbuf" in "thingbuf",
+        "thingbuf::mpsc::blocking";
+    ThingbufSpin: channels::Thingbuf = "thingbuf-spin" in "thingbuf",
+        "thingbuf; waiting threads spin and yield before they sleep";
+    ClockedDispatch: clocked_dispatch::ClockedDispatch = "clocked-dispatch" in "clocked-dispatch",
+        "one dispatcher thread and one order for all channels; runs have a hundredth of the messages";
+    AsyncChannel: tasks::AsyncChannel = "async-channel" in "async-channel",
+        "async_channel::bounded, used from tasks";
+    MutexCrossbeam: sequencers::MutexSequencer<Crossbeam> = "mutex-crossbeam" in "crossbeam-channel",
+        "a parking_lot mutex, in which a sender takes a number and sends with crossbeam";
+    MutexRtrb: sequencers::MutexSequencer<Rtrb> = "mutex-rtrb" in "rtrb",
+        "a parking_lot mutex, in which a sender takes a number and sends over a ring";
+    SequencerCrossbeam: sequencers::ThreadSequencer = "sequencer-crossbeam" in "crossbeam-channel",
+        "a thread that numbers all messages, with crossbeam channels to and from it";
+    SequencerRtrb: sequencers::RingSequencer = "sequencer-rtrb" in "rtrb",
+        "a thread that numbers all messages, with a ring from each sender and to each receiver";
+    ReceiverSequencer: sequencers::ReceiverSequencer = "numbered-by-receiver" in "rtrb",
+        "a ring from each sender; the only receiver polls them and numbers the messages";
+    TokioWatch: states::TokioWatch = "tokio-watch" in "tokio",
+        "tokio::sync::watch, used from threads";
+    ArcSwap: states::ArcSwap = "arc-swap" in "arc-swap",
+        "arc_swap::ArcSwap; readers poll, spin, then yield";
+    Crossfire: channels::Crossfire = "crossfire" in "crossfire",
+        "crossfire::spsc for one sender, otherwise mpsc (bounded), used from tasks or from threads";
+    CrossfireSpin: channels::Crossfire = "crossfire-spin" in "crossfire",
+        "crossfire; waiting threads spin and yield before they call its blocking operations";
+    Rapidfire: channels::Rapidfire = "rapidfire" in "rapidfire",
+        "rapidfire::mpsc::bounded, with recv_many; waiting threads spin and yield before they sleep";
 }
 
 impl ContenderId {
-    /// All contenders, mainspring first.
-    pub(crate) const ALL: [Self; 28] = [
-        Self::Mainspring,
-        Self::Thread,
-        Self::Yield,
-        Self::Crossbeam,
-        Self::Select,
-        Self::Rtrb,
-        Self::Disruptor,
-        Self::Bus,
-        Self::TokioBroadcast,
-        Self::TokioMpsc,
-        Self::TokioMpscSpin,
-        Self::Flume,
-        Self::FlumeSpin,
-        Self::Kanal,
-        Self::KanalSpin,
-        Self::Std,
-        Self::StdSpin,
-        Self::Thingbuf,
-        Self::ThingbufSpin,
-        Self::ClockedDispatch,
-        Self::AsyncChannel,
-        Self::MutexCrossbeam,
-        Self::MutexRtrb,
-        Self::SequencerCrossbeam,
-        Self::SequencerRtrb,
-        Self::ReceiverSequencer,
-        Self::TokioWatch,
-        Self::ArcSwap,
-    ];
-    /// Contenders with a channel for one sender and one receiver.
-    pub(crate) const PAIRS: [Self; 15] = [
-        Self::Mainspring,
-        Self::Crossbeam,
-        Self::Rtrb,
-        Self::Disruptor,
-        Self::Kanal,
-        Self::KanalSpin,
-        Self::Flume,
-        Self::FlumeSpin,
-        Self::Std,
-        Self::StdSpin,
-        Self::Thingbuf,
-        Self::ThingbufSpin,
-        Self::TokioMpsc,
-        Self::TokioMpscSpin,
-        Self::ClockedDispatch,
-    ];
-    /// Contenders with a channel for one sender and one receiver, with all drives of mainspring.
-    pub(crate) const DRIVEN_PAIRS: [Self; 17] = [
-        Self::Mainspring,
-        Self::Thread,
-        Self::Yield,
-        Self::Crossbeam,
-        Self::Rtrb,
-        Self::Disruptor,
-        Self::Kanal,
-        Self::KanalSpin,
-        Self::Flume,
-        Self::FlumeSpin,
-        Self::Std,
-        Self::StdSpin,
-        Self::Thingbuf,
-        Self::ThingbufSpin,
-        Self::TokioMpsc,
-        Self::TokioMpscSpin,
-        Self::ClockedDispatch,
-    ];
-    /// Contenders with a channel for many senders and one receiver.
-    pub(crate) const MANY_TO_ONE: [Self; 16] = [
-        Self::Mainspring,
-        Self::Thread,
-        Self::Yield,
-        Self::Crossbeam,
-        Self::Disruptor,
-        Self::Kanal,
-        Self::KanalSpin,
-        Self::Flume,
-        Self::FlumeSpin,
-        Self::Std,
-        Self::StdSpin,
-        Self::Thingbuf,
-        Self::ThingbufSpin,
-        Self::TokioMpsc,
-        Self::TokioMpscSpin,
-        Self::ClockedDispatch,
-    ];
-    /// Contenders whose receivers sleep while there are no messages.
-    pub(crate) const SLEEPERS: [Self; 8] = [
-        Self::Mainspring,
-        Self::Crossbeam,
-        Self::Kanal,
-        Self::Flume,
-        Self::Std,
-        Self::Thingbuf,
-        Self::TokioMpsc,
-        Self::ClockedDispatch,
-    ];
-    /// Contenders with a channel for tasks.
-    pub(crate) const TASKS: [Self; 5] =
-        [Self::Mainspring, Self::Thread, Self::TokioMpsc, Self::Flume, Self::AsyncChannel];
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let name = if name == "crossbeam" { Self::Crossbeam.name() } else { name };
+        Self::ALL.iter().copied().find(|id| id.name() == name)
+    }
 
-    /// The contenders that mainspring can be compared with, which include its other drives.
-    pub(crate) fn peers() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(|id| *id != Self::Mainspring)
+    /// Whether this is mainspring, in any drive.
+    pub(crate) fn is_mainspring(self) -> bool {
+        self.package() == Self::Mainspring.package()
     }
 
     /// What mainspring's dispatcher thread does when idle. `None` for `Drive::Callers` and for
@@ -167,173 +112,18 @@ impl ContenderId {
         }
     }
 
-    /// The contender with the same channel that polls before it sleeps.
-    #[cfg(test)]
-    fn spinning(self) -> Option<Self> {
-        match self {
-            Self::TokioMpsc => Some(Self::TokioMpscSpin),
-            Self::Flume => Some(Self::FlumeSpin),
-            Self::Kanal => Some(Self::KanalSpin),
-            Self::Std => Some(Self::StdSpin),
-            Self::Thingbuf => Some(Self::ThingbufSpin),
-            _ => None,
-        }
+    /// Whether a waiting thread polls for a while before it calls the channel's blocking operation.
+    pub(crate) fn spins(self) -> bool {
+        self == Self::Rapidfire || self.name().ends_with("-spin")
     }
 
-    /// Divides the number of messages of a run between threads. It keeps the runs of the slowest
-    /// contenders short.
-    pub(crate) fn divisor(self) -> u64 {
-        match self {
+    /// The messages of a run between threads. The slowest contenders get fewer, down to 200.
+    pub(crate) fn shorten(self, messages: u64) -> u64 {
+        let divisor = match self {
             Self::ClockedDispatch => 100,
             Self::Flume | Self::Std | Self::Thingbuf | Self::TokioMpsc => 4,
             _ => 1,
-        }
-    }
-
-    /// The name on the command line and in reports: the package, or a name that tells two
-    /// contenders of one package apart.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Mainspring => "mainspring",
-            Self::Thread => "mainspring-thread",
-            Self::Yield => "mainspring-yield",
-            Self::Crossbeam => "crossbeam-channel",
-            Self::Select => "crossbeam-select",
-            Self::Rtrb => "rtrb",
-            Self::Disruptor => "disruptor",
-            Self::Bus => "bus",
-            Self::TokioBroadcast => "tokio",
-            Self::TokioMpsc => "tokio-mpsc",
-            Self::TokioMpscSpin => "tokio-mpsc-spin",
-            Self::Flume => "flume",
-            Self::FlumeSpin => "flume-spin",
-            Self::Kanal => "kanal",
-            Self::KanalSpin => "kanal-spin",
-            Self::Std => "std-mpsc",
-            Self::StdSpin => "std-mpsc-spin",
-            Self::Thingbuf => "thingbuf",
-            Self::ThingbufSpin => "thingbuf-spin",
-            Self::ClockedDispatch => "clocked-dispatch",
-            Self::AsyncChannel => "async-channel",
-            Self::MutexCrossbeam => "mutex-crossbeam",
-            Self::MutexRtrb => "mutex-rtrb",
-            Self::SequencerCrossbeam => "sequencer-crossbeam",
-            Self::SequencerRtrb => "sequencer-rtrb",
-            Self::ReceiverSequencer => "numbered-by-receiver",
-            Self::TokioWatch => "tokio-watch",
-            Self::ArcSwap => "arc-swap",
-        }
-    }
-
-    /// The description in `cargo perf list` and in reports.
-    pub(crate) fn about(self) -> &'static str {
-        match self {
-            Self::Mainspring => "mainspring; a waiting thread runs the dispatcher (Drive::Callers)",
-            Self::Thread => {
-                "mainspring with a dispatcher thread that parks when idle (Drive::Thread, Idle::Park)"
-            }
-            Self::Yield => {
-                "mainspring with a dispatcher thread that yields when idle (Drive::Thread, Idle::Yield)"
-            }
-            Self::Crossbeam => "crossbeam_channel::bounded, one channel for each receiver",
-            Self::Select => "four channels of crossbeam_channel, received with select!",
-            Self::Rtrb => {
-                "a plain ring with one sender and one receiver; waiting threads spin, then yield"
-            }
-            Self::Disruptor => "one ring that all receivers read by polling",
-            Self::Bus => "a broadcast ring with one sender",
-            Self::TokioBroadcast => "tokio::sync::broadcast, used from threads",
-            Self::TokioMpsc => {
-                "tokio::sync::mpsc::channel (bounded), used from tasks, or from threads (blocking_recv)"
-            }
-            Self::TokioMpscSpin => {
-                "tokio-mpsc from threads; waiting threads spin and yield before they sleep"
-            }
-            Self::Flume => "flume::bounded, used from tasks (recv_async), or from threads (recv)",
-            Self::FlumeSpin => {
-                "flume from threads; waiting threads spin and yield before they sleep"
-            }
-            Self::Kanal => "kanal::bounded, which spins briefly before it sleeps",
-            Self::KanalSpin => {
-                "kanal; waiting threads spin and yield before they call its blocking operations"
-            }
-            Self::Std => "std::sync::mpsc::sync_channel",
-            Self::StdSpin => "std-mpsc; waiting threads spin and yield before they sleep",
-            Self::Thingbuf => "thingbuf::mpsc::blocking",
-            Self::ThingbufSpin => "thingbuf; waiting threads spin and yield before they sleep",
-            Self::ClockedDispatch => {
-                "one dispatcher thread and one order for all channels; runs have a hundredth of the messages"
-            }
-            Self::AsyncChannel => "async_channel::bounded, used from tasks",
-            Self::MutexCrossbeam => {
-                "a parking_lot mutex, in which a sender takes a number and sends with crossbeam"
-            }
-            Self::MutexRtrb => {
-                "a parking_lot mutex, in which a sender takes a number and sends over a ring"
-            }
-            Self::SequencerCrossbeam => {
-                "a thread that numbers all messages, with crossbeam channels to and from it"
-            }
-            Self::SequencerRtrb => {
-                "a thread that numbers all messages, with a ring from each sender and to each receiver"
-            }
-            Self::ReceiverSequencer => {
-                "a ring from each sender; the only receiver polls them and numbers the messages"
-            }
-            Self::TokioWatch => "tokio::sync::watch, used from threads",
-            Self::ArcSwap => "arc_swap::ArcSwap; readers poll, spin, then yield",
-        }
-    }
-
-    /// The package whose version the report shows.
-    pub(crate) fn package(self) -> &'static str {
-        match self {
-            Self::Thread | Self::Yield => Self::Mainspring.name(),
-            Self::Select | Self::MutexCrossbeam | Self::SequencerCrossbeam => {
-                Self::Crossbeam.name()
-            }
-            Self::MutexRtrb | Self::SequencerRtrb | Self::ReceiverSequencer => Self::Rtrb.name(),
-            Self::TokioMpsc | Self::TokioMpscSpin | Self::TokioWatch => Self::TokioBroadcast.name(),
-            Self::FlumeSpin => Self::Flume.name(),
-            Self::KanalSpin => Self::Kanal.name(),
-            Self::StdSpin => Self::Std.name(),
-            Self::ThingbufSpin => Self::Thingbuf.name(),
-            other => other.name(),
-        }
-    }
-
-    /// A shorter name for narrow tables.
-    pub(crate) fn label(self) -> &'static str {
-        match self {
-            Self::Crossbeam => "crossbeam",
-            other => other.name(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_contender_has_a_unique_name() {
-        for (nth, id) in ContenderId::ALL.into_iter().enumerate() {
-            assert_eq!(id as usize, nth);
-            assert!(ContenderId::ALL[..nth].iter().all(|other| other.name() != id.name()));
-        }
-    }
-
-    #[test]
-    fn a_list_has_both_forms_of_waiting_or_neither() {
-        let companies: [&[ContenderId]; 3] =
-            [&ContenderId::PAIRS, &ContenderId::DRIVEN_PAIRS, &ContenderId::MANY_TO_ONE];
-        for company in companies {
-            for id in ContenderId::ALL {
-                if let Some(spinning) = id.spinning() {
-                    assert!(company.contains(&id) && company.contains(&spinning), "{id:?}");
-                    assert_eq!(id.package(), spinning.package());
-                }
-            }
-        }
+        };
+        (messages / divisor).max(messages.min(200))
     }
 }

@@ -1,90 +1,147 @@
 //! Mainspring: each run has its own engine, with the drive that the load asks for.
 
 use mainspring::{
-    Address, Broadcaster, Builder, Drive, Engine, Event, GroupTarget, Merge, Outbox, Reading,
-    Target,
+    Address, Broadcaster, Builder, Drive, Engine, Event, Follower, Forwarder, GroupTarget, Merge,
+    Outbox, Reading, Target,
 };
 
+use super::ends::OtherSender;
+use super::states::{Publisher, Reader, State};
 use super::{
-    ChannelKind, Choice, Clock, Closed, Contender, GROUP_SIZE, Mark, Merged, NewGroup, NewMerge,
-    NewOrder, NewReceiver, NewState, Order, OrderedReceiver, OtherSender, Publisher, Reader,
-    Receiver, Router, Sender, Shape,
+    Addressed, Broadcast, Choice, Choose, Clock, Clocked, Closed, Contender, FanIn, GROUP_SIZE,
+    Group, Mark, Marks, Merged, Order, Ordered, OrderedReceiver, Pair, Receiver, Reorder, Router,
+    SENDERS, Sender, Shape, Stages, WORKERS, sequencers,
 };
-use crate::failure::Failure;
+use crate::failure::{Failure, Result};
 use crate::message::{Message, Other};
 use crate::scenario::Load;
 
 pub(crate) struct Mainspring(pub(super) Engine);
 
 impl Contender for Mainspring {
+    fn open(load: &Load) -> Result<Self> {
+        builder(load).build().map(Self).map_err(Failure::set_up)
+    }
+}
+
+fn builder(load: &Load) -> Builder {
+    let drive = load.thread.map_or(Drive::Callers, Drive::thread);
+    Engine::builder().capacity(load.capacity).drive(drive)
+}
+
+impl Pair for Mainspring {
+    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
+        let (address, receiver) = self.receiver::<T>(load)?;
+        Ok((self.sender(&address)?, receiver))
+    }
+}
+
+impl FanIn for Mainspring {
     type Address<T: Message> = Address<T>;
     type Sender<T: Message> = mainspring::Sender<T>;
-    type Router<T: Message> = Routed<T>;
     type Receiver<T: Message> = mainspring::Receiver<T>;
 
-    fn open(capacity: usize) -> Result<Self, Failure> {
-        Engine::builder().capacity(capacity).build().map(Self).map_err(set_up)
-    }
-
-    fn set_up(load: &Load) -> Result<Self, Failure> {
-        builder(load).build().map(Self).map_err(set_up)
-    }
-
-    fn receiver<T: Message>(&self, kind: ChannelKind) -> NewReceiver<Self, T> {
-        let receiver = match kind {
-            ChannelKind::ManySenders | ChannelKind::OneSender => self.0.receiver(),
-            ChannelKind::Small(size) => {
-                self.0.options().capacity(size).inbox(size).receiver().map_err(set_up)?
-            }
-        };
+    fn receiver<T: Message>(&self, _: &Load) -> Result<Addressed<Self, T>> {
+        let receiver = self.0.receiver();
         Ok((receiver.address(), receiver))
     }
 
-    fn sender<T: Message>(&self, to: &Address<T>) -> Result<mainspring::Sender<T>, Failure> {
-        self.0.sender(to).map_err(set_up)
+    fn small<T: Message>(&self, _: &Load, capacity: usize) -> Result<Addressed<Self, T>> {
+        let options = self.0.options().capacity(capacity).inbox(capacity);
+        let receiver = options.receiver().map_err(Failure::set_up)?;
+        Ok((receiver.address(), receiver))
     }
 
-    fn router<T: Message>(&self, to: &[Address<T>]) -> Result<Routed<T>, Failure> {
+    fn sender<T: Message>(&self, to: &Address<T>) -> Result<mainspring::Sender<T>> {
+        self.0.sender(to).map_err(Failure::set_up)
+    }
+
+    fn router<T: Message>(&self, to: &[Address<T>]) -> Result<impl Router<T>> {
         let mut outbox = self.0.outbox();
         let targets = to.iter().map(|address| outbox.add(address));
-        let targets = targets.collect::<Result<_, _>>().map_err(set_up)?;
+        let targets = targets.collect::<Result<_, _>>().map_err(Failure::set_up)?;
         Ok(Routed { outbox, targets })
     }
 
-    fn broadcast<T: Message>(&self, shape: Shape) -> NewGroup<impl Sender<T>, impl Receiver<T>> {
-        let group = self.0.group::<T>();
-        let mut receivers: Vec<_> = shape.stages().iter().map(|_| group.subscribe()).collect();
-        for (receiver, stages) in shape.stages().iter().enumerate() {
-            let before: Vec<_> = stages.iter().map(|&stage| receivers[stage].progress()).collect();
-            if !before.is_empty() {
-                receivers[receiver].behind(&before).map_err(set_up)?;
+    fn complete_joins<T: Message>(&self, receivers: &[Self::Receiver<T>]) -> Result<()> {
+        self.0.run_until_idle();
+        let have_joined = receivers.iter().all(|receiver| receiver.joined_at().is_some());
+        if have_joined { Ok(()) } else { Err(Failure::set_up("a receiver has not joined")) }
+    }
+}
+
+impl Mainspring {
+    fn group<T: Message>(
+        &self,
+        size: usize,
+    ) -> (mainspring::Group<T>, Vec<mainspring::Receiver<T>>) {
+        let group = self.0.group();
+        let members = (0..size).map(|_| group.subscribe()).collect();
+        (group, members)
+    }
+
+    fn chooser<T: Message>(&self, of: &mainspring::Group<T>, choice: Choice) -> Result<Chooser<T>> {
+        let mut outbox = self.0.outbox();
+        let to = outbox.add_group(of).map_err(Failure::set_up)?;
+        Ok(Chooser { outbox, to, choice })
+    }
+}
+
+impl Broadcast for Mainspring {
+    fn broadcast<T: Message>(&self, _: &Load) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let (group, members) = self.group::<T>(GROUP_SIZE);
+        Ok((group.broadcaster(), members))
+    }
+}
+
+impl Stages for Mainspring {
+    fn stages<T: Message>(
+        &self,
+        _: &Load,
+        shape: Shape,
+    ) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let (group, mut stages) = self.group::<T>(3);
+        let before = [stages[0].progress(), stages[1].progress()];
+        match shape {
+            Shape::Diamond => stages[2].behind(&before).map_err(Failure::set_up)?,
+            Shape::Pipeline => {
+                stages[1].behind(&before[..1]).map_err(Failure::set_up)?;
+                stages[2].behind(&before[1..]).map_err(Failure::set_up)?;
             }
         }
-        Ok((group.broadcaster(), receivers))
+        Ok((group.broadcaster(), stages))
     }
+}
 
-    fn choose<T: Message>(&self, choice: Choice) -> NewGroup<impl Sender<T>, impl Receiver<T>> {
-        let group = self.0.group::<T>();
-        let receivers: Vec<_> = (0..GROUP_SIZE).map(|_| group.subscribe()).collect();
-        let mut outbox = self.0.outbox();
-        let to = outbox.add_group(&group).map_err(set_up)?;
-        Ok((Chooser { outbox, to, choice }, receivers))
+impl Choose for Mainspring {
+    fn choose<T: Message>(
+        &self,
+        _: &Load,
+        choice: Choice,
+    ) -> Group<impl Sender<T>, impl Receiver<T>> {
+        let (group, members) = self.group::<T>(GROUP_SIZE);
+        Ok((self.chooser(&group, choice)?, members))
     }
+}
 
-    fn merge<T: Message>(&self) -> NewMerge<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
+impl super::Merge for Mainspring {
+    fn merge<T: Message>(
+        &self,
+        _: &Load,
+    ) -> Merged<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
         let [(first, to_first), (second, to_second)] = [(); 2].map(|()| self.0.channel::<T>());
         let [(third, to_third), (fourth, to_fourth)] =
             [(); 2].map(|()| self.0.channel::<Other<T>>());
         let others = [to_third, to_fourth].map(|receiver| receiver.map(|Other(value)| value));
         let parts = [to_first, to_second].map(Merge::from).into_iter().chain(others);
-        let receiver = Merge::new(parts).map_err(set_up)?;
-        Ok(Merged { one: [first, second], other: [third, fourth].map(OtherSender), receiver })
+        let receiver = Merge::new(parts).map_err(Failure::set_up)?;
+        Ok(([first, second], [third, fourth].map(OtherSender), receiver))
     }
+}
 
-    fn clocked<T: Message>(
-        load: &Load,
-    ) -> Result<(impl Sender<T>, impl Receiver<T>, impl Clock), Failure> {
-        let engine = builder(load).timestamps(true).build().map_err(set_up)?;
+impl Clocked for Mainspring {
+    fn clocked<T: Message>(load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>, impl Clock)> {
+        let engine = builder(load).timestamps(true).build().map_err(Failure::set_up)?;
         let (sender, receiver) = engine.channel();
         // The closure owns the engine, because the dispatcher thread ends with the last engine
         // handle.
@@ -94,45 +151,69 @@ impl Contender for Mainspring {
         };
         Ok((sender, receiver, read))
     }
+}
 
+impl Order for Mainspring {
     fn order<T: Message>(
         &self,
-        senders: usize,
+        _: &Load,
         receivers: usize,
-    ) -> NewOrder<impl Sender<T>, impl OrderedReceiver<T>> {
-        let receivers: Vec<_> = (0..receivers).map(|_| self.0.receiver()).collect();
-        let to = |nth: usize| self.0.sender(&receivers[nth % receivers.len()].address());
-        let senders = (0..senders).map(to).collect::<Result<Vec<_>, _>>().map_err(set_up)?;
-        Ok(Order { senders, receivers })
+    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
+        let ends: Vec<_> = (0..receivers).map(|_| self.0.receiver::<T>()).collect();
+        let senders = (0..SENDERS).map(|nth| self.sender(&ends[nth % receivers].address()));
+        Ok((senders.collect::<Result<_>>()?, ends))
     }
+}
 
+/// Each sender has an outbox to the group of the workers, and a follower restores the order.
+impl Reorder for Mainspring {
+    fn reorder<T: Message + Ord>(
+        &self,
+        load: &Load,
+    ) -> Ordered<impl Sender<T>, impl OrderedReceiver<T>> {
+        let (group, inputs) = self.group::<T>(WORKERS);
+        let follower = Follower::builder().capacity(load.capacity).build();
+        let (output, receiver) = follower.map_err(Failure::set_up)?.channel();
+        for (input, output) in inputs.into_iter().zip(vec![output; WORKERS]) {
+            sequencers::spawn(Box::new(move || forward(input, output)))?;
+        }
+        let senders = (0..SENDERS).map(|_| self.chooser(&group, Choice::ByKey));
+        Ok((senders.collect::<Result<_>>()?, vec![receiver]))
+    }
+}
+
+/// Forwards the messages and the clock, so that a worker without messages delays no other.
+fn forward<T: Message>(
+    mut input: mainspring::Receiver<T>,
+    mut output: Forwarder<T>,
+) -> Result<(), Closed> {
+    loop {
+        match input.recv_event().map_err(|_| Closed)? {
+            Event::Message(seq, value) => output.forward(seq, value).map_err(|_| Closed)?,
+            Event::Clock(seq) => output.advance(seq).map_err(|_| Closed)?,
+            _ => {}
+        }
+    }
+}
+
+impl Marks for Mainspring {
     fn marks<T: Message>(
         &self,
-    ) -> Result<(impl Sender<T>, impl OrderedReceiver<T>, impl Mark), Failure> {
+        _: &Load,
+    ) -> Result<(impl Sender<T>, impl OrderedReceiver<T>, impl Mark)> {
         let (sender, receiver) = self.0.channel();
         let marker = self.0.marker();
         let mark = move || marker.mark().map(mainspring::Seq::get).map_err(|_| Closed);
         Ok((sender, receiver, mark))
     }
-
-    fn state<T: Message>(&self, readers: usize) -> NewState<impl Publisher<T>, impl Reader<T>> {
-        let slot = self.0.slot();
-        let readers = (0..readers).map(|_| slot.latest()).collect::<Vec<_>>();
-        Ok((slot.publisher(), readers))
-    }
-
-    fn complete_joins(&self) {
-        self.0.run_until_idle();
-    }
 }
 
-fn builder(load: &Load) -> Builder {
-    let drive = load.thread.map_or(Drive::Callers, Drive::thread);
-    Engine::builder().capacity(load.capacity).drive(drive)
-}
-
-fn set_up(error: impl std::fmt::Display) -> Failure {
-    Failure::SetUp(error.to_string())
+impl State for Mainspring {
+    fn state<T: Message>(&self, readers: usize) -> (impl Publisher<T>, Vec<impl Reader<T>>) {
+        let slot = self.0.slot::<T>();
+        let readers = (0..readers).map(|_| slot.latest()).collect();
+        (slot.publisher(), readers)
+    }
 }
 
 impl<T: Message> Sender<T> for mainspring::Sender<T> {
@@ -160,7 +241,7 @@ impl<T: Message> Sender<T> for Broadcaster<T> {
 }
 
 /// An outbox and its targets.
-pub(crate) struct Routed<T> {
+struct Routed<T> {
     outbox: Outbox,
     targets: Vec<Target<T>>,
 }
@@ -193,11 +274,6 @@ impl<T: Message> Sender<T> for Chooser<T> {
         };
         sent.map_err(|_| Closed)
     }
-
-    #[inline]
-    fn send_batch(&mut self, mut values: impl Iterator<Item = T>) -> Result<(), Closed> {
-        values.try_for_each(|value| self.send(value))
-    }
 }
 
 impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
@@ -228,10 +304,6 @@ impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
                 return Ok(value);
             }
         }
-    }
-
-    fn has_joined(&self) -> bool {
-        self.joined_at().is_some()
     }
 }
 

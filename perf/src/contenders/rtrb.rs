@@ -4,46 +4,19 @@
 //! Batches write and read chunks of all available slots. Both ends wait with [`waiting`], as the
 //! disruptor does.
 
-use std::sync::{Arc, Mutex, PoisonError};
-
 use rtrb::{Consumer, Producer, RingBuffer};
 
-use super::{ChannelKind, Closed, Contender, NewReceiver, Receiver, Sender, waiting};
-use crate::failure::Failure;
+use super::{Closed, Pair, Receiver, Sender, waiting};
+use crate::failure::Result;
 use crate::message::Message;
+use crate::scenario::Load;
 
-pub(crate) struct Rtrb {
-    capacity: usize,
-}
+#[derive(Default)]
+pub(crate) struct Rtrb;
 
-/// The producer, until its only sender takes it.
-pub(crate) struct ProducerAddress<T>(Arc<Mutex<Option<Producer<T>>>>);
-
-impl Contender for Rtrb {
-    type Address<T: Message> = ProducerAddress<T>;
-    type Sender<T: Message> = Producer<T>;
-    type Router<T: Message> = Vec<Producer<T>>;
-    type Receiver<T: Message> = Consumer<T>;
-
-    fn open(capacity: usize) -> Result<Self, Failure> {
-        Ok(Self { capacity })
-    }
-
-    fn receiver<T: Message>(&self, kind: ChannelKind) -> NewReceiver<Self, T> {
-        let (producer, consumer) = match kind {
-            ChannelKind::ManySenders | ChannelKind::OneSender => RingBuffer::new(self.capacity),
-            ChannelKind::Small(capacity) => RingBuffer::new(capacity),
-        };
-        Ok((ProducerAddress(Arc::new(Mutex::new(Some(producer)))), consumer))
-    }
-
-    fn sender<T: Message>(&self, to: &ProducerAddress<T>) -> Result<Producer<T>, Failure> {
-        let producer = to.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        producer.ok_or_else(|| Failure::SetUp("a ring has only one sender".into()))
-    }
-
-    fn router<T: Message>(&self, to: &[ProducerAddress<T>]) -> Result<Vec<Producer<T>>, Failure> {
-        to.iter().map(|address| self.sender(address)).collect()
+impl Pair for Rtrb {
+    fn pair<T: Message>(&self, load: &Load) -> Result<(impl Sender<T>, impl Receiver<T>)> {
+        Ok(RingBuffer::<T>::new(load.capacity))
     }
 }
 
@@ -96,45 +69,5 @@ impl<T: Message> Receiver<T> for Consumer<T> {
         let chunk = self.read_chunk(available).map_err(|_| Closed)?;
         chunk.into_iter().for_each(take);
         Ok(available)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn everything_is_received_before_the_end() {
-        let ring = Rtrb::open(8).unwrap();
-        let (address, mut receiver) = ring.receiver::<u64>(ChannelKind::OneSender).unwrap();
-        let mut sender = ring.sender(&address).unwrap();
-        sender.send(1).unwrap();
-        sender.send_batch(2..6).unwrap();
-        drop(sender);
-        assert_eq!(receiver.recv().unwrap(), 1);
-        let mut received = Vec::new();
-        assert_eq!(receiver.recv_batch(64, |value| received.push(value)).unwrap(), 4);
-        assert_eq!(received, [2, 3, 4, 5]);
-        assert!(receiver.recv_batch(64, drop).is_err());
-        assert!(receiver.recv().is_err());
-    }
-
-    #[test]
-    fn a_second_sender_is_refused() {
-        let ring = Rtrb::open(8).unwrap();
-        let (address, _receiver) = ring.receiver::<u64>(ChannelKind::OneSender).unwrap();
-        assert!(ring.sender(&address).is_ok());
-        assert!(ring.sender(&address).is_err());
-    }
-
-    #[test]
-    fn a_send_fails_after_the_receiver_has_gone() {
-        let ring = Rtrb::open(1).unwrap();
-        let (address, receiver) = ring.receiver::<u64>(ChannelKind::OneSender).unwrap();
-        let mut sender = ring.sender(&address).unwrap();
-        drop(receiver);
-        sender.send(1).unwrap();
-        assert!(sender.send(2).is_err());
-        assert!(sender.send_batch(2..4).is_err());
     }
 }

@@ -1,17 +1,40 @@
-//! Several channels of crossbeam-channel, received by one thread with `select!`, in no order.
-//!
-//! A batch selects one message, and then receives more from each channel without blocking. A
-//! channel without a sender is always ready, so it is replaced by one that never is.
+//! Merging with crossbeam-channel: all senders share one channel, or `select!` reads four.
 
 use crossbeam_channel::{Receiver as Channel, bounded, never, select};
 
-use super::unsupported::Unsupported;
-use super::{Closed, Contender, Merged, NewMerge, OtherSender, Receiver, Sender};
-use crate::failure::Failure;
+use super::channels::Crossbeam;
+use super::ends::OtherSender;
+use super::{Closed, Merge, Merged, Receiver, Sender};
 use crate::message::{Message, Other};
+use crate::scenario::Load;
 
-pub(crate) struct Select {
-    capacity: usize,
+impl Merge for Crossbeam {
+    fn merge<T: Message>(
+        &self,
+        load: &Load,
+    ) -> Merged<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
+        let (sender, receiver) = bounded::<T>(load.capacity);
+        let two = || [sender.clone(), sender.clone()];
+        Ok((two(), two(), receiver))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Select;
+
+impl Merge for Select {
+    fn merge<T: Message>(
+        &self,
+        load: &Load,
+    ) -> Merged<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
+        let [(first, of_first), (second, of_second)] =
+            [(); 2].map(|()| bounded::<T>(load.capacity));
+        let [(third, of_third), (fourth, of_fourth)] =
+            [(); 2].map(|()| bounded::<Other<T>>(load.capacity));
+        let receiver =
+            Selected { one: [of_first, of_second], other: [of_third, of_fourth], open: 4 };
+        Ok(([first, second], [third, fourth].map(OtherSender), receiver))
+    }
 }
 
 struct Selected<T> {
@@ -21,28 +44,8 @@ struct Selected<T> {
     open: usize,
 }
 
-impl Contender for Select {
-    type Address<T: Message> = Unsupported;
-    type Sender<T: Message> = Unsupported;
-    type Router<T: Message> = Unsupported;
-    type Receiver<T: Message> = Unsupported;
-
-    fn open(capacity: usize) -> Result<Self, Failure> {
-        Ok(Self { capacity })
-    }
-
-    fn merge<T: Message>(&self) -> NewMerge<impl Sender<T>, impl Sender<T>, impl Receiver<T>> {
-        let [(first, of_first), (second, of_second)] =
-            [(); 2].map(|()| bounded::<T>(self.capacity));
-        let [(third, of_third), (fourth, of_fourth)] =
-            [(); 2].map(|()| bounded::<Other<T>>(self.capacity));
-        let receiver =
-            Selected { one: [of_first, of_second], other: [of_third, of_fourth], open: 4 };
-        Ok(Merged { one: [first, second], other: [third, fourth].map(OtherSender), receiver })
-    }
-}
-
 impl<T> Selected<T> {
+    /// A channel without a sender is always ready, so one that is never ready replaces it.
     #[cold]
     fn close(&mut self, ended: usize) {
         match ended {
@@ -58,25 +61,16 @@ impl<T: Message> Receiver<T> for Selected<T> {
     fn recv(&mut self) -> Result<T, Closed> {
         while self.open > 0 {
             let ([first, second], [third, fourth]) = (&self.one, &self.other);
-            let ended = select! {
-                recv(first) -> value => match value {
-                    Ok(value) => return Ok(value),
-                    Err(_) => 0,
-                },
-                recv(second) -> value => match value {
-                    Ok(value) => return Ok(value),
-                    Err(_) => 1,
-                },
-                recv(third) -> value => match value {
-                    Ok(Other(value)) => return Ok(value),
-                    Err(_) => 2,
-                },
-                recv(fourth) -> value => match value {
-                    Ok(Other(value)) => return Ok(value),
-                    Err(_) => 3,
-                },
+            let selected = select! {
+                recv(first) -> value => value.or(Err(0)),
+                recv(second) -> value => value.or(Err(1)),
+                recv(third) -> value => value.map(|Other(value)| value).or(Err(2)),
+                recv(fourth) -> value => value.map(|Other(value)| value).or(Err(3)),
             };
-            self.close(ended);
+            match selected {
+                Ok(value) => return Ok(value),
+                Err(ended) => self.close(ended),
+            }
         }
         Err(Closed)
     }

@@ -1,39 +1,32 @@
-//! Contenders whose channel ends are tasks: bounded channels with any number of senders and one
-//! receiver. Each message is one `.await`.
-//!
-//! Each file is one contender: `mainspring.rs`, `tokio_mpsc.rs`, `flume.rs` and `async_channel.rs`.
-//!
-//! To add one, write its file here with `impl TaskContender`, add a line to `run` in
-//! `scenario/tasks.rs`, and add its name to [`ContenderId::TASKS`](super::ContenderId::TASKS).
+//! Bounded channels between tasks. Each message is one `.await`.
 
-mod async_channel;
-mod flume;
-mod mainspring;
-mod tokio_mpsc;
+use crossfire::oneshot::{RxOneshot, TxOneshot};
+use crossfire::{AsyncRx, AsyncTx, MAsyncTx, mpsc, spsc};
+use rapidfire::mpsc as rapidfire_mpsc;
+use tokio::sync::{mpsc as tokio_mpsc, oneshot};
 
-pub(crate) use self::async_channel::AsyncChannel;
-pub(crate) use self::flume::Flume;
-pub(crate) use self::tokio_mpsc::TokioMpsc;
-
-use tokio::sync::oneshot;
-
-use super::Closed;
-use crate::failure::Failure;
+use super::channels::{Crossfire, Flume, Rapidfire, TokioMpsc};
+use super::mainspring::Mainspring;
+use super::{Closed, Contender};
 use crate::message::Message;
-use crate::scenario::Load;
 
-/// One way to carry messages between tasks. Each run has its own value.
-pub(crate) trait TaskContender: Sized + Send + Sync + 'static {
-    type Sender<T: Send + 'static>: TaskSender<T>;
-    type Receiver<T: Send + 'static>: TaskReceiver<T>;
+/// What a task can send.
+pub(crate) trait Item: Send + Unpin + 'static {}
+impl<T: Send + Unpin + 'static> Item for T {}
 
-    fn set_up(load: &Load) -> Result<Self, Failure>;
+/// One way to carry messages between tasks.
+pub(crate) trait Tasks: Contender {
+    type Tx<T: Item>: TaskSender<T> + Clone;
+    type Rx<T: Item>: TaskReceiver<T>;
 
-    /// Opens a channel with the capacity of the load.
-    fn channel<T: Send + 'static>(
+    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>);
+
+    fn spsc<T: Item>(
         &self,
-        senders: usize,
-    ) -> (Vec<Self::Sender<T>>, Self::Receiver<T>);
+        capacity: usize,
+    ) -> (impl TaskSender<T> + use<T, Self>, impl TaskReceiver<T> + use<T, Self>) {
+        self.mpsc(capacity)
+    }
 
     /// A channel for one answer. Contenders without one use tokio's `oneshot`.
     fn reply<T: Message>(
@@ -54,13 +47,56 @@ pub(crate) trait TaskReceiver<T>: Send + 'static {
 }
 
 /// Answers the request that carries it.
-pub(crate) trait TaskReply<T>: Send + 'static {
+pub(crate) trait TaskReply<T>: Item {
     fn send(self, value: T) -> Result<(), Closed>;
 }
 
 pub(crate) trait TaskAnswer<T>: Send + 'static {
     fn wait(self) -> impl Future<Output = Result<T, Closed>> + Send;
 }
+
+/// Implements both ends by the crate's calls. `$value` turns a received result into an `Option<T>`.
+macro_rules! ends {
+    ($tx:ty, $send:expr, $rx:ty, $recv:expr, $value:expr) => {
+        impl<T: Item> TaskSender<T> for $tx {
+            #[inline]
+            async fn send(&mut self, value: T) -> Result<(), Closed> {
+                $send(self, value).await.map_err(|_| Closed)
+            }
+        }
+
+        impl<T: Item> TaskReceiver<T> for $rx {
+            #[inline]
+            async fn recv(&mut self) -> Result<T, Closed> {
+                $value($recv(self).await).ok_or(Closed)
+            }
+        }
+    };
+}
+
+/// Implements [`Tasks`] for a crate whose module has one `Sender`, `Receiver` and constructor.
+macro_rules! peer {
+    ($peer:ty, $module:ident::{$bounded:ident, $send:ident, $recv:ident}, $value:expr) => {
+        impl Tasks for $peer {
+            type Tx<T: Item> = $module::Sender<T>;
+            type Rx<T: Item> = $module::Receiver<T>;
+
+            fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
+                $module::$bounded(capacity)
+            }
+        }
+
+        ends!($module::Sender<T>, Self::$send, $module::Receiver<T>, Self::$recv, $value);
+    };
+}
+
+#[derive(Default)]
+pub(crate) struct AsyncChannel;
+
+peer!(AsyncChannel, async_channel::{bounded, send, recv}, Result::ok);
+peer!(Flume, flume::{bounded, send_async, recv_async}, Result::ok);
+peer!(Rapidfire, rapidfire_mpsc::{bounded, send, recv}, Result::ok);
+peer!(TokioMpsc, tokio_mpsc::{channel, send, recv}, std::convert::identity);
 
 impl<T: Message> TaskReply<T> for oneshot::Sender<T> {
     #[inline]
@@ -76,62 +112,75 @@ impl<T: Message> TaskAnswer<T> for oneshot::Receiver<T> {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
+impl Tasks for Crossfire {
+    type Tx<T: Item> = MAsyncTx<mpsc::Array<T>>;
+    type Rx<T: Item> = AsyncRx<mpsc::Array<T>>;
 
-    use super::*;
-    use crate::contenders::{ContenderId, Mainspring};
-    use crate::task_group::{RuntimeKind, TaskGroup};
-    use crate::thread_group::Timed;
-
-    const SENDERS: u64 = 3;
-    const EACH: u64 = 1_000;
-
-    /// Sends more messages than the channels hold.
-    fn each_sender_is_received_in_order<C: TaskContender>(
-        id: ContenderId,
-        runtime_kind: RuntimeKind,
-    ) {
-        let load = Load { thread: id.thread(), ..Load::of(16) };
-        let contender = C::set_up(&load).unwrap();
-        let (senders, mut receiver) = contender.channel::<u64>(SENDERS as usize);
-        let mut threads =
-            TaskGroup::new(SENDERS as usize + 1, Duration::ZERO, runtime_kind).unwrap();
-        for (index, mut sender) in (0..).zip(senders) {
-            threads.spawn(async move |start| {
-                let began = start.wait().await;
-                for value in 0..EACH {
-                    sender.send(index * EACH + value).await?;
-                }
-                Ok(Timed::until_now(began, 0))
-            });
-        }
-        threads.spawn(async move |start| {
-            let began = start.wait().await;
-            let mut due = [0; SENDERS as usize];
-            while let Ok(value) = receiver.recv().await {
-                let due = &mut due[(value / EACH) as usize];
-                assert_eq!(value % EACH, *due);
-                *due += 1;
-            }
-            Ok(Timed::until_now(began, due.iter().sum()))
-        });
-        let (_, received) = threads.join(Duration::from_secs(60)).unwrap();
-        assert_eq!(received.iter().sum::<u64>(), SENDERS * EACH);
+    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
+        mpsc::bounded_async(capacity)
     }
 
-    #[test]
-    fn every_task_channel_keeps_the_order_until_the_end() {
-        for runtime_kind in [RuntimeKind::TwoWorkers, RuntimeKind::OneThread] {
-            each_sender_is_received_in_order::<Mainspring>(ContenderId::Mainspring, runtime_kind);
-            each_sender_is_received_in_order::<Mainspring>(ContenderId::Thread, runtime_kind);
-            each_sender_is_received_in_order::<TokioMpsc>(ContenderId::TokioMpsc, runtime_kind);
-            each_sender_is_received_in_order::<Flume>(ContenderId::Flume, runtime_kind);
-            each_sender_is_received_in_order::<AsyncChannel>(
-                ContenderId::AsyncChannel,
-                runtime_kind,
-            );
-        }
+    fn spsc<T: Item>(
+        &self,
+        capacity: usize,
+    ) -> (impl TaskSender<T> + use<T>, impl TaskReceiver<T> + use<T>) {
+        spsc::bounded_async::<T>(capacity)
+    }
+
+    fn reply<T: Message>(&self) -> (impl TaskReply<T> + use<T>, impl TaskAnswer<T> + use<T>) {
+        crossfire::oneshot::oneshot()
+    }
+}
+
+ends!(MAsyncTx<mpsc::Array<T>>, AsyncTx::send, AsyncRx<mpsc::Array<T>>, Self::recv, Result::ok);
+ends!(AsyncTx<spsc::Array<T>>, Self::send, AsyncRx<spsc::Array<T>>, Self::recv, Result::ok);
+
+impl<T: Message> TaskReply<T> for TxOneshot<T> {
+    #[inline]
+    fn send(self, value: T) -> Result<(), Closed> {
+        Self::send(self, value);
+        Ok(())
+    }
+}
+
+impl<T: Message> TaskAnswer<T> for RxOneshot<T> {
+    #[inline]
+    async fn wait(self) -> Result<T, Closed> {
+        self.await.map_err(|_| Closed)
+    }
+}
+
+impl Tasks for Mainspring {
+    type Tx<T: Item> = mainspring::Sender<T>;
+    type Rx<T: Item> = mainspring::Receiver<T>;
+
+    fn mpsc<T: Item>(&self, _capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
+        self.0.channel()
+    }
+
+    fn reply<T: Message>(&self) -> (impl TaskReply<T> + use<T>, impl TaskAnswer<T> + use<T>) {
+        self.0.reply()
+    }
+}
+
+ends!(
+    mainspring::Sender<T>,
+    Self::send_async,
+    mainspring::Receiver<T>,
+    Self::recv_async,
+    |received| Result::ok(received).map(|(_, value)| value)
+);
+
+impl<T: Message> TaskReply<T> for mainspring::Reply<T> {
+    #[inline]
+    fn send(self, value: T) -> Result<(), Closed> {
+        Self::send(self, value).map_err(|_| Closed)
+    }
+}
+
+impl<T: Message> TaskAnswer<T> for mainspring::Answer<T> {
+    #[inline]
+    async fn wait(self) -> Result<T, Closed> {
+        self.await.map(|(_, value)| value).map_err(|_| Closed)
     }
 }

@@ -9,7 +9,7 @@
 use std::hint::spin_loop;
 use std::thread;
 
-use super::Closed;
+use super::{Closed, Receiver, Sender};
 
 /// Polls before the first yield, which take one or two microseconds.
 const SPINS: u32 = 128;
@@ -51,28 +51,44 @@ pub(super) fn spin_briefly<R>(mut poll: impl FnMut() -> Option<R>) -> Option<R> 
     None
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// An end that polls for a while before it blocks, if `spins` is set.
+///
+/// Most channels put a waiting thread to sleep at once, which costs the other end a wake-up.
+/// Polling is many times faster if the answer comes soon, and slower if all cores are busy.
+#[derive(Clone)]
+pub(crate) struct Polling<E> {
+    pub(super) end: E,
+    pub(super) spins: bool,
+}
 
-    #[test]
-    fn spin_briefly_gives_up() {
-        assert_eq!(spin_briefly(|| None::<()>), None);
-        let mut spins = 0;
-        let found = spin_briefly(|| {
-            spins += 1;
-            (spins == SPINS + YIELDS).then_some(spins)
-        });
-        assert_eq!(found, Some(SPINS + YIELDS));
+impl<T: Copy, S: Sender<T>> Sender<T> for Polling<S> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        if self.spins && spin_briefly(|| self.end.try_send(value).then_some(())).is_some() {
+            return Ok(());
+        }
+        self.end.send(value)
     }
 
-    #[test]
-    fn spin_until_polls_until_there_is_a_result() {
-        let mut spins = 0;
-        let found = spin_until(|| {
-            spins += 1;
-            (spins == 2 * SPINS).then_some(Ok(spins))
-        });
-        assert_eq!(found.unwrap(), 2 * SPINS);
+    #[inline]
+    fn try_send(&mut self, value: T) -> bool {
+        self.end.try_send(value)
+    }
+}
+
+impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
+    #[inline]
+    fn recv(&mut self) -> Result<T, Closed> {
+        if self.spins
+            && let Some(value) = spin_briefly(|| self.end.try_recv())
+        {
+            return Ok(value);
+        }
+        self.end.recv()
+    }
+
+    #[inline]
+    fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
+        self.end.try_recv_batch(max, take)
     }
 }

@@ -9,7 +9,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Result};
 
 const STACK: usize = 128 * 1024;
 /// Long enough for every waiting thread to fall asleep.
@@ -29,11 +29,7 @@ impl BackgroundThreads {
         Self { present, all_gone, threads: Vec::new() }
     }
 
-    pub(super) fn spawn(
-        &mut self,
-        name: &str,
-        work: impl FnOnce() + Send + 'static,
-    ) -> Result<(), Failure> {
+    pub(super) fn spawn(&mut self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
         let present = self.present.clone();
         let body = move || {
             let _until_the_end = present;
@@ -55,7 +51,7 @@ impl BackgroundThreads {
     }
 
     /// Waits for all threads to end. Fails at the timeout, without joining a thread that hangs.
-    pub(super) fn join(self, timeout: Duration) -> Result<(), Failure> {
+    pub(super) fn join(self, timeout: Duration) -> Result<()> {
         let Self { present, all_gone, threads } = self;
         drop(present);
         match all_gone.recv_timeout(timeout) {

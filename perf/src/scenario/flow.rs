@@ -6,32 +6,36 @@
 use std::iter;
 use std::ops::Range;
 
-use super::{BATCH_RECEIVED, Figure, Load};
-use crate::contenders::{Contender, Receiver, Sender};
-use crate::failure::Failure;
+use super::{BATCH_RECEIVED, Figures, Load, MESSAGE, per};
+use crate::contenders::{Receiver, Sender};
+use crate::failure::Result;
 use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
 
 /// The message that is sent before the start.
 pub(super) const WARM_UP: u64 = 0;
 
-/// Measures the time for one message from `senders` threads to this receiver.
-pub(super) fn stream<C: Contender, T: Message>(
-    contender: &C,
-    (address, receiver): (C::Address<T>, C::Receiver<T>),
-    senders: usize,
+/// Measures the time for one message from these senders to this receiver.
+pub(super) fn stream<T: Message>(
+    senders: Vec<impl Sender<T>>,
+    receiver: impl Receiver<T>,
     load: &Load,
-) -> Result<Figure, Failure> {
-    let ranges = (0..senders).map(|index| values(index, load.messages_each(senders)));
+) -> Figures {
+    let count = senders.len();
+    let ranges = (0..count).map(|index| values(index, load.messages_each(count)));
     let expected = Expected::of::<T>(ranges.clone());
-    let mut threads = ThreadGroup::new(senders + 1, load.spin_up);
-    for values in ranges {
-        let sender = contender.sender(&address)?;
+    let mut threads = ThreadGroup::new(count + 1, load.spin_up);
+    for (sender, values) in senders.into_iter().zip(ranges) {
         spawn_sender(&mut threads, sender, values, load)?;
     }
-    spawn_receiver(&mut threads, receiver, senders, expected, load)?;
+    spawn_receiver(&mut threads, receiver, count, expected, load)?;
+    join(threads, expected.count, load)
+}
+
+/// Waits for the threads, and returns the time for one of their messages.
+pub(super) fn join(threads: ThreadGroup<()>, messages: u64, load: &Load) -> Figures {
     let (took, _) = threads.join(load.timeout())?;
-    Ok(Figure::per_message(took, expected.count))
+    Ok(vec![per(MESSAGE, took, messages)])
 }
 
 /// Spawns a thread that sends these values.
@@ -40,7 +44,7 @@ pub(super) fn spawn_sender<T: Message>(
     mut sender: impl Sender<T>,
     values: Range<u64>,
     load: &Load,
-) -> Result<(), Failure> {
+) -> Result<()> {
     let batch = load.batch;
     threads.spawn("sender", move |barrier| {
         sender.send(T::of(WARM_UP))?;
@@ -54,7 +58,7 @@ pub(super) fn send<T: Message>(
     sender: &mut impl Sender<T>,
     values: Range<u64>,
     batch: usize,
-) -> Result<(), Failure> {
+) -> Result<()> {
     if batch == 1 {
         for value in values {
             sender.send(T::of(value))?;
@@ -74,7 +78,7 @@ pub(super) fn spawn_receiver<T: Message>(
     senders: usize,
     expected: Expected,
     load: &Load,
-) -> Result<(), Failure> {
+) -> Result<()> {
     let batch = load.batch;
     threads.spawn("receiver", move |barrier| {
         for _ in 0..senders {
@@ -89,7 +93,7 @@ pub(super) fn receive<T: Message>(
     receiver: &mut impl Receiver<T>,
     mut expected: Expected,
     batch: usize,
-) -> Result<(), Failure> {
+) -> Result<()> {
     let mut sum = 0_u64;
     if batch == 1 {
         for _ in 0..expected.count {

@@ -1,48 +1,137 @@
-//! Runs the scenarios whose senders and receivers are tasks of one tokio runtime.
+//! Senders and receivers that are tasks of one tokio runtime. Each message is one `.await`.
+//!
+//! In a round trip there is one request at a time. So both tasks park for most of the time, unless
+//! they share a thread.
 
-use super::{Figure, Load};
-use crate::contenders::tasks::{AsyncChannel, Flume, TaskContender, TokioMpsc};
-use crate::contenders::{ContenderId, Mainspring, unsupported};
-use crate::failure::Failure;
-use crate::message::{Message, Payload};
-use crate::task_group::RuntimeKind;
+use std::time::Instant;
 
-/// The senders, the receivers and the channels between them, as tasks.
-pub(crate) trait TaskTopology {
-    /// Runs once. The run begins when all tasks are ready, and ends when the receivers have
-    /// everything.
-    fn run<C: TaskContender, T: Message>(load: &Load) -> Result<Vec<Figure>, Failure>;
+use super::{Figures, Load, MESSAGE, flow, per, trips};
+use crate::contenders::tasks::{TaskAnswer, TaskReceiver, TaskReply, TaskSender, Tasks};
+use crate::failure::check;
+use crate::message::{Expected, Message, values};
+use crate::task_group::{RuntimeKind, TaskGroup};
+use crate::thread_group::Timed;
+
+/// Some tasks send to one task.
+pub(super) fn task_stream<C: Tasks, T: Message>(
+    load: &Load,
+    senders: usize,
+    on: RuntimeKind,
+) -> Figures {
+    let contender = C::open(load)?;
+    if senders == 1 {
+        let (sender, receiver) = contender.spsc::<T>(load.capacity);
+        return stream(vec![sender], receiver, load, on);
+    }
+    let (sender, receiver) = contender.mpsc::<T>(load.capacity);
+    stream(vec![sender; senders], receiver, load, on)
 }
 
-pub(super) fn run<S: TaskTopology>(
-    id: ContenderId,
-    payload: Payload,
+fn stream<T: Message>(
+    senders: Vec<impl TaskSender<T>>,
+    mut receiver: impl TaskReceiver<T>,
     load: &Load,
-) -> Result<Vec<Figure>, Failure> {
-    match id {
-        ContenderId::Mainspring | ContenderId::Thread | ContenderId::Yield => {
-            run_with::<S, Mainspring>(payload, load)
+    on: RuntimeKind,
+) -> Figures {
+    let count = senders.len();
+    let ranges = (0..count).map(|index| values(index, load.messages_each(count)));
+    let expected = Expected::of::<T>(ranges.clone());
+    let mut tasks = TaskGroup::new(count + 1, load.spin_up, on)?;
+    for (mut sender, values) in senders.into_iter().zip(ranges) {
+        tasks.spawn(async move |start| {
+            sender.send(T::of(flow::WARM_UP)).await?;
+            let began = start.wait().await;
+            for value in values {
+                sender.send(T::of(value)).await?;
+            }
+            Ok(Timed::start_only(began, ()))
+        });
+    }
+    tasks.spawn(async move |start| {
+        for _ in 0..count {
+            receiver.recv().await?;
         }
-        ContenderId::TokioMpsc => run_with::<S, TokioMpsc>(payload, load),
-        // The unit tests need no more: see `dispatch.rs`.
-        _ if cfg!(test) => Err(unsupported()),
-        ContenderId::Flume => run_with::<S, Flume>(payload, load),
-        ContenderId::AsyncChannel => run_with::<S, AsyncChannel>(payload, load),
-        _ => Err(unsupported()),
-    }
+        let began = start.wait().await;
+        let mut sum = 0_u64;
+        for _ in 0..expected.count {
+            sum = sum.wrapping_add(receiver.recv().await?.checksum());
+        }
+        expected.check(sum)?;
+        Ok(Timed::until_now(began, ()))
+    });
+    let (took, _) = tasks.join(load.timeout())?;
+    Ok(vec![per(MESSAGE, took, expected.count)])
 }
 
-fn run_with<S: TaskTopology, C: TaskContender>(
-    payload: Payload,
-    load: &Load,
-) -> Result<Vec<Figure>, Failure> {
-    match payload {
-        Payload::Word => S::run::<C, u64>(load),
-        Payload::Line | Payload::Page => Err(unsupported()),
-    }
+/// Measures round trips. `$client` asks and yields the answer, and `$server` answers once.
+///
+/// This is no function, because a bound cannot say that the future of an async closure is `Send`.
+macro_rules! round_trips {
+    ($load:ident, $on:ident, |$question:ident| $client:expr, $server:expr) => {{
+        let trips = $load.messages_each(1);
+        let warm_up = trips::warm_up(trips);
+        let mut tasks = TaskGroup::new(2, $load.spin_up, $on)?;
+        tasks.spawn(async move |start| {
+            let mut trips_ns = trips::histogram()?;
+            for $question in (0..warm_up).map(T::of) {
+                check("sum", $question.checksum(), $client.checksum())?;
+            }
+            let start = start.wait().await;
+            let mut began = start;
+            for $question in (0..trips).map(T::of) {
+                check("sum", $question.checksum(), $client.checksum())?;
+                let ended = Instant::now();
+                trips_ns.saturating_record((ended - began).as_nanos() as u64);
+                began = ended;
+            }
+            Ok(Timed::until_now(start, Some(trips_ns)))
+        });
+        tasks.spawn(async move |start| {
+            for _ in 0..warm_up {
+                $server;
+            }
+            let start = start.wait().await;
+            for _ in 0..trips {
+                $server;
+            }
+            Ok(Timed::until_now(start, None))
+        });
+        let (_, found) = tasks.join($load.timeout())?;
+        Ok(trips::figures(&trips::only(found)?, trips::TRIPS))
+    }};
 }
 
-/// The runtime of a scenario: one thread if it is local, otherwise two workers.
-pub(super) const fn runtime_kind(is_local: bool) -> RuntimeKind {
-    if is_local { RuntimeKind::OneThread } else { RuntimeKind::TwoWorkers }
+/// The answer comes over a second channel.
+pub(super) fn request_reply<C: Tasks, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+    let contender = C::open(load)?;
+    let (mut request, mut at_server) = contender.spsc::<T>(load.capacity);
+    let (mut reply, mut at_client) = contender.spsc::<T>(load.capacity);
+    round_trips!(
+        load,
+        on,
+        |question| {
+            request.send(question).await?;
+            at_client.recv().await?
+        },
+        reply.send(at_server.recv().await?).await?
+    )
+}
+
+/// The answer comes over a one-shot channel that the request carries.
+pub(super) fn ask<C: Tasks, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+    let contender = C::open(load)?;
+    let (mut request, mut at_server) = contender.spsc(load.capacity);
+    round_trips!(
+        load,
+        on,
+        |question| {
+            let (reply, answer) = contender.reply::<T>();
+            request.send((question, reply)).await?;
+            answer.wait().await?
+        },
+        {
+            let (question, reply) = at_server.recv().await?;
+            reply.send(question)?;
+        }
+    )
 }

@@ -1,35 +1,52 @@
 //! Round trips between two threads, with one message or one batch at a time, and histograms of
-//! times.
+//! times. Both threads wait in the blocking receive, but too briefly to fall asleep.
 
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
 
-use super::{BATCH_RECEIVED, Figure, Load, Measure};
-use crate::contenders::{ChannelKind, Contender, Receiver, Sender};
-use crate::failure::Failure;
+use super::{BATCH_RECEIVED, Figure, Figures, Load};
+use crate::contenders::{Closed, Pair, Receiver, Sender};
+use crate::failure::{Failure, Result};
 use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
 
 /// Longer times are recorded as this one.
 const TRIP_NS_MAX: u64 = 10_000_000_000;
 
+/// The names of some measures, each with its quantile.
+pub(super) type Quantiles = &'static [(&'static str, f64)];
+pub(super) const TRIPS: Quantiles = &[("trip p50", 0.5), ("trip p99", 0.99)];
+
 /// The round trips before the recorded ones. The first thousands are slower, because the
 /// processor's predictors are not yet trained.
-pub(super) fn warm_up(trips: u64) -> u64 {
+pub(crate) fn warm_up(trips: u64) -> u64 {
     100.max(trips / 4)
 }
 
-/// Sends the messages of the load as round trips. `form` wraps each receiver.
-pub(super) fn trips<C: Contender, T: Message, R: Receiver<T>>(
-    load: &Load,
-    form: impl Fn(C::Receiver<T>) -> R,
-) -> Result<Vec<Figure>, Failure> {
-    let contender = C::set_up(load)?;
-    let (there, at_there) = contender.receiver::<T>(ChannelKind::OneSender)?;
-    let (here, at_here) = contender.receiver::<T>(ChannelKind::OneSender)?;
-    let (mut ping, mut pong) = (contender.sender(&there)?, contender.sender(&here)?);
-    let (mut at_there, mut at_here) = (form(at_there), form(at_here));
+pub(super) fn ping_pong<C: Pair, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    trips([contender.pair::<T>(load)?, contender.pair(load)?], load)
+}
+
+/// Round trips in which mainspring also receives the events of the clock, and skips them.
+pub(super) fn ping_pong_events<C: Pair, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let pairs = [contender.pair::<T>(load)?, contender.pair(load)?];
+    trips(pairs.map(|(sender, receiver)| (sender, ByEvents(receiver))), load)
+}
+
+struct ByEvents<R>(R);
+
+impl<T, R: Receiver<T>> Receiver<T> for ByEvents<R> {
+    #[inline]
+    fn recv(&mut self) -> Result<T, Closed> {
+        self.0.recv_event()
+    }
+}
+
+fn trips<T: Message>(pairs: [(impl Sender<T>, impl Receiver<T>); 2], load: &Load) -> Figures {
+    let [(mut ping, mut at_there), (mut pong, mut at_here)] = pairs;
     let batch = load.batch;
     let trips = (load.messages / batch as u64).max(1);
     let warm_up = warm_up(trips);
@@ -64,25 +81,25 @@ pub(super) fn trips<C: Contender, T: Message, R: Receiver<T>>(
         })
     })?;
     let (_, found) = threads.join(load.timeout())?;
-    let measures = [(Measure::RoundTrip, 0.5), (Measure::RoundTrip99, 0.99)];
-    Ok(found.into_iter().flatten().flat_map(|trips_ns| figures(&trips_ns, measures)).collect())
+    Ok(figures(&only(found)?, TRIPS))
+}
+
+/// The result of the only thread that has one.
+pub(super) fn only<R>(found: Vec<Option<R>>) -> Result<R> {
+    found.into_iter().flatten().next().ok_or(Failure::Died)
 }
 
 /// An empty histogram of times in nanoseconds.
-pub(super) fn histogram() -> Result<Histogram<u64>, Failure> {
-    let histogram = Histogram::new_with_bounds(1, TRIP_NS_MAX, 3);
-    histogram.map_err(|error| Failure::SetUp(error.to_string()))
+pub(super) fn histogram() -> Result<Histogram<u64>> {
+    Histogram::new_with_bounds(1, TRIP_NS_MAX, 3).map_err(Failure::set_up)
 }
 
 /// The values of the histogram at these quantiles.
-pub(super) fn figures<const N: usize>(
-    trips_ns: &Histogram<u64>,
-    measures: [(Measure, f64); N],
-) -> [Figure; N] {
-    measures.map(|(measure, quantile)| Figure {
-        measure,
-        ns: trips_ns.value_at_quantile(quantile) as f64,
-    })
+pub(super) fn figures(times_ns: &Histogram<u64>, quantiles: Quantiles) -> Vec<Figure> {
+    quantiles
+        .iter()
+        .map(|&(measure, at)| (measure, times_ns.value_at_quantile(at) as f64))
+        .collect()
 }
 
 /// Sends a message or a batch, and checks that it comes back unaltered.
@@ -92,14 +109,14 @@ fn round_trip<T: Message>(
     back: &mut impl Receiver<T>,
     trip: u64,
     batch: usize,
-) -> Result<(), Failure> {
+) -> Result<()> {
     if batch == 1 {
         ping.send(T::of(trip))?;
         let expected = Expected { count: 1, sum: T::of(trip).checksum() };
         return expected.check(back.recv()?.checksum());
     }
     let values = values(0, batch as u64);
-    let mut expected = Expected::of::<T>(std::iter::once(values.clone()));
+    let mut expected = Expected::of::<T>([values.clone()]);
     ping.send_batch(values.map(T::of))?;
     let mut sum = 0_u64;
     while expected.count > 0 {
@@ -116,7 +133,7 @@ fn answer<T: Message>(
     pong: &mut impl Sender<T>,
     received: &mut Vec<T>,
     batch: usize,
-) -> Result<(), Failure> {
+) -> Result<()> {
     if batch == 1 {
         return Ok(pong.send(from.recv()?)?);
     }

@@ -1,0 +1,120 @@
+//! The ends of a channel between threads: the calls that a scenario measures.
+
+use crate::failure::Failure;
+use crate::message::Other;
+
+/// The other end of the channel has gone.
+#[derive(Debug)]
+pub(crate) struct Closed;
+
+impl From<Closed> for Failure {
+    fn from(_: Closed) -> Self {
+        Self::Closed
+    }
+}
+
+/// Sends to one receiver, to all receivers of a group, or to one of them. Blocks while there is no
+/// free slot.
+pub(crate) trait Sender<T>: Send + 'static {
+    fn send(&mut self, value: T) -> Result<(), Closed>;
+
+    /// Sends without blocking. False if the channel is full or closed, or has no such call.
+    #[inline]
+    fn try_send(&mut self, _value: T) -> bool {
+        false
+    }
+
+    /// Sends several messages with the contender's batch operation, or one by one if it has none.
+    #[inline]
+    fn send_batch(&mut self, mut values: impl Iterator<Item = T>) -> Result<(), Closed> {
+        values.try_for_each(|value| self.send(value))
+    }
+}
+
+/// Sends to one of several receivers, by its index. Blocks while there is no free slot.
+pub(crate) trait Router<T>: Send + 'static {
+    fn send(&mut self, target: usize, value: T) -> Result<(), Closed>;
+    fn send_batch(&mut self, target: usize, values: impl Iterator<Item = T>) -> Result<(), Closed>;
+}
+
+/// Contenders without a router of their own use one sender for each receiver.
+impl<T, S: Sender<T>> Router<T> for Vec<S> {
+    #[inline]
+    fn send(&mut self, target: usize, value: T) -> Result<(), Closed> {
+        self[target].send(value)
+    }
+
+    #[inline]
+    fn send_batch(&mut self, target: usize, values: impl Iterator<Item = T>) -> Result<(), Closed> {
+        self[target].send_batch(values)
+    }
+}
+
+/// Receives messages. Blocks while there are none.
+pub(crate) trait Receiver<T>: Send + 'static {
+    fn recv(&mut self) -> Result<T, Closed>;
+
+    /// Receives without blocking. `None` if the channel is empty or closed, or has no such call.
+    #[inline]
+    fn try_recv(&mut self) -> Option<T> {
+        None
+    }
+
+    /// Receives up to `max` messages without blocking. Returns their number.
+    #[inline]
+    fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
+        std::iter::from_fn(|| self.try_recv()).take(max).map(take).count()
+    }
+
+    /// Waits for a message, and receives up to `max`. Returns their number.
+    #[inline]
+    fn recv_batch(&mut self, max: usize, mut take: impl FnMut(T)) -> Result<usize, Closed> {
+        take(self.recv()?);
+        Ok(1 + self.try_recv_batch(max - 1, take))
+    }
+
+    /// Receives a message by reference, without a copy if the contender supports it.
+    #[inline]
+    fn recv_by_ref<R>(&mut self, read: impl FnOnce(&T) -> R) -> Result<R, Closed> {
+        self.recv().map(|value| read(&value))
+    }
+
+    /// Receives several messages by reference, without copies if the contender supports it.
+    #[inline]
+    fn recv_batch_by_ref(&mut self, max: usize, mut read: impl FnMut(&T)) -> Result<usize, Closed> {
+        self.recv_batch(max, |value| read(&value))
+    }
+
+    /// Receives a message with the operation that also reports other events, if there is one.
+    #[inline]
+    fn recv_event(&mut self) -> Result<T, Closed> {
+        self.recv()
+    }
+}
+
+/// Receives messages in the order of their sequence numbers. Blocks while there are none.
+pub(crate) trait OrderedReceiver<T>: Send + 'static {
+    /// Receives a message and its sequence number.
+    fn recv(&mut self) -> Result<(u64, T), Closed>;
+
+    /// Waits for a message, and receives up to `max`. Returns their number.
+    #[inline]
+    fn recv_batch(&mut self, _max: usize, mut take: impl FnMut(u64, T)) -> Result<usize, Closed> {
+        self.recv().map(|(seq, value)| take(seq, value)).map(|()| 1)
+    }
+}
+
+/// Wraps each message into the other type.
+pub(super) struct OtherSender<S>(pub(super) S);
+
+impl<T, S: Sender<Other<T>>> Sender<T> for OtherSender<S> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        self.0.send(Other(value))
+    }
+
+    #[inline]
+    fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
+        self.0.send_batch(values.map(Other))
+    }
+}

@@ -1,0 +1,180 @@
+//! The table of capabilities: each scenario, with its forms and the peers that support it.
+//!
+//! Only the combinations in this table are compiled. The arguments of a scenario are values, so two
+//! rows with one function share their machine code.
+
+use super::disturbed::{churn, parked_neighbours, slow_receiver, thousand_lanes, visits};
+use super::groups::Access::{ByRef, ByValue};
+use super::groups::{broadcast, chosen, staged};
+use super::orders::{log_pipeline, marks, publishes, total_order};
+use super::streams::{many_to_one, merged, pairs, random, same_thread};
+use super::tasks::{ask, request_reply, task_stream};
+use super::trips::{ping_pong, ping_pong_events};
+use super::under_load::under_load;
+use super::wakeups::{busy_receiver, busy_wakeup, idle_wakeup, ping_pong_parked};
+use super::{ALONE, BATCH, Runs, Scenario};
+use crate::contenders::Choice::{ByKey, ByTurn};
+use crate::contenders::Shape::{Diamond, Pipeline};
+use crate::contenders::{ContenderId, types};
+use crate::task_group::RuntimeKind::{OneThread, TwoWorkers};
+
+/// `runs!(function(arguments), payloads: peers)` instantiates a scenario for mainspring and its peers.
+///
+/// The payloads are `word` (8 bytes) or `any`. The last peer can be one of the lists below.
+macro_rules! runs {
+    ($run:ident $args:tt, $payloads:ident: $($peer:ident)*) => {
+        runs!(@($run $args $payloads) [Mainspring] $($peer)*)
+    };
+    (@$call:tt $ids:tt RIVALS) => { runs!(@$call $ids Crossfire CrossfireSpin Rapidfire) };
+    // Polling does not help a receiver that has fallen asleep, so these come in their plain form.
+    (@$call:tt $ids:tt SLEEPERS) => {
+        runs!(@$call $ids Crossbeam Crossfire Rapidfire Kanal Flume Std Thingbuf TokioMpsc ClockedDispatch)
+    };
+    (@$call:tt $ids:tt CHANNELS) => {
+        runs!(@$call $ids Crossbeam Kanal KanalSpin Flume FlumeSpin Std StdSpin Thingbuf ThingbufSpin
+            TokioMpsc TokioMpscSpin ClockedDispatch RIVALS)
+    };
+    (@$call:tt $ids:tt ORDERS) => {
+        runs!(@$call $ids MutexCrossbeam MutexRtrb SequencerCrossbeam SequencerRtrb Disruptor ClockedDispatch)
+    };
+    (@$call:tt $ids:tt TASKS) => { runs!(@$call $ids Thread TokioMpsc Flume AsyncChannel Crossfire Rapidfire) };
+    (@$call:tt [$($id:ident)*] $next:ident $($rest:ident)*) => { runs!(@$call [$($id)* $next] $($rest)*) };
+    (@$call:tt [$($id:ident)*]) => { &[$((ContenderId::$id, payloads!($id $call))),*] };
+}
+
+/// Instantiates a scenario for each payload of one contender.
+macro_rules! payloads {
+    ($id:ident ($run:ident $args:tt word)) => { &[payloads!($id $run $args u64)] };
+    ($id:ident ($run:ident $args:tt any)) => {
+        &[payloads!($id $run $args u64), payloads!($id $run $args [u64; 8]), payloads!($id $run $args [u64; 128])]
+    };
+    // These functions are most of the program. `tests/quick.rs` runs them, so the unit tests omit them.
+    ($id:ident $run:ident ($($arg:expr),*) $message:ty) => {
+        |load| if cfg!(test) { Ok(vec![("message", 1.0)]) } else { $run::<types::$id, $message>(load, $($arg),*) }
+    };
+}
+
+/// All scenarios, in the order in which they run.
+#[rustfmt::skip]
+pub(crate) static ALL: &[Scenario] = &[
+    batched("one-to-one", 2_000_000, "one sender, one receiver",
+        runs!(pairs(1), any: Thread Yield Rtrb Disruptor CHANNELS)),
+    batched("many-to-one-4", 2_000_000, "four senders, one receiver",
+        runs!(many_to_one(4), any: Thread Yield Disruptor CHANNELS)),
+    batched("many-to-one-8", 2_000_000, "eight senders, one receiver",
+        runs!(many_to_one(8), any: Thread Yield Disruptor CHANNELS)),
+    batched("many-to-many", 2_000_000, "four senders, each with a receiver of its own",
+        runs!(pairs(4), any: Rtrb Disruptor CHANNELS)),
+    batched("many-to-many-random", 2_000_000,
+        "four senders, each message or batch to a random one of four receivers",
+        runs!(random(), any: Crossbeam ClockedDispatch)),
+    batched("broadcast", 1_000_000, "one sender, each message to all of four receivers",
+        runs!(broadcast(ByValue), any: Crossbeam Disruptor Bus TokioBroadcast ClockedDispatch)),
+    batched("broadcast-by-ref", 1_000_000,
+        "one sender, each message to all of four receivers, read by reference (recv_ref)",
+        runs!(broadcast(ByRef), any: Crossbeam Disruptor)),
+    batched("merge", 2_000_000, "four senders with two message types, received by one thread as one stream",
+        runs!(merged(), word: Crossbeam Select)),
+    batched("diamond", 1_000_000, "one sender, two receivers of each message, and a third behind both",
+        runs!(staged(Diamond), word: Disruptor)),
+    batched("pipeline", 1_000_000, "one sender, three receivers of each message, one behind the other",
+        runs!(staged(Pipeline), word: Disruptor)),
+    single("keyed", 1_000_000, "one sender, each message to one of four receivers, chosen by its key",
+        runs!(chosen(ByKey), word: Crossbeam RIVALS)),
+    single("by-turn", 1_000_000,
+        "one sender, each message to one of four receivers in turn, those with free slots first",
+        runs!(chosen(ByTurn), word: Crossbeam RIVALS)),
+    batched("same-thread", 2_000_000, "one thread sends and receives in turn",
+        runs!(same_thread(1), any: Rtrb Disruptor CHANNELS)),
+    batched("same-thread-burst", 2_000_000, "one thread sends 64 messages, then receives them",
+        runs!(same_thread(64), any: Rtrb Disruptor CHANNELS)),
+    batched("total-order", 1_000_000,
+        "four senders, one receiver; the messages have consecutive sequence numbers",
+        runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
+    batched("total-order-4", 1_000_000,
+        "four senders, each with a receiver of its own; all messages share one sequence of numbers",
+        runs!(total_order(4), any: Thread Yield ORDERS)),
+    single("log-pipeline", 500_000,
+        "four readers, three workers by key, one writer in order; peers: a counter and a heap",
+        runs!(log_pipeline(), word: Crossbeam RIVALS)),
+    batched("ping-pong", 100_000, "a round trip between two threads that stay awake",
+        runs!(ping_pong(), any: Thread Yield Rtrb Disruptor CHANNELS)),
+    single("ping-pong-events", 100_000, "a round trip; mainspring also receives clock events (recv_event)",
+        runs!(ping_pong_events(), any: Crossbeam)),
+    single("ping-pong-parked", 1_500, "one way to a receiver that has fallen asleep",
+        runs!(ping_pong_parked(), word: SLEEPERS)),
+    single("idle-wakeup", 60,
+        "one way to a receiver that has slept for 5 ms, and the duration of the send that wakes it",
+        runs!(idle_wakeup(), word: SLEEPERS)),
+    single("busy-wakeup", 500,
+        "one way to a sleeping receiver, and the send that wakes it, beside a busy thread",
+        runs!(busy_wakeup(), word: Crossbeam)),
+    single("latency-under-load", 200_000,
+        "one to one, messages on a schedule at a part of the contender's capacity; latency from the due time",
+        runs!(under_load([0.1, 0.5, 0.8]), word:
+            Thread Crossbeam Rtrb Disruptor Kanal KanalSpin Flume FlumeSpin RIVALS))
+        .with_settings(&["at 10 %", "at 50 %", "at 80 %"]),
+    batched("parked-neighbours", 4_000_000, "one to one, beside sleeping receivers",
+        runs!(parked_neighbours([0, 1, 256]), word: Crossbeam))
+        .with_settings(&[ALONE, "beside 1", "beside 256"]),
+    batched("slow-receiver", 4_000_000, "one to one, beside a receiver that never receives",
+        runs!(slow_receiver(), word: Crossbeam))
+        .with_settings(&[ALONE, "beside stuck"]),
+    batched("thousand-lanes", 4_000_000, "eight to one, beside 9,992 idle lanes of 1,000 receivers",
+        runs!(thousand_lanes(), word: Crossbeam))
+        .with_settings(&[ALONE, "beside 9992"]),
+    single("marks", 1_000_000,
+        "a sequence number without a message: mark(), compared with a counter behind a mutex",
+        runs!(marks(), word: Thread MutexCrossbeam))
+        .with_settings(&[ALONE, "beside a background"]),
+    single("publishes", 500_000, "publishing a state, beside readers that wait for changes",
+        runs!(publishes([0, 1, 4]), any: Thread TokioWatch ArcSwap))
+        .with_settings(&[ALONE, "beside 1", "beside 4"]),
+    batched("churn", 2_000_000, "one to one, while other senders and receivers join and leave",
+        runs!(churn(), word: Crossbeam RIVALS))
+        .with_settings(&[ALONE, "spinning", "churning"]),
+    single("visits", 64_000, "one thread: a sender joins, sends one message, and leaves",
+        runs!(visits(), word: Crossbeam RIVALS)),
+    single("busy-receiver", 300, "from a send until the clock covers it, while the receiver works for 500 µs",
+        runs!(busy_receiver(), word: Thread Yield)),
+    tasks("async-one-to-one", 1_000_000,
+        "one task sends, one receives, each message with an .await, on tokio with two workers",
+        runs!(task_stream(1, TwoWorkers), word: TASKS)),
+    tasks("async-four-to-one", 1_000_000, "four tasks send, one receives, on tokio with two workers",
+        runs!(task_stream(4, TwoWorkers), word: TASKS)),
+    tasks("async-request-reply", 40_000,
+        "a task sends a request, another answers over a second channel, on tokio with two workers",
+        runs!(request_reply(TwoWorkers), word: TASKS)),
+    tasks("async-ask", 40_000,
+        "a task sends a request that carries its reply channel, on tokio with two workers",
+        runs!(ask(TwoWorkers), word: TASKS)),
+    tasks("local-one-to-one", 1_000_000, "async-one-to-one on one thread (tokio's current-thread runtime)",
+        runs!(task_stream(1, OneThread), word: TASKS)),
+    tasks("local-four-to-one", 1_000_000, "async-four-to-one on one thread",
+        runs!(task_stream(4, OneThread), word: TASKS)),
+    tasks("local-request-reply", 100_000, "async-request-reply on one thread",
+        runs!(request_reply(OneThread), word: TASKS)),
+    tasks("local-ask", 100_000, "async-ask on one thread",
+        runs!(ask(OneThread), word: TASKS)),
+];
+
+/// A scenario between threads that send one by one.
+const fn single(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
+    Scenario { name, about, messages, batches: &[1], settings: &[ALONE], has_tasks: false, runs }
+}
+
+/// A scenario between threads that send one by one, and also in batches.
+const fn batched(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
+    Scenario { batches: &[1, BATCH], ..single(name, messages, about, runs) }
+}
+
+/// A scenario between tasks.
+const fn tasks(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {
+    Scenario { has_tasks: true, ..single(name, messages, about, runs) }
+}
+
+impl Scenario {
+    const fn with_settings(self, settings: &'static [&'static str]) -> Self {
+        Self { settings, ..self }
+    }
+}

@@ -1,0 +1,138 @@
+//! The speeds that mainspring should reach, and whether a run has reached them.
+//!
+//! A target is the least ratio of a peer's time to mainspring's. It is for messages of 8 bytes,
+//! channels of the usual capacity, and two cores.
+
+use crate::contenders::ContenderId::{
+    self, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire, Rtrb,
+};
+use crate::message::Payload;
+use crate::results::{Document, Pairing};
+use crate::scenario::CAPACITY;
+use crate::tables;
+use crate::trial::{Case, Effort, Trial, case};
+
+/// Each case, with its peers and the wanted ratios.
+#[rustfmt::skip]
+pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
+    (case("one-to-one"),                                               &[(Disruptor, 1.0), (Rtrb, 0.7)]),
+    (case("one-to-one").batched(),                                     &[(Disruptor, 1.0), (Rtrb, 0.8)]),
+    (case("many-to-many"),                                             &[(Disruptor, 1.0)]),
+    (case("many-to-many").batched(),                                   &[(Disruptor, 1.0)]),
+    (case("diamond"),                                                  &[(Disruptor, 0.9)]),
+    (case("diamond").batched(),                                        &[(Disruptor, 0.9)]),
+    (case("ping-pong").per("trip p50"),                                &[(Crossbeam, 1.1), (Disruptor, 0.7)]),
+    (case("same-thread"),                                              &[(Crossbeam, 1.1)]),
+    (case("idle-wakeup").per("way p50"),                               &[(Crossbeam, 1.0)]),
+    (case("keyed"),                                                    &[(Crossbeam, 0.9)]),
+    (case("latency-under-load").setting("at 80 %").per("latency p50"), &[(Crossbeam, 1.0)]),
+    (case("churn").setting("churning").per("visit"),                   &[(Crossbeam, 0.1)]),
+    (case("log-pipeline"),                                             &[(Crossbeam, 1.0)]),
+];
+
+/// Crates with which mainspring should be level in every case. The faster form of each counts.
+const RIVALS: [&[ContenderId]; 2] = [&[Crossfire, CrossfireSpin], &[Rapidfire]];
+
+pub(crate) const LEGEND: &str = "\
+Wanted and measured: the peer's time divided by mainspring's, the median of the rounds. crossfire and
+rapidfire have a row where their median is the better one. They are level if the middle half reaches 1.";
+
+/// Whether the targets need this peer in this trial.
+pub(crate) fn need(trial: &Trial, id: ContenderId) -> bool {
+    ALL.iter().any(|(case, peers)| {
+        (case.scenario, case.batch) == (trial.scenario.name, trial.load.batch)
+            && (RIVALS.concat().contains(&id) || peers.iter().any(|(peer, _)| *peer == id))
+    })
+}
+
+/// The cases of these scenarios with their peers, or all cases if no scenario is named.
+pub(crate) fn of(
+    scenarios: &[String],
+) -> impl Iterator<Item = (Case, &'static [(ContenderId, f64)])> {
+    let is_named = |case: Case| scenarios.iter().any(|name| name == case.scenario);
+    ALL.iter().copied().filter(move |(case, _)| scenarios.is_empty() || is_named(*case))
+}
+
+/// The trial of a case, with the contenders that its targets need.
+pub(crate) fn trial(case: Case, effort: Effort) -> Trial {
+    let trial = case.trial(effort);
+    let needed = trial.scenario.contenders().filter(|&id| id == Mainspring || need(&trial, id));
+    Trial { contenders: needed.collect(), ..trial }
+}
+
+/// The table of the measured targets, and a line that counts them. `None` if there are none.
+pub(crate) fn table(document: &Document) -> Option<String> {
+    let (mut rows, mut reached, mut unmeasured) = (Vec::new(), 0, 0);
+    for &(case, peers) in ALL {
+        let mut judge = |found: &Pairing<'_>, wanted, is_reached| {
+            let is_reached = is_reached && !document.quick;
+            reached += usize::from(is_reached);
+            let verdict = match is_reached {
+                true => "reached",
+                false if document.quick => "too short",
+                false => "missed",
+            };
+            let (peer, measured) = (found.peer.contender.clone(), tables::signed(found));
+            rows.push([
+                case.label(),
+                peer,
+                wanted,
+                measured,
+                tables::middle(found.ratio),
+                verdict.into(),
+            ]);
+        };
+        for &(peer, wanted) in peers {
+            match fastest(document, case, &[peer]) {
+                Some(found) => judge(&found, format!("{wanted:.1}"), found.ratio.median >= wanted),
+                None => unmeasured += 1,
+            }
+        }
+        let rivals = RIVALS.iter().filter_map(|forms| fastest(document, case, forms));
+        for found in rivals.filter(|found| found.ratio.median < 1.0) {
+            judge(&found, "level".into(), found.ratio.high >= 1.0);
+        }
+    }
+    let (header, measured) =
+        (["target", "peer", "wanted", "measured", "middle half", "verdict"], rows.len());
+    let table = tables::markdown(header, rows);
+    (measured > 0).then(|| {
+        format!("{table}\n\nReached: {reached} of {measured}. Not measured: {unmeasured}.")
+    })
+}
+
+/// Mainspring beside the fastest of these peers.
+fn fastest<'a>(document: &'a Document, case: Case, peers: &[ContenderId]) -> Option<Pairing<'a>> {
+    let form = (case.scenario, Payload::Word.bytes(), case.batch);
+    let trial = document.trials.iter().find(|it| it.form() == form && it.capacity == CAPACITY)?;
+    trial
+        .pairings()
+        .filter(|it| peers.iter().any(|id| it.peer.is(id.name(), case.setting, case.per)))
+        .min_by(|a, b| a.ratio.median.total_cmp(&b.ratio.median))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::tests::document;
+    use crate::scenario::ALONE;
+
+    /// The table of `keyed`, in which mainspring takes 10 ns.
+    fn keyed(peers: &[(ContenderId, f64)]) -> String {
+        let all = peers.iter().chain(&[(Mainspring, 10.0)]);
+        let runs: Vec<_> = all.map(|&(id, ns)| (id, ALONE, [ns; 3])).collect();
+        table(&document("keyed", &runs)).unwrap()
+    }
+
+    #[test]
+    fn a_target_is_reached_at_its_limit_and_missed_below() {
+        assert!(keyed(&[(Crossbeam, 9.0)]).contains("| reached"));
+        assert!(keyed(&[(Crossbeam, 8.9)]).contains("| missed"));
+    }
+
+    #[test]
+    fn a_rival_has_one_row_and_only_if_it_is_faster() {
+        let table = keyed(&[(Crossfire, 9.0), (CrossfireSpin, 8.0), (Rapidfire, 11.0)]);
+        assert!(table.contains("crossfire-spin | level") && table.contains("0 of 1."), "{table}");
+    }
+}
