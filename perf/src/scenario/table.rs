@@ -46,7 +46,11 @@ macro_rules! runs {
 macro_rules! payloads {
     ($id:ident ($run:ident $args:tt word)) => { &[payloads!($id $run $args u64)] };
     ($id:ident ($run:ident $args:tt any)) => {
-        &[payloads!($id $run $args u64), payloads!($id $run $args [u64; 8]), payloads!($id $run $args [u64; 128])]
+        &[
+            payloads!($id $run $args u64),
+            #[cfg(feature = "large-payloads")] payloads!($id $run $args [u64; 8]),
+            #[cfg(feature = "large-payloads")] payloads!($id $run $args [u64; 128]),
+        ]
     };
     // These functions are most of the program. `tests/quick.rs` runs them, so the unit tests omit them.
     ($id:ident $run:ident ($($arg:expr),*) $message:ty) => {
