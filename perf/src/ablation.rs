@@ -24,10 +24,11 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
+    ("early-wake",    &[case("idle-wakeup").per("way p50"), case("ping-pong-parked").per("way p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("parked-neighbours").setting("beside 256")]),
-    ("hand-off",      &[case("busy-wakeup").per("send p99"), case("ping-pong").per("trip p99")]),
+    ("hand-off",      &[case("busy-wakeup").per("send p99"), case("churn").setting("churning").per("visit")]),
 ];
 
 const BARRIER: &str = "MAINSPRING_BARRIER";

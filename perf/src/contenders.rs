@@ -69,6 +69,11 @@ pub(crate) trait FanIn: Contender {
         self.receiver(&Load { capacity, ..*load })
     }
 
+    /// Returns a call that clones a sender whose clones share a channel, sends by the clone, and drops it.
+    fn sharing<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
+        Ok(move |value| Ok(self.sender(to)?.send(value)?))
+    }
+
     /// Opens one sender that addresses several receivers.
     fn router<T: Message>(&self, to: &[Self::Address<T>]) -> Result<impl Router<T>> {
         to.iter().map(|to| self.sender(to)).collect::<Result<Vec<_>>>()

@@ -30,6 +30,7 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
     for (target, peers) in targets::of(scenarios) {
         let counted = match target.scenario {
             "latency-under-load" => continue,
+            "churn" if target.setting == "sharing" => continue,
             // The number of visits beside a stream depends on the scheduler.
             "churn" => case("visits"),
             _ => target,

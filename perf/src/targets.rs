@@ -27,6 +27,7 @@ pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
     (case("keyed"),                                                    &[(Crossbeam, 0.9)]),
     (case("latency-under-load").setting("at 80 %").per("latency p50"), &[(Crossbeam, 1.0)]),
     (case("churn").setting("churning").per("visit"),                   &[(Crossbeam, 0.1)]),
+    (case("churn").setting("sharing").per("visit"),                    &[(Crossbeam, 0.1)]),
     (case("log-pipeline"),                                             &[(Crossbeam, 1.0)]),
 ];
 

@@ -56,6 +56,11 @@ impl FanIn for Mainspring {
         self.0.sender(to).map_err(Failure::set_up)
     }
 
+    fn sharing<T: Message>(&self, to: &Address<T>) -> Result<impl Fn(T) -> Result<()>> {
+        let shared = self.sender(to)?.into_shared();
+        Ok(move |value| shared.clone().send(value).map_err(|_| Failure::Closed))
+    }
+
     fn router<T: Message>(&self, to: &[Address<T>]) -> Result<impl Router<T>> {
         let mut outbox = self.0.outbox();
         let targets = to.iter().map(|address| outbox.add(address));

@@ -103,6 +103,11 @@ pub(super) fn thousand_lanes<C: FanIn, T: Message>(load: &Load) -> Figures {
     flow::stream(senders.collect::<Result<_>>()?, receiver, load)
 }
 
+// The settings of `churn`. In the last one, mainspring clones a `SharedSender`.
+const SPINNING: usize = 1;
+const CHURNING: usize = 2;
+const SHARING: usize = 3;
+
 /// A pair beside a thread that creates and drops senders.
 ///
 /// That thread uses its share of the cores, whatever it does. So it only spins in the second
@@ -111,9 +116,6 @@ pub(super) fn thousand_lanes<C: FanIn, T: Message>(load: &Load) -> Figures {
 pub(super) fn churn<C: Pair + FanIn, T: Message>(load: &Load) -> Figures {
     /// Spins between two yields of the spinning thread.
     const SPINS: u32 = 1_000;
-
-    const SPINNING: usize = 1;
-    const CHURNING: usize = 2;
 
     let contender = Arc::new(C::open(load)?);
     let (sender, mut receiver) = contender.pair::<T>(load)?;
@@ -141,7 +143,7 @@ pub(super) fn churn<C: Pair + FanIn, T: Message>(load: &Load) -> Figures {
                 Ok(())
             })
         })?,
-        CHURNING => {
+        CHURNING | SHARING => {
             let (contender, load) = (contender.clone(), *load);
             threads.spawn("churning", move |barrier| {
                 barrier.run_unmeasured(|| {
@@ -176,10 +178,14 @@ fn visit<C: FanIn, T: Message>(
         let (address, mut receiver) = contender.small::<T>(load, 2 * VISITS as usize)?;
         // A receiver closes when its last sender has gone. This sender keeps it open.
         let _stays = contender.sender(&address)?;
+        let visit_shared = contender.sharing(&address)?;
         for _ in 0..TURNS_PER_RECEIVER {
             let began = Instant::now();
             for _ in 0..VISITS {
-                contender.sender(&address)?.send(T::of(flow::WARM_UP))?;
+                match load.setting {
+                    SHARING => visit_shared(T::of(flow::WARM_UP))?,
+                    _ => contender.sender(&address)?.send(T::of(flow::WARM_UP))?,
+                }
             }
             spent += began.elapsed();
             visits += VISITS;
