@@ -97,6 +97,7 @@ impl Dispatcher {
     /// Assigns the next sequence number to a mark without a pass, or returns none if other marks wait.
     ///
     /// `accept` is called with the number before the clock is published. If it returns false, no number is assigned.
+    #[inline(always)]
     pub(crate) fn try_assign_mark(
         &mut self,
         now: u64,

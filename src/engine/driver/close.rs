@@ -73,7 +73,7 @@ impl Shared {
     }
 
     /// Runs `act`. If it panics, which is a bug of the engine, all handles find the engine closed.
-    #[inline]
+    #[inline(always)]
     pub(super) fn poison_on_panic<'a, R>(
         &self,
         held: &mut CombiningGuard<'a, Dispatcher>,

@@ -99,7 +99,7 @@ impl Shared {
     /// `publish` is short, and runs no user code. The caller passes the second result to
     /// [`run_deferred`](Self::run_deferred) after it has released all its locks. If there is a number, a light barrier
     /// was passed after `publish`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn try_assign_mark_with(
         &self,
         publish: impl FnOnce(Seq) -> bool,
@@ -109,11 +109,14 @@ impl Shared {
         }
         let Some(mut held) = self.dispatcher.try_lock() else { return (None, Deferred::default()) };
         let now = self.timestamp();
-        let (seq, wakes_clock_waiters) =
-            self.poison_on_panic(&mut held, |held: &mut CombiningGuard<'_, Dispatcher>| {
+        let (seq, wakes_clock_waiters) = self.poison_on_panic(
+            &mut held,
+            #[inline(always)]
+            |held: &mut CombiningGuard<'_, Dispatcher>| {
                 let seq = held.try_assign_mark(now, |seq| publish(Seq::new(seq)));
                 (seq, seq.is_some() && held.must_notify_clock())
-            });
+            },
+        );
         (seq.map(Seq::new), Deferred { needs_pass: held.release(), wakes_clock_waiters })
     }
 
