@@ -27,6 +27,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/slot/versions.rs",
     "src/engine/slot/versions_writer.rs",
     "src/engine/wait/waker_cell.rs",
+    "src/object/registry.rs",
     "benches/slots.rs",
     "tests/allocation.rs",
     "tests/engine/sandbox.rs",
@@ -221,7 +222,7 @@ fn time_is_read_in_one_place() {
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
                 "src/node/waiting.rs",
-                "src/object/shared.rs",
+                "src/object/time.rs",
                 "src/supervise/spawner.rs",
                 "src/sp/wait.rs",
             ];

@@ -1,29 +1,36 @@
 //! `Cell`: the state of one object, in a slot of the engine.
 //!
-//! Readers read the slot without a lock. The cell's lock orders the writes, says which sink may write, and holds the
-//! streams that are parked. A stream compares the count of writes under that lock before it parks, so it misses none.
+//! Readers read the slot without a lock. The slot's lock orders the writes, and says which sink may write. A stream
+//! compares the count of writes under that lock before it parks, and sets a flag for the next write. So it misses none.
 
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::task::Waker;
 use std::time::Instant;
 
-use parking_lot::{Mutex, MutexGuard};
-use smallvec::SmallVec;
+use parking_lot::Mutex;
 
 use super::descriptor::ObjectDescriptor;
 use super::error::{SinkError, SinkReason};
-use super::lease::{Key, Lease, WakeUps};
+use super::lease::{Lease, WakeUps};
 use super::state::{
     DataBytes, DataFormat, DataVersion, Freshness, ObjectState, Office, StaleReason,
 };
-use crate::{Engine, Latest, Publisher, Seq, Snapshot};
+use super::time::Uptime;
+use crate::engine::{Notify, SlotInner, VersionListGuard};
+use crate::{Engine, Seq, Snapshot};
 
 pub(super) struct Cell {
     pub(super) descriptor: ObjectDescriptor,
-    pub(super) key: Key,
     /// The slot is made for the first state.
-    pub(super) slot: OnceLock<Latest<Written>>,
-    inner: Mutex<Inner>,
+    pub(super) slot: OnceLock<CellSlot>,
+    parked: Mutex<Parked>,
 }
+
+type CellSlot = Arc<SlotInner<Written, Writer, ()>>;
+
+/// Waits until a write has its sequence number. Its result is false if the engine is closed.
+pub(super) type Numbering = Pin<Box<dyn Future<Output = bool> + Send + Sync>>;
 
 /// What the slot holds. It is small, because each write moves it several times.
 #[derive(Clone, Default)]
@@ -56,6 +63,12 @@ impl Written {
         written.numbered(written.seq())
     }
 
+    /// The office of the state, if there is a state.
+    pub(super) fn office(&self) -> Option<Office> {
+        self.data.as_ref()?;
+        Some(self.label.as_ref().map(|label| label.0.office()).unwrap_or_default())
+    }
+
     #[inline]
     fn numbered(&self, seq: Seq) -> Option<ObjectState> {
         let mut state =
@@ -70,127 +83,190 @@ impl Written {
     }
 }
 
+/// The streams that the next write wakes. A stream that has ended stays until its place is needed.
 #[derive(Default)]
-struct Inner {
-    writer: Option<Box<Writer>>,
-    parked: SmallVec<[Arc<Lease>; 2]>,
+struct Parked {
+    first: Option<Arc<Lease>>,
+    #[expect(clippy::box_collection, reason = "most cells have no others, and stay small")]
+    others: Option<Box<Vec<Arc<Lease>>>>,
 }
 
-struct Writer {
-    publisher: Publisher<Written>,
+impl Parked {
+    fn push(&mut self, lease: Arc<Lease>) {
+        let Some(earlier) = self.first.replace(lease).filter(|it| !it.is_over()) else { return };
+        let others = self.others.get_or_insert_default();
+        if others.len() == others.capacity() {
+            others.retain(|it| !it.is_over());
+            others.reserve(others.len());
+        }
+        others.push(earlier);
+    }
+
+    fn pop(&mut self) -> Option<Arc<Lease>> {
+        self.first.take().or_else(|| self.others.as_mut()?.pop())
+    }
+}
+
+/// What the slot's lock guards.
+#[derive(Default)]
+pub(super) struct Writer {
     count: u64,
     /// The label of the exposer's states.
     label: Label,
-    /// A copy of the last write, if that had to wait for its sequence number: the slot does not show it before.
-    pending: Option<Box<Written>>,
+    /// A copy of the last write, if that had to wait for its sequence number: the slot does not show it before. The
+    /// number wakes these waiters.
+    pending: Option<Box<(Written, Arc<Notify>)>>,
     /// When the data was written.
-    written_at: Instant,
+    written_at: Uptime,
     /// The serial of the lease whose state is live, or 0.
     exposer: u64,
+    /// A stream may have parked since the last write.
+    has_parked: bool,
 }
 
 impl Cell {
-    pub(super) fn new(descriptor: ObjectDescriptor, key: Key) -> Self {
-        Self { descriptor, key, slot: OnceLock::new(), inner: Mutex::default() }
+    pub(super) fn new(descriptor: ObjectDescriptor) -> Self {
+        Self { descriptor, slot: OnceLock::new(), parked: Mutex::default() }
     }
 
     /// Returns the newest state that has its sequence number.
     pub(super) fn state(&self) -> Option<ObjectState> {
-        Written::state(&self.slot.get()?.get()?)
+        Written::state(&self.read_after(None)?)
+    }
+
+    /// Returns the newest write that has its sequence number, if that is later than the `seen` one.
+    #[inline]
+    pub(super) fn read_after(&self, seen: Option<&Snapshot<Written>>) -> Option<Snapshot<Written>> {
+        let versions = &self.slot.get()?.versions;
+        if seen.is_some_and(|seen| versions.is_head(seen)) {
+            return None;
+        }
+        versions.newest().filter(|newest| seen.is_none_or(|seen| newest.count > seen.count))
+    }
+
+    /// Whether there is no write after this one.
+    pub(super) fn is_last(&self, written: &Snapshot<Written>) -> bool {
+        self.slot.get().is_some_and(|slot| slot.versions.is_head(written))
     }
 
     /// Returns the state that was written last, even if it has no sequence number yet.
     pub(super) fn last(&self) -> Option<ObjectState> {
-        self.lock(&mut WakeUps::default()).last()
+        self.lock(&mut WakeUps::default())?.last()
     }
 
-    /// Locks the cell. Streams that a write concerns are added to `wake_ups`.
+    /// Locks the cell, unless it has never had a state. Streams that a write concerns are added to `wake_ups`.
     #[inline]
-    pub(super) fn lock<'a>(&'a self, wake_ups: &'a mut WakeUps) -> CellGuard<'a> {
-        CellGuard { cell: self, inner: self.inner.lock(), wake_ups }
+    pub(super) fn lock<'a>(&'a self, wake_ups: &'a mut WakeUps) -> Option<CellGuard<'a>> {
+        let slot = self.slot.get()?;
+        Some(CellGuard { cell: self, slot, versions: slot.versions.lock(), wake_ups })
+    }
+
+    /// Locks the cell for a state that may be its first.
+    pub(super) fn open<'a>(&'a self, engine: &Engine, wake_ups: &'a mut WakeUps) -> CellGuard<'a> {
+        let writer = Writer { has_parked: true, ..Writer::default() };
+        let slot = self.slot.get_or_init(|| SlotInner::new(engine.shared.clone(), writer, ()));
+        CellGuard { cell: self, slot, versions: slot.versions.lock(), wake_ups }
+    }
+
+    /// Writes a further state of the sink that has taken over. Returns the state of any other sink, or if the engine is
+    /// closed.
+    #[inline(always)]
+    pub(super) fn publish(
+        &self,
+        lease: &Lease,
+        (data, format): (DataBytes, DataFormat),
+        now: Uptime,
+    ) -> Result<(), (DataBytes, DataFormat)> {
+        let Some(slot) = self.slot.get() else { return Err((data, format)) };
+        let mut versions = slot.versions.lock();
+        if versions.term().exposer != lease.serial || slot.shared.is_closing() {
+            return Err((data, format));
+        }
+        versions.term().written_at = now;
+        let label = versions.term().label.clone();
+        if write(slot, versions, Some(data), format, label) {
+            self.unpark(&mut WakeUps::default());
+        }
+        Ok(())
     }
 
     /// How many writes there were. The last ones may wait for their sequence numbers.
     pub(super) fn count(&self) -> u64 {
-        self.inner.lock().count()
+        self.slot.get().map_or(0, |slot| slot.versions.lock().term().count)
     }
 
     /// Has the next write wake a stream. Returns false if there is a write after the `seen` ones already.
-    pub(super) fn park(&self, lease: &Arc<Lease>, seen: u64, waker: std::task::Waker) -> bool {
-        let mut inner = self.inner.lock();
-        if inner.count() > seen {
-            return false;
+    pub(super) fn park(&self, lease: &Arc<Lease>, seen: u64, waker: Waker) -> bool {
+        let mut parked = self.parked.lock();
+        if let Some(mut versions) = self.slot.get().map(|slot| slot.versions.lock()) {
+            if versions.term().count > seen {
+                return false;
+            }
+            versions.term().has_parked = true;
         }
         let before = lease.register(Some(waker));
         if before.is_none() {
-            inner.parked.push(lease.clone());
+            parked.push(lease.clone());
         }
-        drop(inner);
+        drop(parked);
         true
     }
 
-    /// Forgets a stream that may be parked.
-    pub(super) fn forget(&self, lease: &Arc<Lease>) {
-        self.inner.lock().parked.retain(|parked| !Arc::ptr_eq(parked, lease));
+    #[inline(never)]
+    fn unpark(&self, wake_ups: &mut WakeUps) {
+        let mut parked = self.parked.lock();
+        while let Some(lease) = parked.pop() {
+            wake_ups.add(lease.register(None));
+        }
+    }
+
+    /// Returns a wait for the number of a write after the `seen` ones. None if the last write got its number at once.
+    pub(super) fn numbering(&self, seen: u64) -> Option<Numbering> {
+        let slot = self.slot.get()?.clone();
+        let waiters = slot.versions.lock().term().pending.as_ref()?.1.clone();
+        Some(Box::pin(async move {
+            let is_shown = || (slot.versions.newest()?.count > seen).then_some(Ok(()));
+            slot.wait_for(&waiters, is_shown).await.is_ok()
+        }))
     }
 
     pub(super) fn written_at(&self) -> Option<Instant> {
-        self.inner.lock().writer.as_ref().map(|writer| writer.written_at)
+        Some(self.slot.get()?.versions.lock().term().written_at.instant())
     }
 }
 
-impl Inner {
-    fn count(&self) -> u64 {
-        self.writer.as_ref().map_or(0, |writer| writer.count)
-    }
-}
-
-/// The write side of a cell.
+/// The write side of a cell. A write releases it.
 pub(super) struct CellGuard<'a> {
     cell: &'a Cell,
-    inner: MutexGuard<'a, Inner>,
+    slot: &'a CellSlot,
+    versions: VersionListGuard<'a, Written, Writer>,
     wake_ups: &'a mut WakeUps,
 }
 
 impl CellGuard<'_> {
     /// Whether the live state is this sink's.
     #[inline]
-    pub(super) fn is_written_by(&self, lease: &Lease) -> bool {
-        self.inner.writer.as_ref().is_some_and(|writer| writer.exposer == lease.serial)
+    pub(super) fn is_written_by(&mut self, lease: &Lease) -> bool {
+        self.versions.term().exposer == lease.serial
     }
 
     /// Writes the first state of a sink under an office. From now on the cell is written by this sink alone.
     pub(super) fn take_over(
-        &mut self,
-        engine: &Engine,
+        mut self,
         (lease, office): (&Lease, Office),
         state: ObjectState,
         now: Instant,
     ) -> Result<(), SinkError> {
         let version = DataVersion { term: office.term, home: office.home, number: Seq::ZERO };
         let written = Written::new(ObjectState { version, freshness: Freshness::Live, ..state });
-        let writer = self.writer(engine, now);
+        let writer = self.versions.term();
         (writer.exposer, writer.label) = (lease.serial, written.label.clone());
+        writer.written_at = Uptime::at(now);
         self.write(written).map_err(refusal)
     }
 
-    /// Writes a further state of the sink that has taken over.
-    #[inline(always)]
-    pub(super) fn publish(
-        &mut self,
-        data: DataBytes,
-        format: DataFormat,
-        now: Instant,
-    ) -> Result<(), SinkError> {
-        let label = self.inner.writer.as_mut().and_then(|writer| {
-            writer.written_at = now;
-            writer.label.clone()
-        });
-        self.write(Written { data: Some(data), format, label, count: 0 }).map_err(refusal)
-    }
-
     /// Writes a state that has its version from another node, unless the cell has a higher one.
-    pub(super) fn merge(&mut self, engine: &Engine, state: ObjectState, now: Instant) {
+    pub(super) fn merge(mut self, state: ObjectState, now: Instant) {
         match self.last() {
             Some(last) if last.version > state.version => return,
             Some(last) if last.version == state.version => {
@@ -198,15 +274,14 @@ impl CellGuard<'_> {
                     return;
                 }
             }
-            _ => _ = self.writer(engine, now),
+            _ => self.versions.term().written_at = Uptime::at(now),
         }
         self.replace(Written::new(state));
     }
 
     /// Makes the state stale, so that its sink cannot write any more.
-    pub(super) fn make_stale(&mut self, reason: StaleReason, now: Instant) {
-        let Some(writer) = &mut self.inner.writer else { return };
-        writer.exposer = 0;
+    pub(super) fn make_stale(mut self, reason: StaleReason, now: Instant) {
+        self.versions.term().exposer = 0;
         if let Some(state) = self.last().filter(|state| state.freshness.reason() != Some(reason)) {
             self.replace(Written::new(ObjectState {
                 freshness: state.freshness.stale(reason, now),
@@ -216,64 +291,69 @@ impl CellGuard<'_> {
     }
 
     /// Makes a live state stale. A stale one keeps its reason.
-    pub(super) fn lose_home(&mut self, now: Instant) {
+    pub(super) fn lose_home(mut self, now: Instant) {
         if self.last().is_some_and(|state| state.freshness.is_live()) {
             self.make_stale(StaleReason::HomeLost, now);
         }
     }
 
     /// Drops the state.
-    pub(super) fn clear(&mut self) {
+    pub(super) fn clear(mut self) {
         if self.last().is_some() {
             self.replace(Written::default());
         }
     }
 
     /// Returns the state that was written last, with its sequence number if that is assigned.
-    pub(super) fn last(&self) -> Option<ObjectState> {
-        let writer = self.inner.writer.as_ref()?;
-        match self.cell.slot.get()?.get() {
+    pub(super) fn last(&mut self) -> Option<ObjectState> {
+        let writer = self.versions.term();
+        match self.slot.versions.newest() {
             Some(shown) if shown.count == writer.count => Written::state(&shown),
-            _ => writer.pending.as_ref()?.numbered(Seq::ZERO),
+            _ => writer.pending.as_ref()?.0.numbered(Seq::ZERO),
         }
     }
 
-    /// Prepares the write of new data.
-    fn writer(&mut self, engine: &Engine, now: Instant) -> &mut Writer {
-        let writer = self.inner.writer.get_or_insert_with(|| {
-            let slot = engine.slot();
-            self.cell.slot.get_or_init(|| slot.latest());
-            Box::new(Writer {
-                publisher: slot.publisher(),
-                count: 0,
-                label: None,
-                pending: None,
-                written_at: now,
-                exposer: 0,
-            })
-        });
-        writer.written_at = now;
-        writer
+    /// Returns the live state, if it is this sink's.
+    pub(super) fn last_of(&mut self, lease: &Lease) -> Option<ObjectState> {
+        self.is_written_by(lease).then(|| self.last())?
     }
 
     /// Writes, unless the engine is closed. Then the slot keeps its last state.
-    fn replace(&mut self, written: Written) {
+    fn replace(self, written: Written) {
         drop(self.write(written));
     }
 
-    #[inline(always)]
-    fn write(&mut self, mut written: Written) -> Result<(), Written> {
-        let Inner { writer: Some(writer), parked } = &mut *self.inner else { return Err(written) };
-        let Writer { publisher, count, pending, .. } = &mut **writer;
-        (written.count, *pending) = (*count + 1, None);
-        let keep = |written: &Written| *pending = Some(Box::new(written.clone()));
-        publisher.publish_with(written, false, keep).map_err(|error| error.value)?;
-        *count += 1;
-        while let Some(lease) = parked.pop() {
-            self.wake_ups.add(lease.register(None));
+    fn write(self, written: Written) -> Result<(), Written> {
+        if self.slot.shared.is_closing() {
+            return Err(written);
+        }
+        if write(self.slot, self.versions, written.data, written.format, written.label) {
+            self.cell.unpark(self.wake_ups);
         }
         Ok(())
     }
+}
+
+/// Writes, and releases the lock. Returns whether streams may be parked.
+#[inline(always)]
+fn write(
+    slot: &CellSlot,
+    mut versions: VersionListGuard<'_, Written, Writer>,
+    data: Option<DataBytes>,
+    format: DataFormat,
+    label: Label,
+) -> bool {
+    let count = versions.term().count + 1;
+    let version = versions.new_version(|| Written { data, format, label, count });
+    let writer = versions.term();
+    writer.count = count;
+    let has_parked = std::mem::take(&mut writer.has_parked);
+    let waiters = writer.pending.take().map(|pending| pending.1);
+    let keep = |writer: &mut Writer, written: &Written| {
+        writer.pending.insert(Box::new((written.clone(), waiters.unwrap_or_default()))).1.clone()
+    };
+    slot.write(versions, version, keep, |_| ());
+    has_parked
 }
 
 #[cold]

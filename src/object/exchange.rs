@@ -120,7 +120,7 @@ impl Exchange {
     ) -> Result<Option<ObjectState>, AddressError> {
         let cell = self.shared.registry.get(object);
         let Some(slot) = cell.as_ref().and_then(|cell| cell.slot.get()) else { return Ok(None) };
-        Ok(cut.read(slot)?.as_ref().and_then(Written::state))
+        Ok(cut.read_inner(slot)?.as_ref().and_then(Written::state))
     }
 
     /// Returns the engine, which takes [cuts](Engine::cut).

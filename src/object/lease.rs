@@ -53,6 +53,8 @@ pub(super) struct Lease {
     pub(super) object: Key,
     /// Set once, under the table's lock and that of `inner`.
     is_over: AtomicBool,
+    /// The sink has told its exposer to begin. The flag takes no memory here.
+    has_begun: AtomicBool,
     inner: Mutex<Inner>,
 }
 
@@ -74,7 +76,14 @@ struct Posted {
 
 impl Lease {
     pub(super) fn new(serial: u64, contract: ContractId, object: Key) -> Self {
-        Self { serial, contract, object, is_over: false.into(), inner: Mutex::default() }
+        let (is_over, has_begun, inner) = Default::default();
+        Self { serial, contract, object, is_over, has_begun, inner }
+    }
+
+    /// Returns true at the first call.
+    pub(super) fn begin(&self) -> bool {
+        // Relaxed: only the sink uses the flag.
+        !self.has_begun.swap(true, Relaxed)
     }
 
     pub(super) fn is_over(&self) -> bool {

@@ -5,10 +5,11 @@
 //! | file | content |
 //! |---|---|
 //! | `state`, `json`, `error`, `descriptor` | the values that programs pass |
+//! | `time` | the clocks |
 //! | `lease` | the right of a contract to read or write an object |
 //! | `cell`, `registry` | the state of one object; all cells by descriptor |
 //! | `table` | contracts, lifetimes and elections |
-//! | `shared` | the table's lock, and the time |
+//! | `shared` | the table's lock, and its timers |
 //! | `handle` | contracts, streams and sinks |
 //! | `cluster` | the home, and the way of states between nodes |
 //! | `exchange` | the entry point |
@@ -26,10 +27,12 @@ mod exchange;
 mod handle;
 mod json;
 mod lease;
+#[expect(unsafe_code, reason = "readers search the registry while it changes")]
 mod registry;
 mod shared;
 mod state;
 mod table;
+mod time;
 
 #[cfg(feature = "net")]
 pub use cluster::HomeOffer;

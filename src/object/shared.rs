@@ -1,6 +1,7 @@
 //! What the handles of an exchange share: the table behind its lock, and the time.
 //!
-//! Locks are taken in this order: the table, a cell, a lease. Tasks are woken after the last one is released.
+//! Locks are taken in this order: the table, a cell's parked streams, its slot, a lease. Tasks are woken after the last
+//! one is released.
 
 use std::sync::{Arc, Weak};
 use std::thread::{self, Thread};
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::registry::Registry;
 use super::table::Table;
+use super::time::{self, Uptime};
 use crate::Engine;
 
 /// The limits of an exchange. All nodes of a cluster have the same ones.
@@ -43,31 +45,20 @@ impl Shared {
         simulated: Option<Instant>,
     ) -> Arc<Self> {
         let registry = Arc::new(Registry::new());
-        let table = Table::new(engine.clone(), registry.clone(), linger, Instant::now());
+        let table = Table::new(engine.clone(), registry.clone(), linger, time::now());
         let (inner, simulated) =
             (Mutex::new(Inner { table, timer: None }), simulated.map(Mutex::new));
         Arc::new(Self { engine: engine.clone(), registry, limits, simulated, inner })
     }
 
-    #[inline]
     pub(super) fn now(&self) -> Instant {
-        self.simulated.as_ref().map_or_else(Instant::now, |now| *now.lock())
+        self.simulated.as_ref().map_or_else(time::now, |now| *now.lock())
     }
 
-    /// The time within some milliseconds, for the age of a state. The exact time would cost a fifth of a write.
+    /// The time for the age of a state.
     #[inline]
-    pub(super) fn rough_now(&self) -> Instant {
-        #[cfg(target_os = "linux")]
-        if self.simulated.is_none() {
-            use rustix::time::{ClockId, clock_gettime};
-            fn uptime() -> Duration {
-                clock_gettime(ClockId::MonotonicCoarse).try_into().unwrap_or_default()
-            }
-            static BOOT: std::sync::LazyLock<Instant> =
-                std::sync::LazyLock::new(|| Instant::now() - uptime());
-            return *BOOT + uptime();
-        }
-        self.now()
+    pub(super) fn rough_now(&self) -> Uptime {
+        if self.simulated.is_some() { Uptime::at(self.now()) } else { Uptime::rough() }
     }
 
     /// Works on the table, and then wakes the tasks that the work concerns.

@@ -3,7 +3,7 @@
 use futures_util::{FutureExt, StreamExt};
 use mainspring::object::{Exchange, ObjectState};
 
-use super::{ASKED, RETURNED, asked_by};
+use super::{ASKED, RETURNED, asked_by, kept_by};
 
 #[test]
 fn objects_that_come_and_go_leave_nothing_and_their_states_allocate_nothing() {
@@ -25,4 +25,29 @@ fn objects_that_come_and_go_leave_nothing_and_their_states_allocate_nothing() {
     // What waits for an epoch varies.
     let kept = (ASKED.get().1 - asked).saturating_sub(RETURNED.get() - returned);
     assert!(kept < 60_000, "{kept}");
+}
+
+/// Without the data and the allocator's own bytes.
+#[test]
+fn an_object_takes_this_many_bytes() {
+    const OBJECTS: u32 = 4096;
+    let (exchange, state) = (Exchange::new(), ObjectState::new(vec![1].into()));
+    let (mut observers, mut exposers) = (Vec::new(), Vec::new());
+    let observed = kept_by(|| {
+        for object in 0..OBJECTS {
+            let mut contract = exchange.object_observe_contract((object,)).build();
+            observers.push((contract.next().now_or_never().flatten().unwrap(), contract));
+        }
+    });
+    let exposed = kept_by(|| {
+        for object in 0..OBJECTS {
+            let mut contract = exchange.object_expose_contract((object,)).build();
+            let sink = contract.next().now_or_never().flatten().unwrap();
+            sink.publish(state.clone()).unwrap();
+            exposers.push((contract, sink));
+        }
+    });
+    // Old arrays of the registry may wait for their epoch.
+    let each = [observed, exposed].map(|bytes| bytes / OBJECTS as isize);
+    assert!(each[0] <= 420 && each[1] <= 352, "{each:?}");
 }

@@ -112,3 +112,20 @@ fn a_future_runs_till_the_next_item() {
     let seen = futures_util::stream::iter(1..4).for_each_till_next(Vec::new(), work);
     assert_eq!(seen.now_or_never().unwrap(), [1, 10, 2, 3, 30]);
 }
+
+/// A step for each other contract would take a hundred times as long.
+#[test]
+fn many_contracts_of_one_object_end_as_fast_as_they_begin() {
+    let (exchange, began) = (Exchange::new(), std::time::Instant::now());
+    let mut observers: Vec<_> = (0..50_000).map(|_| observe(&exchange)).collect();
+    observers.iter_mut().for_each(|(_, stream)| assert!(ready(stream).is_none())); // they park
+    let (_exposer, sink) = expose(&exchange);
+    let (most, (_observer, mut stream)) = (20 * began.elapsed(), observers.swap_remove(25_000));
+    for observer in observers {
+        drop(observer);
+        assert!(began.elapsed() < most);
+    }
+    sink.publish(state(1)).unwrap();
+    assert_eq!(number(&ready(&mut stream).unwrap()), 1);
+    assert_eq!(exchange.snapshot().objects[0].observers.len(), 1);
+}

@@ -115,3 +115,51 @@ fn a_closed_engine_ends_the_exchange_at_the_next_state() {
     assert_eq!(sink.publish(state(1)).unwrap_err().reason, SinkReason::Closed);
     assert!(sink.has_ended() && has_ended(&mut stream) && has_ended(&mut observer));
 }
+
+#[test]
+fn a_reader_finds_each_object_while_others_come_and_go() {
+    for _ in 0..10 {
+        let exchange = Exchange::new();
+        let name = |object: u64| ObjectDescriptor::new(["tag"], object).unwrap();
+        let create = |object| exchange.object_observe_contract(name(object)).build();
+        let mut exposer = exchange.tag_expose_contract("tag").build();
+        let mut observers: Vec<_> = (0..40).map(create).collect();
+        (0..).zip(all_ready(&mut exposer)).for_each(|(it, sink)| sink.publish(state(it)).unwrap());
+        drop(exposer);
+        let _staying = observers.split_off(20);
+        thread::scope(|scope| {
+            let changing = scope.spawn(|| {
+                for object in (40..2000).step_by(2) {
+                    observers.extend([create(object), create(object + 1)]);
+                    drop(observers.swap_remove(fastrand::usize(..observers.len())));
+                }
+            });
+            for object in (20..40).cycle().take_while(|_| !changing.is_finished()) {
+                assert_eq!(number(&exchange.state(&name(object)).unwrap()), object);
+                assert_eq!(exchange.state(&name(fastrand::u64(40..2000))), None);
+            }
+        });
+        // A second contract finds the object of the first.
+        let _all: Vec<_> = (0..2000).map(create).collect();
+        assert_eq!(exchange.snapshot().objects.len(), 2000);
+    }
+}
+
+#[test]
+fn all_streams_are_woken_by_the_pass_that_numbers_a_state() {
+    let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
+    let exchange = Exchange::on(&engine);
+    let (observers, (_exposer, sink)) = ([(); 3].map(|()| observe(&exchange)), expose(&exchange));
+    let (executor, mut readers) = (smol::LocalExecutor::new(), Vec::new());
+    for (observer, stream) in observers {
+        readers.push((observer, executor.spawn(futures_util::StreamExt::into_future(stream))));
+    }
+    for number in [1, 2] {
+        while executor.try_tick() {}
+        sink.publish(state(number)).unwrap();
+    }
+    assert!(readers.iter().all(|(_, reader)| !reader.is_finished()));
+    engine.pass();
+    while executor.try_tick() {}
+    assert!(readers.iter().all(|(_, reader)| reader.is_finished()));
+}

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::SlotInner;
 use super::latest::Latest;
 use super::version::Snapshot;
 use crate::engine::clock::Seq;
@@ -87,10 +88,15 @@ impl Cut {
         &self,
         slot: &Latest<T>,
     ) -> Result<Option<Snapshot<T>>, AddressError> {
-        if !Arc::ptr_eq(&slot.slot().shared, &self.shared) {
-            return Err(AddressError::Foreign);
-        }
-        Ok(slot.slot().versions.at(self.at))
+        self.read_inner(slot.slot())
+    }
+
+    pub(crate) fn read_inner<T, W, H>(
+        &self,
+        slot: &SlotInner<T, W, H>,
+    ) -> Result<Option<Snapshot<T>>, AddressError> {
+        let is_own = Arc::ptr_eq(&slot.shared, &self.shared);
+        is_own.then(|| slot.versions.at(self.at)).ok_or(AddressError::Foreign)
     }
 
     /// Returns, for each of several slots, the newest state with a number up to the cut's.

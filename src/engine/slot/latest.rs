@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use super::SlotInner;
@@ -10,7 +9,7 @@ use super::version::Snapshot;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{TaskWait, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::{WaitError, WaitTimeoutError};
-use crate::engine::wait::{Deadline, Parker, ThreadBudget};
+use crate::engine::wait::{Deadline, Notify, Parker, ThreadBudget};
 use crate::sync::{Arc, Ordering::Relaxed};
 
 /// Reads the newest state of a [`Slot`](crate::Slot).
@@ -48,13 +47,9 @@ pub struct Latest<T: Send + Sync + 'static> {
 }
 
 impl<T: Send + Sync + 'static> Latest<T> {
-    pub(super) fn new(slot: Arc<SlotInner<T>>) -> Self {
-        Self::with(slot, None)
-    }
-
-    fn with(slot: Arc<SlotInner<T>>, current: Option<Snapshot<T>>) -> Self {
+    pub(super) fn new(slot: Arc<SlotInner<T>>, current: Option<Snapshot<T>>) -> Self {
         // Relaxed: a count.
-        slot.readers.fetch_add(1, Relaxed);
+        slot.handles.readers.fetch_add(1, Relaxed);
         Self { slot, current }
     }
 
@@ -204,52 +199,19 @@ impl<T: Send + Sync + 'static> Latest<T> {
             Some(found) => found?,
             None => {
                 let slot = self.slot.clone();
-                let mut waiter = ChangeWaiter::new(&slot);
-                poll_fn(|cx| self.poll_changed(&mut waiter, cx)).await?;
+                slot.wait_for(&slot.handles.changed, || self.check()).await?;
             }
         }
         self.current.as_ref().ok_or(WaitError)
-    }
-
-    fn poll_changed(
-        &mut self,
-        waiter: &mut ChangeWaiter<'_, T>,
-        cx: &Context<'_>,
-    ) -> Poll<Result<(), WaitError>> {
-        if let Some(found) = self.check() {
-            return Poll::Ready(found);
-        }
-        let ChangeWaiter { slot, parker, task_wait } = waiter;
-        let found =
-            ready!(slot.shared.poll(
-                task_wait,
-                parker,
-                cx,
-                WaitFor::SlotChange,
-                |step| match step {
-                    WaitStep::Check => self.check(),
-                    WaitStep::BeforePark => {
-                        slot.changed.add(parker);
-                        None
-                    }
-                }
-            ));
-        Poll::Ready(found.unwrap_or(Err(WaitError)))
     }
 
     fn wait(&mut self, deadline: Option<Deadline>) -> Result<&Snapshot<T>, WaitTimeoutError> {
         let mut found = self.check();
         if found.is_none() {
             let slot = self.slot.clone();
-            let ChangeWaiter { parker, .. } = &ChangeWaiter::new(&slot);
-            let waited =
-                slot.shared.wait(parker, deadline, WaitFor::SlotChange, |step| match step {
-                    WaitStep::Check => self.check(),
-                    WaitStep::BeforePark => {
-                        slot.changed.add(parker);
-                        None
-                    }
-                });
+            let waiter = ChangeWaiter { changed: &slot.handles.changed, parker: Arc::default() };
+            let step = |step| waiter.handle(step, || self.check());
+            let waited = slot.shared.wait(&waiter.parker, deadline, WaitFor::SlotChange, step);
             found = Some(waited.map_err(wait_error)?);
         }
         match (found, &self.current) {
@@ -284,6 +246,26 @@ impl<T: Send + Sync + 'static> Latest<T> {
     }
 }
 
+impl<T, W, H> SlotInner<T, W, H> {
+    /// Waits, as a task among the waiters `changed`, until `check` has a result. Fails if the engine is closed.
+    pub(crate) async fn wait_for(
+        &self,
+        changed: &Notify,
+        mut check: impl FnMut() -> Option<Result<(), WaitError>>,
+    ) -> Result<(), WaitError> {
+        let mut task_wait = TaskWait::default();
+        let waiter = ChangeWaiter { changed, parker: Arc::default() };
+        let found = poll_fn(|cx| {
+            if let Some(found) = check() {
+                return Ok(found).into();
+            }
+            let step = |step| waiter.handle(step, &mut check);
+            self.shared.poll(&mut task_wait, &waiter.parker, cx, WaitFor::SlotChange, step)
+        });
+        found.await.unwrap_or(Err(WaitError))
+    }
+}
+
 fn wait_error(unfinished: Unfinished) -> WaitTimeoutError {
     match unfinished {
         Unfinished::Timeout => WaitTimeoutError::Timeout,
@@ -292,34 +274,35 @@ fn wait_error(unfinished: Unfinished) -> WaitTimeoutError {
 }
 
 /// A thread or a task that waits for a change. Dropping it removes it from the slot's waiters.
-struct ChangeWaiter<'a, T: Send + Sync + 'static> {
-    slot: &'a SlotInner<T>,
+struct ChangeWaiter<'a> {
+    changed: &'a Notify,
     parker: Arc<Parker>,
-    task_wait: TaskWait,
 }
 
-impl<'a, T: Send + Sync + 'static> ChangeWaiter<'a, T> {
-    fn new(slot: &'a SlotInner<T>) -> Self {
-        Self { slot, parker: Arc::default(), task_wait: TaskWait::default() }
+impl ChangeWaiter<'_> {
+    fn handle<R>(&self, step: WaitStep, check: impl FnOnce() -> Option<R>) -> Option<R> {
+        let WaitStep::BeforePark = step else { return check() };
+        self.changed.add(&self.parker);
+        None
     }
 }
 
-impl<T: Send + Sync + 'static> Drop for ChangeWaiter<'_, T> {
+impl Drop for ChangeWaiter<'_> {
     fn drop(&mut self) {
-        self.slot.changed.remove(&self.parker);
+        self.changed.remove(&self.parker);
     }
 }
 
 impl<T: Send + Sync + 'static> Clone for Latest<T> {
     fn clone(&self) -> Self {
-        Self::with(self.slot.clone(), self.current.clone())
+        Self::new(self.slot.clone(), self.current.clone())
     }
 }
 
 impl<T: Send + Sync + 'static> Drop for Latest<T> {
     fn drop(&mut self) {
         // Relaxed: a count.
-        self.slot.readers.fetch_sub(1, Relaxed);
+        self.slot.handles.readers.fetch_sub(1, Relaxed);
     }
 }
 

@@ -12,11 +12,9 @@
 
 use std::fmt;
 
-use super::SlotInner;
 use super::publication::Publication;
 use super::publisher::Publisher;
 use super::retired::PanicPayload;
-use super::version::Version;
 use super::versions_writer::Withdrawable;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shared;
@@ -24,7 +22,7 @@ use crate::engine::error::PublishReason;
 use crate::engine::event::Ticket;
 use crate::engine::shared::{Mark, Withdrawal};
 use crate::engine::wait::Notify;
-use crate::sync::{Arc, resume_panic};
+use crate::sync::{Arc, drop_catching, resume_panic};
 
 /// A publisher with a staged state, to be passed to [`publish_all`].
 pub struct Part<'a> {
@@ -163,7 +161,7 @@ impl<T: Send + Sync + 'static> BatchPublisher for Publisher<T> {
     }
 
     fn changed(&self) -> &Arc<Notify> {
-        &self.slot.changed
+        &self.slot.handles.changed
     }
 
     fn is_staged(&self) -> bool {
@@ -171,17 +169,11 @@ impl<T: Send + Sync + 'static> BatchPublisher for Publisher<T> {
     }
 
     fn insert(&mut self, mark: &Arc<Mark>) -> Result<(), PublishReason> {
-        let Some(state) = self.staged.take() else { return Err(PublishReason::NothingStaged) };
-        let slot = self.slot.clone();
-        let mut versions = slot.versions.lock();
-        if let Some(reason) = self.refusal(&mut versions) {
-            drop(versions);
-            self.staged = Some(state);
-            return Err(reason);
-        }
+        let mut versions = self.slot.versions.lock();
+        self.refusal(&mut versions).map_or(Ok(()), Err)?;
+        let state = self.staged.take().ok_or(PublishReason::NothingStaged)?;
         versions.term().batch = Some(mark.clone());
-        let version = Version::new_in(&mut self.spare, state);
-        self.inserted = Some(versions.insert_withdrawable(version, mark.clone()));
+        self.inserted = Some(versions.insert_withdrawable(state, mark.clone()));
         Ok(())
     }
 
@@ -198,15 +190,12 @@ impl<T: Send + Sync + 'static> BatchPublisher for Publisher<T> {
     }
 
     fn prune(&mut self, panic: &mut PanicPayload) {
-        let slot: &Arc<SlotInner<T>> = &self.slot;
-        let mut versions = slot.versions.lock();
+        let mut versions = self.slot.versions.lock();
         if self.is_staged() {
             // The version was withdrawn, and another publisher may have inserted newer ones.
-            versions.prune_all_next();
+            versions.pruning().pruned_at = None;
         }
-        let garbage = slot.prune(&mut versions);
-        drop(versions);
-        garbage.recycle(&mut self.spare, panic);
+        drop_catching(self.slot.prune(versions), panic);
     }
 
     fn notify(&self) {

@@ -7,10 +7,12 @@ use super::publication::Publication;
 use super::version::{SeqOrMark, Version};
 use super::versions_writer::{VersionListGuard, Withdrawable};
 use crate::engine::clock::Seq;
+use crate::engine::driver::Deferred;
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
 use crate::engine::shared::{Mark, Withdrawal};
-use crate::sync::{Arc, resume_panic};
+use crate::engine::wait::Notify;
+use crate::sync::{Arc, drop_catching};
 
 /// Publishes states into a [`Slot`](crate::Slot), one after the other.
 ///
@@ -23,8 +25,8 @@ use crate::sync::{Arc, resume_panic};
 ///
 /// # Memory
 ///
-/// From the third state on, publishing allocates nothing, unless readers keep old states, or another thread is running
-/// a pass.
+/// From the third state on, publishing allocates nothing, unless readers keep old states or are reading one just then,
+/// or another thread is running a pass.
 ///
 /// # Panics
 ///
@@ -32,8 +34,6 @@ use crate::sync::{Arc, resume_panic};
 pub struct Publisher<T: Send + Sync + 'static> {
     pub(super) slot: Arc<SlotInner<T>>,
     term: u64,
-    /// Memory for the next version.
-    pub(super) spare: Option<Box<Version<T>>>,
     /// The state that `publish_all` will publish.
     pub(super) staged: Option<T>,
     /// The version that `publish_all` is publishing.
@@ -42,7 +42,7 @@ pub struct Publisher<T: Send + Sync + 'static> {
 
 impl<T: Send + Sync + 'static> Publisher<T> {
     pub(super) fn new(slot: Arc<SlotInner<T>>, term: u64) -> Self {
-        Self { slot, term, spare: None, staged: None, inserted: None }
+        Self { slot, term, staged: None, inserted: None }
     }
 
     /// Publishes a state.
@@ -67,7 +67,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// If the destructor of an old state panics. The new state is published all the same.
     #[inline]
     pub fn publish(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, false, |_| ())
+        self.publish_with(state, false)
     }
 
     /// Publishes a state, and replaces the previous one if that has no number yet.
@@ -92,64 +92,28 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     ///
     /// If the destructor of an old state panics. The new state is published all the same.
     pub fn conflate(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, true, |_| ())
+        self.publish_with(state, true)
     }
 
-    /// `if_pending` sees a state that has to wait for its number. It runs under the lock of the slot.
     #[inline(always)]
-    pub(crate) fn publish_with(
-        &mut self,
-        state: T,
-        conflates: bool,
-        if_pending: impl FnOnce(&T),
-    ) -> Result<Publication, PublishError<T>> {
+    fn publish_with(&self, state: T, conflates: bool) -> Result<Publication, PublishError<T>> {
         let slot = &self.slot;
-        let shared = &slot.shared;
         let mut versions = slot.versions.lock();
         if let Some(reason) = self.refusal(&mut versions) {
             drop(versions);
             return Err(PublishError { value: state, reason });
         }
         let withdrawn = if conflates { withdraw_pending(&versions) } else { None };
-        let mut version = Some(Version::new_in(&mut self.spare, state));
-        let (seq, deferred) = shared.try_assign_mark_with(|seq| {
-            if let Some(version) = version.take() {
-                versions.insert(version, SeqOrMark::Seq(seq));
+        let wake = |has_number| {
+            if let Some(withdrawn) = withdrawn {
+                withdrawn.wake();
             }
-            true
-        });
-        let mut mark = None;
-        if let Some(mut version) = version {
-            if let Some(state) = version.own_value() {
-                if_pending(state);
-            }
-            let new = Mark::for_states(vec![slot.changed.clone()]);
-            versions.insert(version, SeqOrMark::Mark(new.clone()));
-            mark = Some((shared.enqueue_mark(&new), new));
-        }
-        let garbage = slot.prune(&mut versions);
-        drop(versions);
-        shared.run_deferred(deferred);
-        if let Some(withdrawn) = withdrawn {
-            withdrawn.wake();
-        }
-        let publication = match (seq, mark) {
-            (Some(seq), _) => {
+            if has_number {
                 slot.notify();
-                Publication::assigned(seq)
             }
-            (None, Some((is_enlisted, mark))) => {
-                if is_enlisted {
-                    shared.request_pass();
-                }
-                Publication::pending(Ticket::new(shared.clone(), mark))
-            }
-            (None, None) => unreachable!("a state was put in one way or the other"),
         };
-        let mut panic = None;
-        garbage.recycle(&mut self.spare, &mut panic);
-        resume_panic(panic);
-        Ok(publication)
+        let version = versions.new_version(|| state);
+        Ok(slot.write(versions, version, |_, _| slot.handles.changed.clone(), wake))
     }
 
     /// Why this publisher may not publish; none if it may.
@@ -187,6 +151,67 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// Returns whether another publisher has taken the slot over. True is final.
     pub fn is_fenced(&self) -> bool {
         !self.is_current(&mut self.slot.versions.lock())
+    }
+}
+
+impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> SlotInner<T, W, H> {
+    /// Inserts a version, and releases the lock of the slot.
+    ///
+    /// If the state has to wait for its number, `if_pending` names the waiters for that, under the lock. `wake` runs
+    /// after the lock and before any destructor, and learns whether the state has its number.
+    #[inline(always)]
+    pub(crate) fn write(
+        self: &Arc<Self>,
+        mut versions: VersionListGuard<'_, T, W>,
+        version: Box<Version<T>>,
+        if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
+        wake: impl FnOnce(bool),
+    ) -> Publication {
+        let mut pending = Some(version);
+        let (seq, deferred) = self.shared.try_assign_mark_with(|seq| {
+            pending.take().map(|version| versions.insert(version, SeqOrMark::Seq(seq))).is_some()
+        });
+        if let (Some(seq), None) = (seq, &pending)
+            && let Some(old) = versions.prune_one(self.shared.board().read_points.any())
+        {
+            let old = versions.recycle(old);
+            self.shared.run_deferred(deferred);
+            wake(true);
+            if std::thread::panicking() {
+                drop_catching(old, &mut None);
+            } else {
+                drop(old);
+            }
+            return Publication::assigned(seq);
+        }
+        self.finish_write(versions, (seq, pending, deferred), if_pending, wake)
+    }
+
+    /// The rest of a write whose version is `pending`, or whose slot keeps further versions.
+    #[cold]
+    fn finish_write(
+        self: &Arc<Self>,
+        mut versions: VersionListGuard<'_, T, W>,
+        (seq, pending, deferred): (Option<Seq>, Option<Box<Version<T>>>, Deferred),
+        if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
+        wake: impl FnOnce(bool),
+    ) -> Publication {
+        let (mut publication, mut needs_pass) = (seq.map(Publication::assigned), false);
+        if let Some(mut version) = pending {
+            let waiters = version.value_mut().as_ref().map(|it| if_pending(versions.term(), it));
+            let mark = Mark::for_states(Vec::from_iter(waiters));
+            versions.insert(version, SeqOrMark::Mark(mark.clone()));
+            needs_pass = self.shared.enqueue_mark(&mark);
+            publication = Some(Publication::pending(Ticket::new(self.shared.clone(), mark)));
+        }
+        let garbage = self.prune(versions);
+        self.shared.run_deferred(deferred);
+        wake(seq.is_some());
+        if needs_pass {
+            self.shared.request_pass();
+        }
+        drop(garbage);
+        publication.expect("the state was inserted in one way or the other")
     }
 }
 

@@ -8,40 +8,49 @@ use std::ptr::NonNull;
 use super::version::{SeqOrMark, Version, release};
 use crate::engine::clock::Seq;
 use crate::sync::Ordering::Relaxed;
-use crate::sync::atomic::AtomicUsize;
+use crate::sync::atomic::AtomicU32;
 use crate::sync::{drop_catching, resume_panic};
 
 /// The readers that walk the list.
 #[derive(Default)]
 pub(super) struct Readers {
     /// The index of the count that new readers use. Written under the list's lock.
-    active: AtomicUsize,
-    counts: [AtomicUsize; 2],
+    active: AtomicU32,
+    counts: [AtomicU32; 2],
 }
 
 /// A reader that walks the list. While it lives, no version that it can reach is freed.
 pub(super) struct ReadGuard<'a> {
-    count: &'a AtomicUsize,
+    count: &'a AtomicU32,
 }
 
 impl Readers {
     #[inline]
     pub(super) fn enter(&self) -> ReadGuard<'_> {
         // Relaxed: either count will do.
-        let count = &self.counts[self.active.load(Relaxed)];
+        let count = &self.counts[self.active.load(Relaxed) as usize];
         // Relaxed: the fence orders it.
         count.fetch_add(1, Relaxed);
-        // Pairs with the fence in `Retired::reclaim`: the writer sees this reader counted, or the reader does not reach
+        // Pairs with the fence in `are_zero`: the writer sees this reader counted, or the reader does not reach
         // what the writer has removed.
         fence!("latest.enter", SeqCst);
         ReadGuard { count }
+    }
+
+    /// Of each count, whether it is zero. The writer asks after it has removed versions.
+    #[inline]
+    pub(super) fn are_zero(&self) -> [bool; 2] {
+        // Pairs with the fence in `enter`.
+        fence!("latest.leave.fence", SeqCst);
+        // Acquire: pairs with the end of a `ReadGuard`.
+        self.counts.each_ref().map(|count| count.load(ord!("latest.inside.read", Acquire)) == 0)
     }
 }
 
 impl Drop for ReadGuard<'_> {
     #[inline]
     fn drop(&mut self) {
-        // Release: pairs with the load of the count in `Retired::reclaim`. Every change of the count is a
+        // Release: pairs with the load of the count in `are_zero`. Every change of the count is a
         // read-modify-write, so a zero there comes after the accesses of all readers that have left.
         self.count.fetch_sub(1, ord!("latest.leave", Release));
     }
@@ -81,70 +90,30 @@ impl<T> Retired<T> {
     }
 
     /// Releases the versions that no reader can reach any more. Called under the list's lock.
-    #[inline(always)]
-    pub(super) fn reclaim(&mut self, readers: &Readers) -> Garbage<T> {
-        // Pairs with the fence in `Readers::enter`.
-        fence!("latest.leave.fence", SeqCst);
-        // Acquire: pairs with the end of a `ReadGuard`.
-        let is_zero = |count: &AtomicUsize| count.load(ord!("latest.inside.read", Acquire)) == 0;
-        let zero = [is_zero(&readers.counts[0]), is_zero(&readers.counts[1])];
-        // The usual case: one state has replaced another, and no reader walks the list.
-        if zero == [true; 2]
-            && self.waiting.is_empty()
-            && let [place] = self.next[..]
-        {
-            self.next.clear();
-            // SAFETY: this has the list's ownership, and no reader that could reach the version is left.
-            return Garbage { first: unsafe { release(place) }, others: Vec::new() };
+    pub(super) fn reclaim(&mut self, readers: &Readers, garbage: &mut Garbage<T>) {
+        if self.is_empty() {
+            return;
         }
-        self.reclaim_in_turns(readers, zero)
-    }
-
-    /// `zero` says which counts were zero after the fence.
-    #[cold]
-    fn reclaim_in_turns(&mut self, readers: &Readers, zero: [bool; 2]) -> Garbage<T> {
-        let mut garbage = Garbage::default();
-        if !self.waiting.is_empty() {
-            self.seen_zero = [self.seen_zero[0] | zero[0], self.seen_zero[1] | zero[1]];
-            if self.seen_zero == [true; 2] {
-                for place in self.waiting.drain(..) {
-                    // SAFETY: this has the list's ownership, and no reader that could reach the version is left.
-                    garbage.extend(unsafe { release(place) });
-                }
+        let zero = readers.are_zero();
+        self.seen_zero = [self.seen_zero[0] | zero[0], self.seen_zero[1] | zero[1]];
+        while self.waiting.is_empty() || self.seen_zero == [true; 2] {
+            for place in self.waiting.drain(..) {
+                // SAFETY: this has the list's ownership, and no reader that could reach the version is left.
+                garbage.extend(unsafe { release(place) });
             }
-        }
-        if self.waiting.is_empty() {
-            if zero == [true; 2] {
-                while let Some(place) = self.next.pop() {
-                    // SAFETY: as above.
-                    garbage.extend(unsafe { release(place) });
-                }
-                return garbage;
+            if self.next.is_empty() {
+                return;
             }
-            std::mem::swap(&mut self.waiting, &mut self.next);
+            self.waiting.append(&mut self.next);
             self.seen_zero = zero;
         }
-        if !self.waiting.is_empty() {
-            // New readers use a count that was zero, so that the other one falls to zero.
-            let active = usize::from(!self.seen_zero[0] && self.seen_zero[1]);
-            // Relaxed: either count will do for a reader.
-            readers.active.store(active, Relaxed);
-        }
-        garbage
+        // New readers use a count that was zero, so that the other one falls to zero. Relaxed: either count will do.
+        readers.active.store(u32::from(self.seen_zero[1]), Relaxed);
     }
 
-    /// Releases all versions, at the end of the list.
-    ///
-    /// # Safety
-    ///
-    /// No reader is left.
-    pub(super) unsafe fn release_all(&mut self) -> Garbage<T> {
-        let mut garbage = Garbage::default();
-        for place in self.waiting.drain(..).chain(self.next.drain(..)) {
-            // SAFETY: this has the list's ownership, and no reader is left.
-            garbage.extend(unsafe { release(place) });
-        }
-        garbage
+    /// Takes all versions, with the list's ownership of them.
+    pub(super) fn into_places(self) -> impl Iterator<Item = NonNull<Version<T>>> {
+        self.waiting.into_iter().chain(self.next)
     }
 }
 
@@ -158,11 +127,13 @@ pub(super) struct Garbage<T> {
     /// The first version needs no memory of the vector.
     first: Option<Box<Version<T>>>,
     others: Vec<Box<Version<T>>>,
+    /// What a recycled version contained. A mark runs user code, too: it can hold the waker of a publication.
+    contents: Option<(SeqOrMark, Option<T>)>,
 }
 
 impl<T> Default for Garbage<T> {
     fn default() -> Self {
-        Self { first: None, others: Vec::new() }
+        Self { first: None, others: Vec::new(), contents: None }
     }
 }
 
@@ -174,48 +145,25 @@ impl<T> Garbage<T> {
         }
     }
 
-    pub(super) fn append(&mut self, mut other: Self) {
-        for version in other.first.take().into_iter().chain(other.others.drain(..)) {
-            self.extend(Some(version));
+    /// Keeps the memory of one version as `spare`, unless there is some. Runs no user code.
+    pub(super) fn recycle(&mut self, spare: &mut Option<Box<Version<T>>>) {
+        if let Some(mut version) = self.first.take_if(|_| spare.is_none()) {
+            let mark = version.replace_seq_or_mark(SeqOrMark::Seq(Seq::ZERO));
+            self.contents = Some((mark, spare.insert(version).take_value()));
         }
-    }
-
-    /// Drops all states, and keeps the memory of one version as `spare`, unless there is some.
-    #[inline(always)]
-    pub(super) fn recycle(mut self, spare: &mut Option<Box<Version<T>>>, panic: &mut PanicPayload) {
-        if spare.is_none()
-            && let Some(mut version) = self.first.take()
-        {
-            let value = version.take_value();
-            // The mark runs user code, too: it can hold the waker of a publication that was forgotten.
-            if let SeqOrMark::Mark(mark) = version.replace_seq_or_mark(SeqOrMark::Seq(Seq::ZERO)) {
-                drop_catching(mark, panic);
-            }
-            *spare = Some(version);
-            if let Some(value) = value {
-                drop_catching(value, panic);
-            }
-        }
-        if self.first.is_some() || !self.others.is_empty() {
-            drop_catching(self, panic);
-        }
-    }
-
-    #[cold]
-    fn drop_all(&mut self) {
-        let mut panic = None;
-        for version in self.first.take().into_iter().chain(self.others.drain(..)) {
-            drop_catching(version, &mut panic);
-        }
-        resume_panic(panic);
     }
 }
 
 impl<T> Drop for Garbage<T> {
-    #[inline(always)]
     fn drop(&mut self) {
-        if self.first.is_some() || !self.others.is_empty() {
-            self.drop_all();
+        let mut panic = None;
+        if let Some((mark, value)) = self.contents.take() {
+            drop_catching(mark, &mut panic);
+            drop_catching(value, &mut panic);
         }
+        for version in self.first.take().into_iter().chain(self.others.drain(..)) {
+            drop_catching(version, &mut panic);
+        }
+        resume_panic(panic);
     }
 }

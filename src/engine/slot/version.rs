@@ -34,7 +34,7 @@ impl SeqOrMark {
 }
 
 /// See the module's documentation.
-pub(super) struct Version<T> {
+pub(crate) struct Version<T> {
     /// How many owners there are.
     pub(super) owners: AtomicUsize,
     /// The next older version in the list. Written under the list's lock.
@@ -50,25 +50,15 @@ pub(super) struct Version<T> {
 unsafe impl<T: Send + Sync> Sync for Version<T> {}
 
 impl<T> Version<T> {
-    /// A version that is in no list.
-    fn new(value: T) -> Box<Self> {
+    /// Memory for a version.
+    #[cold]
+    pub(super) fn empty() -> Box<Self> {
         Box::new(Self {
             owners: AtomicUsize::new(1),
             older: AtomicPtr::new(ptr::null_mut()),
             seq_or_mark: UnsafeCell::new(SeqOrMark::Seq(Seq::ZERO)),
-            value: UnsafeCell::new(Some(value)),
+            value: UnsafeCell::new(None),
         })
-    }
-
-    /// A version that is in no list, in the `spare` memory if there is any.
-    pub(super) fn new_in(spare: &mut Option<Box<Self>>, value: T) -> Box<Self> {
-        match spare.take() {
-            Some(mut version) => {
-                version.set_value(value);
-                version
-            }
-            None => Self::new(value),
-        }
     }
 
     /// Counts one more owner. The caller knows of an owner that stays meanwhile.
@@ -112,36 +102,16 @@ impl<T> Version<T> {
         })
     }
 
-    /// Stores a value where there is none, or where the old one needs no drop.
     #[expect(clippy::needless_pass_by_ref_mut, reason = "the only owner may write")]
-    fn set_value(self: &mut Box<Self>, value: T) {
-        self.value.with_mut(|place| {
-            // SAFETY: the box is the only owner, as the exclusive borrow says.
-            unsafe { *place = Some(value) }
-        });
-    }
-
-    #[expect(
-        clippy::needless_pass_by_ref_mut,
-        reason = "the only owner may read before the number"
-    )]
-    pub(super) fn own_value(self: &mut Box<Self>) -> Option<&T> {
-        self.value.with(|place| {
-            // SAFETY: the box is the only owner, as the exclusive borrow says.
-            unsafe { &*place }.as_ref()
-        })
+    pub(super) fn value_mut(self: &mut Box<Self>) -> &mut Option<T> {
+        // SAFETY: the box is the only owner, as the exclusive borrow says.
+        self.value.with_mut(|place| unsafe { &mut *place })
     }
 
     /// Takes the value out, if it has a destructor.
-    #[expect(clippy::needless_pass_by_ref_mut, reason = "the only owner may write")]
+    #[inline(always)]
     pub(super) fn take_value(self: &mut Box<Self>) -> Option<T> {
-        if !needs_drop::<T>() {
-            return None;
-        }
-        self.value.with_mut(|place| {
-            // SAFETY: the box is the only owner, as the exclusive borrow says.
-            unsafe { &mut *place }.take()
-        })
+        if needs_drop::<T>() { self.value_mut().take() } else { None }
     }
 }
 

@@ -41,7 +41,7 @@
 //! # Destructors
 //!
 //! The last owner of a version drops the state. That is a reader, or a writer, which has released the lock by then and
-//! uses the memory again. So no destructor waits for other threads' reads, none runs where another thread could be
+//! kept the memory. So no destructor waits for other threads' reads, none runs where another thread could be
 //! waiting for it, and a slot leaves nothing behind when it is dropped.
 //!
 //! # Why no epochs
@@ -54,7 +54,7 @@
 
 use std::ptr::{self, NonNull};
 
-use super::retired::{Readers, Retired};
+use super::retired::{Garbage, Readers, Retired};
 use super::version::{SeqOrMark, Snapshot, Version, release};
 use crate::engine::clock::Seq;
 use crate::engine::shared::Mark;
@@ -62,16 +62,24 @@ use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// See the module's documentation.
-pub(super) struct VersionList<T> {
+pub(crate) struct VersionList<T, W> {
     pub(super) head: AtomicPtr<Version<T>>,
     pub(super) readers: Readers,
-    pub(super) write_side: Mutex<WriteSide<T>>,
+    pub(super) write_side: Mutex<WriteSide<T, W>>,
 }
 
 /// What the list's lock guards, beside the links.
-pub(super) struct WriteSide<T> {
+pub(super) struct WriteSide<T, W> {
+    /// Says which writer may insert versions.
+    pub(super) term: W,
+    /// Memory for the next version. It contains nothing that has a destructor.
+    pub(super) spare: Option<Box<Version<T>>>,
+    /// Made for the first version that has to stay beside a newer one.
+    pub(super) pruning: Option<Box<Pruning<T>>>,
+}
+
+pub(super) struct Pruning<T> {
     pub(super) retired: Retired<T>,
-    pub(super) term: Term,
     /// Whether the slot is registered as one that keeps versions for cuts.
     pub(super) is_registered: bool,
     /// The clock for which all versions were pruned last. None if something else than the clock has changed since.
@@ -80,7 +88,7 @@ pub(super) struct WriteSide<T> {
 
 /// The time during which one publisher may insert versions.
 #[derive(Default)]
-pub(super) struct Term {
+pub(crate) struct Term {
     /// The terms of a slot are counted from 1. It is 0 before the first.
     pub(super) id: u64,
     /// Where the term began: all versions of earlier terms have lower numbers.
@@ -89,25 +97,14 @@ pub(super) struct Term {
     pub(super) batch: Option<Arc<Mark>>,
 }
 
-impl<T> Default for VersionList<T> {
-    fn default() -> Self {
-        let (retired, term) = (Retired::default(), Term::default());
-        Self {
-            head: AtomicPtr::new(ptr::null_mut()),
-            readers: Readers::default(),
-            write_side: Mutex::new(WriteSide {
-                retired,
-                term,
-                is_registered: false,
-                pruned_at: None,
-            }),
-        }
+impl<T, W> VersionList<T, W> {
+    pub(super) fn new(term: W) -> Self {
+        let write_side = Mutex::new(WriteSide { term, spare: None, pruning: None });
+        Self { head: AtomicPtr::new(ptr::null_mut()), readers: Readers::default(), write_side }
     }
-}
 
-impl<T> VersionList<T> {
     /// The newest version that has its number.
-    pub(super) fn newest(&self) -> Option<Snapshot<T>> {
+    pub(crate) fn newest(&self) -> Option<Snapshot<T>> {
         self.find(|seq| seq.is_some())
     }
 
@@ -140,7 +137,7 @@ impl<T> VersionList<T> {
 
     /// Whether this is a snapshot of the head. Then it is the newest version that has its number.
     #[inline]
-    pub(super) fn is_head(&self, snapshot: &Snapshot<T>) -> bool {
+    pub(crate) fn is_head(&self, snapshot: &Snapshot<T>) -> bool {
         // Relaxed: the pointer is only compared. The memory of an owned version is not used again.
         snapshot.is_at(self.head.load(Relaxed))
     }
@@ -156,10 +153,13 @@ impl<T> VersionList<T> {
     }
 }
 
-impl<T> Drop for VersionList<T> {
+impl<T, W> Drop for VersionList<T, W> {
     fn drop(&mut self) {
-        // SAFETY: a reader borrows the list, so none is left.
-        let mut garbage = unsafe { self.write_side.lock().retired.release_all() };
+        let (mut garbage, pruning) = (Garbage::default(), self.write_side.lock().pruning.take());
+        for place in pruning.into_iter().flat_map(|it| it.retired.into_places()) {
+            // SAFETY: the list owns the version. A reader borrows the list, so none is left.
+            garbage.extend(unsafe { release(place) });
+        }
         // Relaxed: all other threads have synchronised with this drop.
         let mut head = self.head.load(Relaxed);
         while let Some(place) = NonNull::new(head) {

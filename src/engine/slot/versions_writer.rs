@@ -2,21 +2,22 @@
 
 use std::ptr::{self, NonNull};
 
-use super::retired::Garbage;
-use super::version::{SeqOrMark, Snapshot, Version};
-use super::versions::{Term, VersionList, WriteSide};
+use super::retired::{Garbage, Retired};
+use super::version::{SeqOrMark, Snapshot, Version, release};
+use super::versions::{Pruning, Term, VersionList, WriteSide};
 use crate::engine::clock::Seq;
 use crate::engine::shared::Mark;
+use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Guard, Ordering::Relaxed};
 
 /// The lock of a list. The holder keeps it for a short time, and runs no user code meanwhile.
-pub(super) struct VersionListGuard<'a, T> {
-    list: &'a VersionList<T>,
-    write_side: Guard<'a, WriteSide<T>>,
+pub(crate) struct VersionListGuard<'a, T, W = Term> {
+    list: &'a VersionList<T, W>,
+    write_side: Guard<'a, WriteSide<T, W>>,
 }
 
-impl<T> VersionList<T> {
-    pub(super) fn lock(&self) -> VersionListGuard<'_, T> {
+impl<T, W> VersionList<T, W> {
+    pub(crate) fn lock(&self) -> VersionListGuard<'_, T, W> {
         VersionListGuard { list: self, write_side: self.write_side.lock() }
     }
 
@@ -35,20 +36,23 @@ impl<T> VersionList<T> {
     }
 }
 
-impl<T> VersionListGuard<'_, T> {
-    pub(super) fn term(&mut self) -> &mut Term {
+impl<T, W> VersionListGuard<'_, T, W> {
+    pub(crate) fn term(&mut self) -> &mut W {
         &mut self.write_side.term
     }
 
-    /// Whether the slot is registered as one that keeps versions for cuts.
-    pub(super) fn is_registered(&mut self) -> &mut bool {
-        &mut self.write_side.is_registered
+    pub(super) fn pruning(&mut self) -> &mut Pruning<T> {
+        let new = || Pruning { retired: Retired::default(), is_registered: false, pruned_at: None };
+        self.write_side.pruning.get_or_insert_with(|| Box::new(new()))
     }
 
-    /// Makes the next call of [`prune`](Self::prune) look at all versions. For a caller that has released a read point,
-    /// or withdrawn a version that may not be the newest.
-    pub(super) fn prune_all_next(&mut self) {
-        self.write_side.pruned_at = None;
+    /// Makes a version, in the spare memory if there is any. The state is built in place.
+    #[inline(always)]
+    pub(crate) fn new_version(&mut self, state: impl FnOnce() -> T) -> Box<Version<T>> {
+        let mut version = self.write_side.spare.take().unwrap_or_else(Version::empty);
+        // Nothing in this memory has a destructor.
+        std::mem::forget(version.value_mut().replace(state()));
+        version
     }
 
     /// Inserts a version. If its number comes from a mark, the caller submits the mark after this.
@@ -59,7 +63,7 @@ impl<T> VersionListGuard<'_, T> {
         seq_or_mark: SeqOrMark,
     ) -> NonNull<Version<T>> {
         // No mark is dropped here, under the lock: memory that is used again has lost its mark before.
-        version.replace_seq_or_mark(seq_or_mark);
+        std::mem::forget(version.replace_seq_or_mark(seq_or_mark));
         // Relaxed, three times: only the writer writes the head, and no reader can reach the version yet.
         version.owners.store(1, Relaxed);
         version.older.store(self.list.head.load(Relaxed), Relaxed);
@@ -70,11 +74,8 @@ impl<T> VersionListGuard<'_, T> {
     }
 
     /// Inserts a version whose mark can be withdrawn. Then [`Withdrawable::take_back`] returns its state.
-    pub(super) fn insert_withdrawable(
-        &mut self,
-        version: Box<Version<T>>,
-        mark: Arc<Mark>,
-    ) -> Withdrawable<T> {
+    pub(super) fn insert_withdrawable(&mut self, state: T, mark: Arc<Mark>) -> Withdrawable<T> {
+        let version = self.new_version(|| state);
         let place = self.insert(version, SeqOrMark::Mark(mark));
         // SAFETY: the list owns the version. To remove it takes the lock, which is held here.
         Withdrawable { snapshot: unsafe { Snapshot::new(place) } }
@@ -88,6 +89,42 @@ impl<T> VersionListGuard<'_, T> {
         unsafe { place.as_ref() }?.pending_mark()
     }
 
+    /// The usual case of [`prune`](Self::prune): the clock has reached the head, and one version is behind the head.
+    ///
+    /// Returns that version if it has no owner any more. None in any other case: then the caller prunes.
+    #[inline(always)]
+    pub(super) fn prune_one(&mut self, has_cuts: bool) -> Option<Option<Box<Version<T>>>> {
+        // SAFETY: versions are removed and freed only under the lock. Relaxed, all: only the writer writes links.
+        let link = &unsafe { self.list.head.load(Relaxed).as_ref() }?.older;
+        let Some(place) = NonNull::new(link.load(Relaxed)) else { return Some(None) };
+        // SAFETY: as above.
+        let version = unsafe { place.as_ref() };
+        if has_cuts
+            || !version.older.load(Relaxed).is_null()
+            || matches!(version.seq_or_mark(), SeqOrMark::Mark(_))
+            || self.write_side.pruning.as_ref().is_some_and(|it| !it.retired.is_empty())
+        {
+            return None;
+        }
+        unlink(link, version);
+        if self.list.readers.are_zero() != [true; 2] {
+            // SAFETY: the list owned the version, and does not contain it any more. The pointer is the list's own.
+            unsafe { self.pruning().retired.push(place) };
+            return None;
+        }
+        // SAFETY: as above, and no reader that could reach the version is left.
+        Some(unsafe { release(place) })
+    }
+
+    /// Keeps the memory of a version without a mark, and releases the lock. Returns the state, to be dropped.
+    #[inline(always)]
+    pub(super) fn recycle(mut self, mut version: Option<Box<Version<T>>>) -> Option<T> {
+        let state = version.as_mut()?.take_value();
+        // The new version has taken the memory that was there.
+        std::mem::forget(std::mem::replace(&mut self.write_side.spare, version));
+        state
+    }
+
     /// Removes the versions that no reader needs: those that never get a number, and those with a successor whose
     /// number is up to `now`, a time of the clock. `is_kept` tells whether a cut needs a version: whether a read point
     /// lies from the version's number on and below that of its successor.
@@ -96,16 +133,17 @@ impl<T> VersionListGuard<'_, T> {
     /// at the last call, only the newest can have become superfluous, since it was withdrawn. The call then stops at
     /// the first version that stays, however many wait for their numbers.
     ///
-    /// Returns the versions that have no owner any more. The caller drops them when it has released the lock.
-    #[inline(always)]
+    /// Adds the versions that have no owner any more to `garbage`.
     pub(super) fn prune(
         &mut self,
         now: Seq,
+        garbage: &mut Garbage<T>,
         mut is_kept: impl FnMut(Seq, Seq) -> bool,
-    ) -> Garbage<T> {
-        let has_clock_moved = self.write_side.pruned_at.replace(now) != Some(now);
+    ) {
+        let (list, Pruning { retired, pruned_at, .. }) = (self.list, self.pruning());
+        let has_clock_moved = pruned_at.replace(now) != Some(now);
         let mut successor = None;
-        let mut link = &self.list.head;
+        let mut link = &list.head;
         // Relaxed: only the writer writes links.
         while let Some(place) = NonNull::new(link.load(Relaxed)) {
             // SAFETY: versions are removed and freed only under the lock.
@@ -124,23 +162,26 @@ impl<T> VersionListGuard<'_, T> {
             };
             if stays {
                 // The newest version was inserted after the last call.
-                if !has_clock_moved && !ptr::eq(link, &self.list.head) {
+                if !has_clock_moved && !ptr::eq(link, &list.head) {
                     break;
                 }
                 link = &version.older;
                 continue;
             }
-            // Relaxed: as above.
-            let older = version.older.load(Relaxed);
-            // Release: a reader that loads this link sees the number of the version that has it, and the version that
-            // it leads to.
-            link.store(older, ord!("latest.cut", Release));
+            unlink(link, version);
             // SAFETY: the list owned the version, and does not contain it any more. The pointer is the list's own.
-            unsafe { self.write_side.retired.push(place) };
+            unsafe { retired.push(place) };
         }
-        let retired = &mut self.write_side.retired;
-        if retired.is_empty() { Garbage::default() } else { retired.reclaim(&self.list.readers) }
+        retired.reclaim(&list.readers, garbage);
+        garbage.recycle(&mut self.write_side.spare);
     }
+}
+
+/// Removes the version to which `link` leads.
+fn unlink<T>(link: &AtomicPtr<Version<T>>, version: &Version<T>) {
+    // Relaxed: only the writer writes links. Release: a reader that loads this link sees the number of the version that
+    // has it, and the version that it leads to.
+    link.store(version.older.load(Relaxed), ord!("latest.cut", Release));
 }
 
 /// An owner of a version whose mark can be withdrawn. It keeps the memory, and no reader accesses the state meanwhile.

@@ -204,10 +204,10 @@ impl Session {
             let (engine, now) = (&self.shared.engine, self.shared.now());
             let is_past = (version.office(), version.number) <= (office, engine.clock().now());
             let mut wake_ups = WakeUps::default();
-            let mut cell = feed.stream.leased.cell.lock(&mut wake_ups);
+            let mut cell = feed.stream.leased.cell.open(engine, &mut wake_ups);
             if is_past && cell.last().is_none_or(|last| !last.freshness.is_live()) {
                 let freshness = state.freshness.stale(StaleReason::ExposerLost, now);
-                cell.merge(engine, ObjectState { freshness, ..state }, now);
+                cell.merge(ObjectState { freshness, ..state }, now);
             }
         }
     }
@@ -272,7 +272,10 @@ impl Session {
     fn feed(&mut self, stream: ObjectStateStream, out: &mut Vec<u8>) {
         let object = stream.descriptor().clone();
         if let Some(feed) = self.feed_of.get(&object).and_then(|it| self.feeds.get_mut(it)) {
-            feed.spares.retain(|spare| !spare.leased.lease.is_over());
+            if feed.spares.len() == feed.spares.capacity() {
+                feed.spares.retain(|spare| !spare.leased.lease.is_over());
+                feed.spares.reserve(feed.spares.len());
+            }
             return feed.spares.push(stream);
         }
         let (known, own) = (self.versions.remove(&object), stream.current().map(|it| it.version));

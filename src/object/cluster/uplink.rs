@@ -140,9 +140,9 @@ impl Uplink {
                 let Replica { hold, .. } =
                     self.replicas.remove(&channel).ok_or(Violation::Malformed)?;
                 self.transfer.close(channel);
-                hold.cell
-                    .lock(&mut WakeUps::default())
-                    .make_stale(StaleReason::ExposerLost, self.shared.now());
+                if let Some(cell) = hold.cell.lock(&mut WakeUps::default()) {
+                    cell.make_stale(StaleReason::ExposerLost, self.shared.now());
+                }
             }
             Frame::Grant { channel, contract, object, accepted } => {
                 let claimed = self.claimed.remove(&(contract, object.clone()));
@@ -172,11 +172,8 @@ impl Uplink {
                 if let Some((channel, state)) = self.transfer.handle(frame, data, out)?
                     && let Some(Replica { hold, .. }) = self.replicas.get(&channel)
                 {
-                    hold.cell.lock(&mut WakeUps::default()).merge(
-                        &self.shared.engine,
-                        state,
-                        self.shared.now(),
-                    );
+                    let (engine, now) = (&self.shared.engine, self.shared.now());
+                    hold.cell.open(engine, &mut WakeUps::default()).merge(state, now);
                 }
             }
         }

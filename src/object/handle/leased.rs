@@ -16,7 +16,6 @@ pub(in crate::object) struct Leased {
 impl Drop for Leased {
     fn drop(&mut self) {
         drop(self.lease.register(None));
-        self.cell.forget(&self.lease);
         if !self.lease.is_over() {
             self.shared.with(|table| table.release(&self.lease));
         }

@@ -24,7 +24,6 @@ use crate::object::table::Table;
 #[must_use = "dropping a sink resigns"]
 pub struct ObjectStateSink {
     leased: Leased,
-    has_begun: bool,
 }
 
 /// Tells an exposer to begin. An [`ObjectStateSink`] yields it once.
@@ -34,7 +33,7 @@ pub struct ObjectStateSinkParams {}
 
 impl ObjectStateSink {
     pub(in crate::object) fn new(leased: Leased) -> Self {
-        Self { leased, has_begun: false }
+        Self { leased }
     }
 
     /// Returns the name of the object.
@@ -57,24 +56,27 @@ impl ObjectStateSink {
     /// If the sink has ended, or the state is too large. The error returns the state.
     #[inline]
     pub fn publish(&self, state: ObjectState) -> Result<(), SinkError> {
-        self.publish_parts(state.data, state.format)
+        let Err((data, format)) = self.publish_here(state.data, state.format) else {
+            return Ok(());
+        };
+        self.publish_elsewhere(ObjectState { format, ..ObjectState::new(data) })
     }
 
-    /// The two parts fit into registers, which a whole state does not.
-    fn publish_parts(&self, data: DataBytes, format: DataFormat) -> Result<(), SinkError> {
+    /// Writes the cell, or returns the state. Its two parts fit into registers, which a whole state does not.
+    fn publish_here(
+        &self,
+        data: DataBytes,
+        format: DataFormat,
+    ) -> Result<(), (DataBytes, DataFormat)> {
         let Leased { shared, cell, lease } = &self.leased;
-        let mut wake_ups = WakeUps::default();
-        let mut cell = cell.lock(&mut wake_ups);
-        if !cell.is_written_by(lease) || self.exceeded(&data, &format).is_some() {
-            drop(cell);
-            return self.publish_elsewhere(ObjectState { format, ..ObjectState::new(data) });
+        if self.exceeded(&data, &format).is_some() {
+            return Err((data, format));
         }
-        let Err(closed) = cell.publish(data, format, shared.rough_now()) else { return Ok(()) };
-        drop(cell);
-        shared.with(Table::close);
-        Err(closed)
+        let now = shared.rough_now();
+        cell.publish(lease, (data, format), now)
     }
 
+    #[inline]
     fn exceeded(&self, data: &[u8], format: &DataFormat) -> Option<SinkReason> {
         let max = self.leased.shared.limits.state_max;
         if data.len() > max {
@@ -114,8 +116,8 @@ impl ObjectStateSink {
 impl Stream for ObjectStateSink {
     type Item = ObjectStateSinkParams;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if !std::mem::replace(&mut self.has_begun, true) && !self.has_ended() {
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.leased.lease.begin() && !self.has_ended() {
             return Poll::Ready(Some(ObjectStateSinkParams {}));
         }
         self.poll_ended(cx).map(|()| None)

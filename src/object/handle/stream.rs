@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 
 use super::leased::Leased;
-use crate::Latest;
-use crate::object::cell::Written;
+use crate::Snapshot;
+use crate::object::cell::{Numbering, Written};
 use crate::object::descriptor::ObjectDescriptor;
-use crate::object::state::{ObjectState, Office};
+use crate::object::state::ObjectState;
 use crate::sync::give_way;
 
 /// After so many states in a row, the stream lets the executor run its other tasks.
@@ -36,34 +36,27 @@ const YIELDS: u8 = 8;
 #[must_use = "a stream does nothing unless it is polled"]
 pub struct ObjectStateStream {
     pub(in crate::object) leased: Leased,
-    latest: Option<Latest<Written>>,
-    /// How many writes the stream has read or passed over.
-    seen: u64,
-    /// The stream ends when it has seen so many. Known once the lease is over.
-    last: u64,
-    /// Waits until a write has its sequence number. Its result is false if the engine is closed.
-    numbering: Option<Pin<Box<dyn Future<Output = bool> + Send + Sync>>>,
+    /// The write that the stream has read last.
+    written: Option<Snapshot<Written>>,
+    awaited: Option<Box<Awaited>>,
     skipped: u64,
-    office: Option<Office>,
     has_new_home: bool,
     budget: u8,
     yields: u8,
 }
 
+/// Writes that a stream knows of, and has not read. Most streams never need this.
+#[derive(Default)]
+struct Awaited {
+    /// The stream ends when it has seen so many writes. Known once the lease is over.
+    last: Option<u64>,
+    numbering: Option<Numbering>,
+}
+
 impl ObjectStateStream {
     pub(in crate::object) fn new(leased: Leased) -> Self {
-        Self {
-            leased,
-            latest: None,
-            seen: 0,
-            last: u64::MAX,
-            numbering: None,
-            skipped: 0,
-            office: None,
-            has_new_home: false,
-            budget: BUDGET,
-            yields: 0,
-        }
+        let (written, awaited, skipped, has_new_home) = Default::default();
+        Self { leased, written, awaited, skipped, has_new_home, budget: BUDGET, yields: 0 }
     }
 
     /// Returns the name of the object.
@@ -91,36 +84,40 @@ impl ObjectStateStream {
     }
 
     pub(in crate::object) fn has_read_all(&self) -> bool {
-        self.seen >= self.leased.cell.count()
+        self.seen() >= self.leased.cell.count()
+    }
+
+    /// How many writes the stream has read or passed over.
+    fn seen(&self) -> u64 {
+        self.written.as_ref().map_or(0, |written| written.count)
     }
 
     #[inline]
     fn read(&mut self) -> Option<ObjectState> {
-        if self.latest.is_none() {
-            self.latest = self.leased.cell.slot.get().cloned();
+        let written = self.leased.cell.read_after(self.written.as_ref())?;
+        if let Some(awaited) = &mut self.awaited {
+            awaited.numbering = None;
         }
-        let written = self.latest.as_mut()?.read().filter(|written| written.count > self.seen)?;
-        let skipped = written.count - std::mem::replace(&mut self.seen, written.count) - 1;
-        self.numbering = None;
-        let state = Written::state(written)?;
-        if let Some(before) = self.office.replace(state.version.office()) {
-            (self.skipped, self.has_new_home) = (skipped, before != state.version.office());
+        if let Some(before) = &self.written
+            && let Some((old, new)) = before.office().zip(written.office())
+        {
+            (self.skipped, self.has_new_home) = (written.count - before.count - 1, old != new);
         }
-        Some(state)
+        Written::state(self.written.insert(written))
     }
 
     /// Waits for a write that the slot does not show yet, because another thread was running a pass.
     #[cold]
     fn poll_numbering(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(latest) = &self.latest else { return Poll::Ready(()) };
-        let numbering = self.numbering.get_or_insert_with(|| {
-            let mut latest = latest.clone();
-            Box::pin(async move { latest.changed().await.is_ok() })
-        });
-        if !ready!(numbering.as_mut().poll(cx)) {
-            self.last = 0;
+        let seen = self.seen();
+        let Awaited { last, numbering } = &mut **self.awaited.get_or_insert_default();
+        *numbering = numbering.take().or_else(|| self.leased.cell.numbering(seen));
+        if let Some(numbering) = numbering
+            && !ready!(numbering.as_mut().poll(cx))
+        {
+            *last = Some(0);
         }
-        self.numbering = None;
+        *numbering = None;
         Poll::Ready(())
     }
 
@@ -132,20 +129,21 @@ impl ObjectStateStream {
         // Set if the cell has more writes than so many.
         let mut written_after = None;
         loop {
-            if self.last == u64::MAX && self.leased.lease.is_over() {
-                self.last = self.leased.cell.count();
+            if self.leased.lease.is_over() {
+                let awaited = self.awaited.get_or_insert_default();
+                awaited.last.get_or_insert_with(|| self.leased.cell.count());
             }
-            if self.seen >= self.last {
+            if self.awaited.as_ref().and_then(|it| it.last).is_some_and(|it| self.seen() >= it) {
                 return Poll::Ready(None);
             }
             if let Some(state) = self.read() {
                 return Poll::Ready(Some(state));
             }
             let Leased { cell, lease, .. } = &self.leased;
-            if written_after == Some(self.seen) {
+            if written_after == Some(self.seen()) {
                 ready!(self.poll_numbering(cx));
-            } else if !cell.park(lease, self.seen, cx.waker().clone()) {
-                written_after = Some(self.seen);
+            } else if !cell.park(lease, self.seen(), cx.waker().clone()) {
+                written_after = Some(self.seen());
             } else if !lease.is_over() {
                 return Poll::Pending;
             }
@@ -157,10 +155,9 @@ impl Stream for ObjectStateStream {
     type Item = ObjectState;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<ObjectState>> {
-        let seen = self.seen;
         let yields = self.yields > 0
             && !self.leased.lease.is_over()
-            && self.latest.as_mut().and_then(Latest::read).is_some_and(|it| it.count == seen);
+            && self.written.as_ref().is_some_and(|it| self.leased.cell.is_last(it));
         if yields {
             self.yields -= 1;
             give_way();

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::object::Waits;
 use super::{LOCAL, Record, Role, Table, Tag, Target, Terms};
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::lease::{ContractId, Key, Lease};
@@ -19,19 +20,6 @@ use crate::object::state::{ObjectState, StaleReason};
 const BACKOFF: Duration = Duration::from_millis(100);
 /// How long a successor has for its first state. After that it counts as having resigned.
 const WARM_UP: Duration = Duration::from_secs(5);
-
-/// The times of one object. Most objects have none.
-#[derive(Default, PartialEq)]
-pub(super) struct Waits {
-    /// When the exposer of an object without observers stops.
-    linger: Option<Instant>,
-    /// When the successor's time is up.
-    warm_up: Option<Instant>,
-    /// The contracts that have resigned, and the ends of their pauses.
-    resigned: Vec<(ContractId, Instant)>,
-    /// The object's entry among the timers.
-    timer: Option<Instant>,
-}
 
 impl Waits {
     fn pause_of(&self, contract: ContractId) -> Option<Instant> {
@@ -53,7 +41,7 @@ impl Record {
         matches!(self.terms, Terms::Expose { limit, .. } if self.sinks < limit)
     }
 
-    fn is_for_tag(&self) -> bool {
+    pub(super) fn is_for_tag(&self) -> bool {
         matches!(self.target, Target::Tag(_))
     }
 }
@@ -71,33 +59,34 @@ impl Table {
         let (now, mut waits) = (self.now, self.take_waits(key));
         waits.resigned.retain(|(id, _)| self.find_contract(*id).is_some());
         let object = self.object(key);
-        let is_observed = !object.contracts.is_empty() && !object.streams.is_empty();
+        let is_observed = object.is_observed();
 
-        let lingers = !is_observed && !object.sinks.is_empty();
+        let lingers = !is_observed && object.sink().is_some();
         waits.linger = lingers.then(|| waits.linger.unwrap_or(now + self.linger));
         if waits.linger.take_if(|until| *until <= now).is_some() {
             self.end_sinks(key, |_| true);
         }
-        if let Some(late) = self.object(key).sinks.get(1).cloned()
+        if let Some(late) = self.object(key).successor().cloned()
             && waits.warm_up <= Some(now)
         {
             waits.resign(late.contract, now);
             self.end_sinks(key, |lease| lease.serial == late.serial);
         }
-        if self.object(key).sinks.len() < 2 {
+        if self.object(key).successor().is_none() {
             if is_observed && let Some(best) = self.choose(key, &waits) {
                 self.open_sink(best, key);
             }
-            waits.warm_up = (self.object(key).sinks.len() == 2).then(|| now + WARM_UP);
+            waits.warm_up = self.object(key).successor().map(|_| now + WARM_UP);
         }
-        let last = self.object(key).sinks.last().map(|lease| self.contract(lease.contract.key));
+        let last =
+            self.object(key).sinks().next_back().map(|lease| self.contract(lease.contract.key));
         self.set_unserved(key, is_observed && last.is_none_or(|record| record.capacity() == 0));
         self.put_waits(key, waits);
     }
 
     /// Returns the contract that should get a sink: as the exposer, or as its successor.
     fn choose(&self, key: Key, waits: &Waits) -> Option<Key> {
-        let exposer = self.object(key).sinks.first().map(|lease| self.contract(lease.contract.key));
+        let exposer = self.object(key).sink().map(|lease| self.contract(lease.contract.key));
         // The load with this object, for the capacity.
         let share = |record: &Record| {
             let is_counted =
@@ -124,7 +113,7 @@ impl Table {
 
     /// Changes the load of the contract that has an object when the planned change is done.
     fn charge(&mut self, object: Key, change: i32) {
-        let Some(lease) = self.objects[object as usize].sinks.last() else { return };
+        let Some(lease) = self.objects[object as usize].sinks().next_back() else { return };
         let record = &mut self.contracts[lease.contract.key as usize];
         let common = &mut self.nodes[record.node as usize].load;
         let load = if record.is_for_tag() { &mut record.load } else { common };
@@ -144,7 +133,7 @@ impl Table {
         let lease = self.offer(contract, object);
         self.contracts[contract as usize].sinks += 1;
         self.charge(object, -1);
-        self.object_mut(object).sinks.push(lease.clone());
+        self.object_mut(object).add_sink(lease.clone());
         self.charge(object, 1);
         lease
     }
@@ -152,14 +141,13 @@ impl Table {
     pub(super) fn end_sinks(&mut self, key: Key, ends: impl Fn(&Lease) -> bool) {
         self.charge(key, -1);
         let object = &mut self.objects[key as usize];
-        while let Some(index) = object.sinks.iter().position(|lease| ends(lease)) {
-            let lease = object.sinks.remove(index);
+        while let Some(lease) = object.remove_sink(&ends) {
             // First the cell, so that a sink that has ended cannot write.
-            let mut cell = object.cell.lock(&mut self.wake_ups);
-            if cell.is_written_by(&lease) {
+            if let Some(mut cell) = object.cell.lock(&mut self.wake_ups)
+                && cell.is_written_by(&lease)
+            {
                 cell.make_stale(StaleReason::ExposerLost, self.now);
             }
-            drop(cell);
             lease.end(&mut self.wake_ups);
             self.offers.remove(&(lease.contract.key, lease.serial));
             let record = &mut self.contracts[lease.contract.key as usize];
@@ -173,8 +161,7 @@ impl Table {
 
     pub(super) fn note_resignation(&mut self, lease: &Lease) {
         if let Role::Home(_) = self.role {
-            let waits = self.objects[lease.object as usize].waits.get_or_insert_default();
-            waits.resign(lease.contract, self.now);
+            self.objects[lease.object as usize].waits_mut().resign(lease.contract, self.now);
         }
     }
 
@@ -194,7 +181,7 @@ impl Table {
             Role::Home(office) | Role::Gathering(office) => office,
         };
         let cell = &self.objects[lease.object as usize].cell;
-        cell.lock(&mut self.wake_ups).take_over(&self.engine, (lease, office), state, self.now)?;
+        cell.open(&self.engine, &mut self.wake_ups).take_over((lease, office), state, self.now)?;
         self.end_sinks(lease.object, |other| other.serial < lease.serial);
         self.review(lease.object);
         Ok(())
@@ -224,7 +211,7 @@ impl Table {
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn take_waits(&mut self, key: Key) -> Waits {
-        let waits = self.object_mut(key).waits.take().map(|waits| *waits).unwrap_or_default();
+        let waits = self.object_mut(key).take_waits();
         if let Some(at) = waits.timer {
             self.timers.remove(&(at, key));
         }
@@ -235,7 +222,9 @@ impl Table {
         let pauses = waits.resigned.iter().map(|(_, until)| *until).filter(|it| *it > self.now);
         waits.timer = pauses.chain(waits.linger).chain(waits.warm_up).min();
         self.timers.extend(waits.timer.map(|at| (at, key)));
-        self.object_mut(key).waits = (waits != Waits::default()).then(|| Box::new(waits));
+        if waits != Waits::default() {
+            *self.object_mut(key).waits_mut() = waits;
+        }
     }
 
     /// When [`handle_timers`](Self::handle_timers) has work next.

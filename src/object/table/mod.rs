@@ -11,11 +11,13 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `object` | the contracts and leases of one object |
 //! | `election` | which contract gets the sink of an object, and when |
 //! | `role` | what changes in a cluster |
 //! | `snapshot` | the table as plain data |
 
 mod election;
+mod object;
 mod role;
 mod snapshot;
 
@@ -36,7 +38,7 @@ use super::lease::{ContractId, Key, Lease, WakeUps};
 use super::registry::Registry;
 use super::state::Office;
 use crate::Engine;
-use election::Waits;
+use object::Object;
 use role::Changes;
 
 /// The key of this process among the nodes.
@@ -95,6 +97,8 @@ pub(super) struct Table {
     nodes: Slab<Party>,
     /// The leases that their contracts have yet to yield, by contract and age.
     offers: BTreeMap<(Key, u64), Arc<Lease>>,
+    /// The tasks that wait for an offer, by contract.
+    wakers: HashMap<Key, Waker>,
     /// When objects need a review. Each has at most one entry.
     timers: BTreeSet<(Instant, Key)>,
     /// Contracts that were at their limits, and can take another object.
@@ -104,24 +108,21 @@ pub(super) struct Table {
     serial: u64,
 }
 
-struct Object {
-    cell: Arc<Cell>,
-    /// The contracts that name this object, the expose contracts first.
-    contracts: SmallVec<[Key; 4]>,
-    streams: SmallVec<[Arc<Lease>; 2]>,
-    /// The exposer, then its successor.
-    sinks: SmallVec<[Arc<Lease>; 2]>,
-    waits: Option<Box<Waits>>,
-}
-
 #[derive(Default)]
 struct Tag {
-    contracts: Vec<Key>,
+    observers: BTreeSet<ContractId>,
+    exposers: BTreeSet<ContractId>,
     objects: BTreeSet<Key>,
     /// The objects that are observed and need an exposer.
     unserved: BTreeSet<Key>,
     /// The one of them that had the last turn.
     served: Key,
+}
+
+impl Tag {
+    fn contracts_with(&mut self, terms: Terms) -> &mut BTreeSet<ContractId> {
+        if terms.exposes() { &mut self.exposers } else { &mut self.observers }
+    }
 }
 
 /// A contract.
@@ -134,7 +135,6 @@ struct Record {
     sinks: u32,
     /// How many objects a contract for a tag has when the planned changes are done.
     load: u32,
-    waker: Option<Waker>,
 }
 
 /// A node with contracts in this table.
@@ -166,6 +166,7 @@ impl Table {
             contracts: Slab::new(),
             nodes: Slab::from_iter([(LOCAL as usize, local)]),
             offers: BTreeMap::new(),
+            wakers: HashMap::new(),
             timers: BTreeSet::new(),
             freed: Vec::new(),
             changes: None,
@@ -181,16 +182,18 @@ impl Table {
         let target = match target {
             Target::Object(descriptor) => {
                 let object = self.find_or_create(descriptor);
-                let contracts = &mut self.object_mut(object).contracts;
-                contracts.insert(if terms.exposes() { 0 } else { contracts.len() }, key);
+                match terms {
+                    Terms::Expose { .. } => self.object_mut(object).add_exposer(key),
+                    Terms::Observe | Terms::Hold => self.object_mut(object).keepers += 1,
+                }
                 Target::Object(object)
             }
             Target::Tag(tag) => {
-                self.tags.entry(tag.clone()).or_default().contracts.push(key);
+                self.tags.entry(tag.clone()).or_default().contracts_with(terms).insert(id);
                 Target::Tag(tag)
             }
         };
-        self.contracts.insert(Record { id, node, target, terms, sinks: 0, load: 0, waker: None });
+        self.contracts.insert(Record { id, node, target, terms, sinks: 0, load: 0 });
         self.nodes[node as usize].contracts += usize::from(terms != Terms::Hold);
         self.note(id, Changes::add);
         for object in self.objects_of(key) {
@@ -203,21 +206,25 @@ impl Table {
     }
 
     pub(super) fn remove(&mut self, id: ContractId) {
-        let objects = self.objects_of(id.key);
+        let (objects, terms) = (self.objects_of(id.key), self.contract(id.key).terms);
         match self.contract(id.key).target.clone() {
-            Target::Object(object) => self.object_mut(object).contracts.retain(|it| *it != id.key),
-            Target::Tag(tag) => {
-                self.leave_tag(&tag, |tag| tag.contracts.retain(|it| *it != id.key));
-            }
+            Target::Object(key) if terms.exposes() => self.object_mut(key).remove_exposer(id.key),
+            Target::Object(key) => self.object_mut(key).keepers -= 1,
+            Target::Tag(tag) => self.leave_tag(&tag, |it| _ = it.contracts_with(terms).remove(&id)),
         }
         for object in objects {
-            self.end_leases(object, |lease| lease.contract == id);
-            self.review(object);
+            self.end_streams(object, Some(id.key));
+            let was_elected = self.object(object).sinks().any(|lease| lease.contract == id);
+            // The end of a standby, or of one observer among others, changes no election.
+            if was_elected || !self.object(object).is_observed() {
+                self.end_sinks(object, |lease| lease.contract == id);
+                self.review(object);
+            }
         }
         self.note(id, Changes::remove);
         let record = self.contracts.remove(id.key as usize);
         self.nodes[record.node as usize].contracts -= usize::from(record.terms != Terms::Hold);
-        self.wake_ups.add(record.waker);
+        self.wake_ups.add(self.wakers.remove(&id.key));
     }
 
     /// Changes the capacity or the limit of an expose contract.
@@ -240,7 +247,7 @@ impl Table {
         }
         let oldest = self.offers.extract_if((id.key, 0)..(id.key + 1, 0), |_, _| true).next();
         let Some((_, lease)) = oldest else {
-            std::mem::swap(&mut self.contracts[id.key as usize].waker, waker);
+            *waker = waker.take().and_then(|waker| self.wakers.insert(id.key, waker));
             return Poll::Pending;
         };
         let cell = self.object(lease.object).cell.clone();
@@ -268,22 +275,14 @@ impl Table {
         }
     }
 
-    /// The contracts for an object and for its tags.
-    fn contracts_of(&self, object: Key) -> impl Iterator<Item = &Record> {
-        let own = self.object(object).contracts.iter().map(|key| self.contract(*key));
-        own.chain(self.tag_contracts_of(object))
-    }
-
-    /// The expose contracts among them. The object's own observers cost no time.
+    /// The expose contracts for an object and for its tags.
     fn exposers_of(&self, object: Key) -> impl Iterator<Item = &Record> {
-        let own = self.object(object).contracts.iter().map(|key| self.contract(*key));
-        let exposes = |record: &&Record| record.terms.exposes();
-        own.take_while(exposes).chain(self.tag_contracts_of(object).filter(exposes))
+        let of_tags = self.tags_of(object).flat_map(|tag| &tag.exposers).map(|id| id.key);
+        self.object(object).exposers().chain(of_tags).map(|key| self.contract(key))
     }
 
-    fn tag_contracts_of(&self, object: Key) -> impl Iterator<Item = &Record> {
-        let tags = self.object(object).cell.descriptor.tag_texts();
-        tags.flat_map(|tag| &self.tags[tag].contracts).map(|key| self.contract(*key))
+    fn tags_of(&self, object: Key) -> impl Iterator<Item = &Tag> {
+        self.object(object).cell.descriptor.tag_texts().map(|tag| &self.tags[tag])
     }
 
     // ── objects ────────────────────────────────────────────────────────────────────────────────────────────
@@ -301,19 +300,17 @@ impl Table {
     }
 
     fn find_or_create(&mut self, descriptor: ObjectDescriptor) -> Key {
-        if let Some(cell) = self.registry.get(&descriptor) {
-            return cell.key;
-        }
         let key = self.objects.vacant_key() as Key;
-        for tag in descriptor.tags() {
+        let cell = match self.registry.create(descriptor, key) {
+            Ok(cell) => cell,
+            Err(existing) => return existing,
+        };
+        for tag in cell.descriptor.tags() {
             self.tags.entry(tag).or_default().objects.insert(key);
         }
-        let cell = Arc::new(Cell::new(descriptor, key));
-        self.registry.insert(&cell);
-        let (contracts, streams, sinks) = Default::default();
-        self.objects.insert(Object { cell, contracts, streams, sinks, waits: None });
-        let observers = self.contracts_of(key).filter(|record| record.terms == Terms::Observe);
-        for observer in observers.map(|record| record.id.key).collect::<Vec<_>>() {
+        self.objects.insert(Object::new(cell));
+        let observers = self.tags_of(key).flat_map(|tag| &tag.observers);
+        for observer in observers.map(|id| id.key).collect::<Vec<_>>() {
             self.open_stream(observer, key);
         }
         key
@@ -324,16 +321,16 @@ impl Table {
         if let Role::Home(_) = self.role {
             self.elect(key);
         }
-        let Object { cell, contracts, streams, sinks, .. } = &self.objects[key as usize];
-        if !sinks.is_empty() {
+        let object = &self.objects[key as usize];
+        if object.sink().is_some() || object.keepers > 0 || object.is_observed() {
             return;
         }
-        let is_hold = |contract: &Key| self.contract(*contract).terms == Terms::Hold;
-        if contracts.is_empty() {
+        if !object.is_named() {
             self.remove_object(key);
-        } else if streams.is_empty() && !contracts.iter().any(is_hold) && self.role != Role::Closed
+        } else if self.role != Role::Closed
+            && let Some(cell) = object.cell.lock(&mut self.wake_ups)
         {
-            cell.lock(&mut self.wake_ups).clear();
+            cell.clear();
         }
     }
 
@@ -342,7 +339,7 @@ impl Table {
     }
 
     fn remove_object(&mut self, key: Key) {
-        self.end_leases(key, |_| true);
+        self.end_streams(key, None);
         self.take_waits(key);
         let cell = self.objects.remove(key as usize).cell;
         self.registry.remove(&cell);
@@ -358,7 +355,7 @@ impl Table {
     fn leave_tag(&mut self, name: &TagDescriptor, remove: impl FnOnce(&mut Tag)) {
         let Some(tag) = self.tags.get_mut(name) else { return };
         remove(tag);
-        if tag.objects.is_empty() && tag.contracts.is_empty() {
+        if tag.objects.is_empty() && tag.observers.is_empty() && tag.exposers.is_empty() {
             self.tags.remove(name);
         }
     }
@@ -372,27 +369,23 @@ impl Table {
 
     fn offer(&mut self, contract: Key, object: Key) -> Arc<Lease> {
         let serial = self.next_serial();
-        let record = &mut self.contracts[contract as usize];
-        let lease = Arc::new(Lease::new(serial, record.id, object));
+        let lease = Arc::new(Lease::new(serial, self.contract(contract).id, object));
         self.offers.insert((contract, serial), lease.clone());
-        self.wake_ups.add(record.waker.take());
+        self.wake_ups.add(self.wakers.remove(&contract));
         lease
     }
 
     fn open_stream(&mut self, contract: Key, object: Key) {
         let lease = self.offer(contract, object);
-        self.object_mut(object).streams.push(lease);
+        self.object_mut(object).add_stream(lease);
     }
 
-    fn end_leases(&mut self, object: Key, ends: impl Fn(&Lease) -> bool) {
-        self.end_sinks(object, &ends);
-        self.objects[object as usize].streams.retain(|lease| {
-            if ends(lease) {
-                self.offers.remove(&(lease.contract.key, lease.serial));
-                lease.end(&mut self.wake_ups);
-            }
-            !lease.is_over()
-        });
+    /// Ends the stream of one contract, or all streams.
+    fn end_streams(&mut self, object: Key, contract: Option<Key>) {
+        while let Some(lease) = self.object_mut(object).remove_stream(contract) {
+            self.offers.remove(&(lease.contract.key, lease.serial));
+            lease.end(&mut self.wake_ups);
+        }
     }
 
     /// A stream or a sink was dropped. An observer gets another stream, and an exposer resigns.
@@ -400,10 +393,11 @@ impl Table {
         if lease.is_over() {
             return;
         }
-        self.end_leases(lease.object, |it| it.serial == lease.serial);
         if self.contract(lease.contract.key).terms == Terms::Observe {
+            self.end_streams(lease.object, Some(lease.contract.key));
             self.open_stream(lease.contract.key, lease.object);
         } else {
+            self.end_sinks(lease.object, |it| it.serial == lease.serial);
             self.note_resignation(lease);
             self.review(lease.object);
         }
@@ -416,9 +410,11 @@ impl Table {
         }
         for key in self.all_objects() {
             self.end_sinks(key, |_| true);
-            self.objects[key as usize].cell.lock(&mut self.wake_ups).lose_home(self.now);
-            self.end_leases(key, |_| true);
+            if let Some(cell) = self.objects[key as usize].cell.lock(&mut self.wake_ups) {
+                cell.lose_home(self.now);
+            }
+            self.end_streams(key, None);
         }
-        self.contracts.iter_mut().for_each(|(_, record)| self.wake_ups.add(record.waker.take()));
+        self.wakers.drain().for_each(|(_, waker)| self.wake_ups.add(Some(waker)));
     }
 }

@@ -65,7 +65,7 @@ impl Table {
             let is_local = |lease: &Arc<Lease>| self.contract(lease.contract.key).node == LOCAL;
             // The exposers of other nodes keep their sinks for the next home.
             let local: Vec<_> =
-                object.sinks.iter().filter(|it| is_local(it)).map(|it| it.serial).collect();
+                object.sinks().filter(|it| is_local(it)).map(|it| it.serial).collect();
             self.end_sinks(key, |lease| local.contains(&lease.serial));
         }
     }
@@ -87,15 +87,15 @@ impl Table {
         }
         for key in self.all_objects() {
             // Of two sinks, the later one has taken over if it has a state.
-            let sinks = &self.object(key).sinks;
-            let kept = sinks.iter().rfind(|lease| lease.posted().is_some());
-            let Some(kept) = kept.or_else(|| sinks.first()).cloned() else { continue };
+            let object = self.object(key);
+            let kept = object.sinks().rfind(|lease| lease.posted().is_some());
+            let Some(kept) = kept.or_else(|| object.sink()).cloned() else { continue };
             self.end_sinks(key, |lease| lease.serial != kept.serial);
-            let mut cell = self.objects[key as usize].cell.lock(&mut self.wake_ups);
-            let live = cell.last().filter(|_| cell.is_written_by(&kept));
+            let mut cell = self.objects[key as usize].cell.open(&self.engine, &mut self.wake_ups);
+            let live = cell.last_of(&kept);
             if let Some(state) = kept.end_posting().or(live) {
                 // The next state of the sink finds a closed engine, too.
-                cell.take_over(&self.engine, (&kept, office), state, self.now).ok();
+                cell.take_over((&kept, office), state, self.now).ok();
             }
         }
     }
@@ -104,7 +104,7 @@ impl Table {
     pub(in crate::object) fn claim(&mut self, id: ContractId, descriptor: ObjectDescriptor) {
         if matches!(self.role, Role::Gathering(_)) && self.may_expose(id, &descriptor) {
             let object = self.find_or_create(descriptor);
-            if self.object(object).sinks.is_empty() {
+            if self.object(object).sink().is_none() {
                 self.open_sink(id.key, object);
             }
         }
@@ -114,8 +114,10 @@ impl Table {
     pub(in crate::object) fn preside(&mut self) {
         let Role::Gathering(office) = self.role else { return };
         self.role = Role::Home(office);
-        for (_, object) in self.objects.iter().filter(|(_, object)| object.sinks.is_empty()) {
-            object.cell.lock(&mut self.wake_ups).make_stale(StaleReason::ExposerLost, self.now);
+        for (_, object) in self.objects.iter().filter(|(_, object)| object.sink().is_none()) {
+            if let Some(cell) = object.cell.lock(&mut self.wake_ups) {
+                cell.make_stale(StaleReason::ExposerLost, self.now);
+            }
         }
         self.review_all();
     }
@@ -143,11 +145,13 @@ impl Table {
             self.set_unserved(key, false);
             let object = &self.objects[key as usize];
             let mut cell = object.cell.lock(&mut self.wake_ups);
-            for lease in object.sinks.iter().filter(|_| was_home) {
+            for lease in object.sinks().filter(|_| was_home) {
                 self.serial += 1;
-                lease.begin_posting(self.serial, cell.last().filter(|_| cell.is_written_by(lease)));
+                lease.begin_posting(self.serial, cell.as_mut().and_then(|it| it.last_of(lease)));
             }
-            cell.lose_home(self.now);
+            if let Some(cell) = cell {
+                cell.lose_home(self.now);
+            }
         }
     }
 
@@ -160,7 +164,7 @@ impl Table {
         let contracts = own.map(|(_, record)| (record.id, true)).collect();
         self.changes = Some(Changes { contracts, uplink });
         let sinks = self.objects.iter().flat_map(|(_, object)| {
-            object.sinks.iter().map(|lease| (object.cell.descriptor.clone(), lease.clone()))
+            object.sinks().map(|lease| (object.cell.descriptor.clone(), lease.clone()))
         });
         sinks.collect()
     }

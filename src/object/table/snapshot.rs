@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LOCAL, Record, Role, Table, Tag, Terms};
+use super::{LOCAL, Record, Role, Table, Tag};
 use crate::object::descriptor::{ObjectDescriptor, TagDescriptor};
 use crate::object::lease::Key;
 use crate::object::state::{DataFormat, DataVersion, StaleReason};
@@ -85,10 +85,11 @@ impl Table {
 
     fn show(&self, key: Key) -> ObjectSnapshot {
         let cell = &self.object(key).cell;
-        let elected = self.object(key).sinks.first().map(|lease| lease.contract);
+        let elected = self.object(key).sink().map(|lease| lease.contract);
         let exposer = elected.map(|id| self.name_of(self.contract(id.key).node));
-        let (standbys, observers) =
-            self.names(self.contracts_of(key).filter(|it| Some(it.id) != elected));
+        let standbys = self.names(self.exposers_of(key).filter(|it| Some(it.id) != elected));
+        let streams = self.object(key).streams();
+        let observers = self.names(streams.map(|lease| self.contract(lease.contract.key)));
         let state = cell.state().zip(cell.written_at()).map(|(state, at)| StateSnapshot {
             version: state.version,
             format: state.format,
@@ -100,24 +101,16 @@ impl Table {
     }
 
     fn show_tag(&self, name: &TagDescriptor, tag: &Tag) -> TagSnapshot {
-        let (exposers, observers) = self.names(tag.contracts.iter().map(|key| self.contract(*key)));
+        let [exposers, observers] = [&tag.exposers, &tag.observers]
+            .map(|ids| self.names(ids.iter().map(|id| self.contract(id.key))));
         TagSnapshot { descriptor: name.clone(), objects: tag.objects.len(), exposers, observers }
     }
 
-    /// The nodes of the expose contracts, and those of the observe contracts.
-    fn names<'a>(
-        &'a self,
-        contracts: impl Iterator<Item = &'a Record>,
-    ) -> (Vec<String>, Vec<String>) {
-        let (mut exposers, mut observers) = (Vec::new(), Vec::new());
-        for record in contracts {
-            match record.terms {
-                Terms::Expose { .. } => exposers.push(self.name_of(record.node)),
-                Terms::Observe => observers.push(self.name_of(record.node)),
-                Terms::Hold => {}
-            }
-        }
-        (exposers, observers)
+    /// The nodes of some contracts: those for objects before those for tags, and older ones first.
+    fn names<'a>(&'a self, contracts: impl Iterator<Item = &'a Record>) -> Vec<String> {
+        let mut contracts: Vec<_> = contracts.collect();
+        contracts.sort_by_key(|record| (record.is_for_tag(), record.id));
+        contracts.iter().map(|record| self.name_of(record.node)).collect()
     }
 
     fn name_of(&self, node: Key) -> String {

@@ -199,3 +199,15 @@ fn a_destructor_that_panics_keeps_nothing_of_others() {
     drop(cut);
     assert_eq!(kept(), [1; 3]);
 }
+
+/// Goal: the short path of publishing respects cuts. Method: a free dispatcher, and one state before the cut.
+#[test]
+fn a_state_that_is_numbered_at_once_keeps_the_one_of_a_cut() {
+    let engine = Engine::new();
+    let slot = engine.slot();
+    let mut publisher = slot.publisher();
+    drop(publisher.publish(1).unwrap());
+    let cut = engine.cut().unwrap();
+    drop(publisher.publish(2).unwrap());
+    assert_eq!(cut.read(&slot.latest()).unwrap().as_deref(), Some(&1));
+}

@@ -1,0 +1,44 @@
+//! The time: exact for timers, and rough for the age of a state.
+
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+pub(super) fn now() -> Instant {
+    Instant::now()
+}
+
+/// An instant that is cheap to read and to store: nanoseconds since [`ORIGIN`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct Uptime(u64);
+
+/// When the coarse clock was zero.
+static ORIGIN: LazyLock<Instant> =
+    LazyLock::new(|| now() - Duration::from_nanos(coarse_ns().unwrap_or(0)));
+
+#[cfg(target_os = "linux")]
+#[inline]
+fn coarse_ns() -> Option<u64> {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::MonotonicCoarse);
+    Some(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn coarse_ns() -> Option<u64> {
+    None
+}
+
+impl Uptime {
+    /// The time within some milliseconds. The exact time would cost a third of a write.
+    #[inline]
+    pub(super) fn rough() -> Self {
+        coarse_ns().map_or_else(|| Self::at(now()), Self)
+    }
+
+    pub(super) fn at(instant: Instant) -> Self {
+        Self(instant.saturating_duration_since(*ORIGIN).as_nanos() as u64)
+    }
+
+    pub(super) fn instant(self) -> Instant {
+        *ORIGIN + Duration::from_nanos(self.0)
+    }
+}
