@@ -203,7 +203,8 @@ impl Node {
             if let Some(layer) = core.topics.layer() {
                 layer.leave();
             }
-            let is_settled = core.links_ended(within).await;
+            let is_settled = core.links_ended(within).await
+                && core.topics.layer().is_none_or(|layer| layer.has_delivered());
             core.gossip.leave().await;
             core.end().await;
             is_settled

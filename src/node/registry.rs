@@ -54,6 +54,9 @@ pub(crate) trait Layer: std::any::Any + Send + Sync {
     /// The node leaves. It waits for the links that the layer spawns.
     fn leave(&self);
 
+    /// Whether other nodes have all that the layer had for them. Asked when its links have ended.
+    fn has_delivered(&self) -> bool;
+
     /// The node ends now.
     fn end(&self);
 }

@@ -71,6 +71,8 @@ struct Posted {
     state: Option<ObjectState>,
     /// Names that state between this node and the home. The home assigns the real version.
     version: DataVersion,
+    /// The last state that a home is known to have accepted.
+    accepted: Option<DataVersion>,
     uplink: Option<Waker>,
 }
 
@@ -120,15 +122,26 @@ impl Lease {
         Ok(())
     }
 
-    /// Returns the newest state that was posted, unless the home has accepted it at the end of the lease.
+    /// Returns the newest state that was posted.
     pub(super) fn posted(&self) -> Option<ObjectState> {
         self.inner.lock().posted.as_ref()?.state.clone()
     }
 
-    /// The home has deposed the sink, and has accepted its states up to this one.
+    /// Returns the newest state that was posted, unless a home has accepted it.
+    pub(super) fn unconfirmed(&self) -> Option<ObjectState> {
+        self.inner
+            .lock()
+            .posted
+            .as_ref()
+            .filter(|it| it.accepted != Some(it.version))?
+            .state
+            .clone()
+    }
+
+    /// The home has accepted the states up to this one.
     pub(super) fn confirm(&self, accepted: Option<DataVersion>) {
         if let Some(posted) = &mut self.inner.lock().posted {
-            posted.state.take_if(|state| Some(state.version) == accepted);
+            posted.accepted = accepted;
         }
     }
 
@@ -136,7 +149,8 @@ impl Lease {
     pub(super) fn begin_posting(&self, serial: u64, state: Option<ObjectState>) {
         let version = DataVersion { home: serial, ..DataVersion::default() };
         let state = state.map(|state| ObjectState { version, ..state });
-        self.inner.lock().posted = Some(Box::new(Posted { state, version, uplink: None }));
+        self.inner.lock().posted =
+            Some(Box::new(Posted { state, version, accepted: None, uplink: None }));
     }
 
     /// From now on no state goes to another node. Returns the newest one.

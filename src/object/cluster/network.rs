@@ -316,6 +316,10 @@ impl Layer for Network {
         self.core.spawn_link(async move { _ = has_left.wait_for(|it| *it).await });
     }
 
+    fn has_delivered(&self) -> bool {
+        self.site.lock().has_delivered()
+    }
+
     fn end(&self) {
         self.with(Site::leave);
         self.shared.with(Table::close);

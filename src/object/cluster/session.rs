@@ -118,6 +118,8 @@ impl Session {
             (Frame::Attach(attachment), _) => self.attach(attachment, out),
             (_, Phase::Detached) => {}
             (Frame::Declare(id, target, terms), _) => self.declare(id, target, terms)?,
+            // The member takes an unanswered last state to the next home.
+            (Frame::Resign(_) | Frame::Withdraw(_), _) if office.is_none() => {}
             (Frame::Withdraw(id), _) => self.withdraw(id),
             // Without these hints the home elects anew, and sends the whole state.
             (Frame::Claim(..) | Frame::Have(..), _)
@@ -142,11 +144,7 @@ impl Session {
                 self.phase = Phase::Answering;
             }
             (Frame::Ping(ping), _) => self.ping = Some(ping),
-            (Frame::Resign(channel), _) => {
-                if self.grants.remove(&channel).is_some() {
-                    self.transfer.close(channel);
-                }
-            }
+            (Frame::Resign(channel), _) => self.revoke(channel, out),
             (frame, _) => {
                 if let Some(((channel, state), office)) =
                     self.transfer.handle(frame, data, out)?.zip(office)
@@ -251,6 +249,18 @@ impl Session {
         self.transfer.is_idle() && self.feeds.values().all(|feed| feed.stream.has_read_all())
     }
 
+    /// Whether the member has never had a stream or a sink of this session.
+    pub(super) fn is_new(&self) -> bool {
+        self.channels == 0
+    }
+
+    /// Tells the member which states a home that leaves has accepted.
+    pub(super) fn write_accepted(&self, out: &mut Vec<u8>) {
+        for (channel, grant) in &self.grants {
+            Frame::Accepted(*channel, grant.accepted).write(out);
+        }
+    }
+
     fn take_offer(&mut self, id: ContractId, out: &mut Vec<u8>) {
         let Some(Proxy { contract, observes, waker }) = self.contracts.get(&id) else { return };
         let Poll::Ready(Some(leased)) = contract.poll_lease(&Context::from_waker(waker)) else {
@@ -321,11 +331,16 @@ impl Session {
     }
 
     fn poll_grant(&mut self, channel: Channel, out: &mut Vec<u8>) {
-        if let Some(Grant { sink, accepted, waker, .. }) = self.grants.get(&channel)
+        if let Some(Grant { sink, waker, .. }) = self.grants.get(&channel)
             && sink.poll_ended(&Context::from_waker(waker)).is_ready()
         {
-            Frame::Revoke { channel, accepted: *accepted }.write(out);
-            self.grants.remove(&channel);
+            self.revoke(channel, out);
+        }
+    }
+
+    fn revoke(&mut self, channel: Channel, out: &mut Vec<u8>) {
+        if let Some(Grant { accepted, .. }) = self.grants.remove(&channel) {
+            Frame::Revoke { channel, accepted }.write(out);
             self.transfer.close(channel);
         }
     }

@@ -202,6 +202,11 @@ impl Site {
         self.is_leaving && self.peers_heard() == 0
     }
 
+    /// Whether a home has answered the last state of each sink that has ended.
+    pub fn has_delivered(&self) -> bool {
+        self.shared.with(|table| table.last_states().next().is_none())
+    }
+
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -280,7 +285,11 @@ impl Site {
             (_, Seat::Here) => {
                 let session =
                     session.get_or_insert_with(|| Session::new(&self.shared, name, waker));
+                let is_late = matches!(frame.0, Frame::Attach(_)) && self.deadline.is_none();
                 session.handle(frame, (!self.is_leaving).then_some(self.office), &mut link.out)?;
+                if is_late && session.is_new() {
+                    Frame::Unknown.write(&mut link.out);
+                }
             }
             (_, Seat::At(home, Some(uplink))) if *home == key => {
                 uplink.handle(frame, &mut link.out)?;
@@ -306,7 +315,7 @@ impl Site {
         self.leave_if_closed();
         let Peer { link, session, .. } = self.peers.get_mut(&key)?;
         let link = link.as_mut().filter(|link| !link.has_said_bye)?;
-        let (large, is_done) = match (&mut self.seat, session) {
+        let (large, is_done) = match (&mut self.seat, &mut *session) {
             (Seat::Here, Some(session)) if session.phase >= Phase::Answering => {
                 session.write(self.deadline.is_some(), &mut link.out);
                 (session.transfer.next_large(), self.is_leaving && session.is_idle())
@@ -319,6 +328,7 @@ impl Site {
         };
         if is_done && link.out.is_empty() {
             link.has_said_bye = true;
+            session.iter().for_each(|session| session.write_accepted(&mut link.out));
             Frame::Bye.write(&mut link.out);
         }
         link.answers = 0;

@@ -1,7 +1,8 @@
 //! `Uplink`: a member's side of the link to its home, for one attachment.
 //!
 //! The uplink declares the contracts of this node, opens the sinks that the home grants, and writes the home's states
-//! into the cells. A sink's last state is sent before its end, and its end before that of its contract.
+//! into the cells. A sink's last state is sent before its end, and its end before that of its contract. If the
+//! home has not answered that end, the next attachment claims the sink again, and sends the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,8 +34,8 @@ impl Hold {
     }
 
     pub(super) fn all(shared: &Arc<Shared>) -> Vec<Self> {
-        let cells = shared.with(|table| table.cells());
-        cells.iter().map(|cell| Self::new(shared, &cell.descriptor)).collect()
+        let objects = shared.with(|table| table.descriptors());
+        objects.iter().map(|object| Self::new(shared, object)).collect()
     }
 }
 
@@ -49,9 +50,13 @@ pub(super) struct Uplink {
     pub(super) answered: u64,
     /// Sinks from before, until the home grants them again.
     claimed: BTreeMap<(ContractId, ObjectDescriptor), Arc<Lease>>,
+    /// Their contracts, until the home is ready.
+    claimants: BTreeSet<ContractId>,
     replicas: BTreeMap<Channel, Replica>,
     outlets: BTreeMap<Channel, Outlet>,
     outlets_of: BTreeSet<(ContractId, Channel)>,
+    /// Sinks whose ends the home has yet to answer.
+    resigned: BTreeMap<Channel, Arc<Lease>>,
     /// Contracts that have ended, and wait for their outlets.
     withdrawn: BTreeSet<ContractId>,
     pub(super) transfer: Transfer,
@@ -87,9 +92,11 @@ impl Uplink {
             pinged: 0,
             answered: 0,
             claimed: BTreeMap::new(),
+            claimants: BTreeSet::new(),
             replicas: BTreeMap::new(),
             outlets: BTreeMap::new(),
             outlets_of: BTreeSet::new(),
+            resigned: BTreeMap::new(),
             withdrawn: BTreeSet::new(),
             transfer: Transfer::new(shared, attachment, link),
         };
@@ -97,12 +104,21 @@ impl Uplink {
         let sinks = shared.with(|table| {
             let sinks = table.attach(link.clone());
             uplink.write_contracts(table, usize::MAX, out);
+            // A contract that has ended is declared for its last states. Without a capacity it wins no election.
+            for last in table.last_states() {
+                let (id, terms) =
+                    (last.lease.contract, Terms::Expose { capacity: 0, limit: u32::MAX });
+                if !table.has_contract(id) && uplink.withdrawn.insert(id) {
+                    Frame::Declare(id, last.target.clone(), terms).write(out);
+                }
+            }
             sinks
         });
         for (object, lease) in sinks {
             Frame::Claim(lease.contract, object.clone()).write(out);
+            uplink.claimants.insert(lease.contract);
             if let Some(earlier) = uplink.claimed.insert((lease.contract, object), lease) {
-                shared.with(|table| table.release(&earlier));
+                shared.with(|table| table.revoke(&earlier));
             }
         }
         for Hold { cell, .. } in held {
@@ -156,17 +172,31 @@ impl Uplink {
                 }
             }
             Frame::Revoke { channel, accepted } => {
-                if let Some(Outlet { lease, .. }) = self.outlets.get(&channel) {
+                if let Some(lease) =
+                    self.close_outlet(channel, out).or_else(|| self.resigned.remove(&channel))
+                {
                     lease.confirm(accepted);
-                    self.shared.with(|table| table.release(lease));
-                    self.close_outlet(channel, out);
+                    self.shared.with(|table| table.revoke(&lease));
                 }
+            }
+            Frame::Accepted(channel, accepted) => {
+                let open = self.outlets.get(&channel).map(|outlet| &outlet.lease);
+                if let Some(lease) = open.or_else(|| self.resigned.get(&channel)) {
+                    lease.confirm(accepted);
+                }
+            }
+            Frame::Unknown => {
+                let ended = self.claimed.extract_if(.., |_, lease| lease.is_over());
+                self.shared.with(|table| ended.for_each(|(_, lease)| table.revoke(&lease)));
             }
             Frame::Ping(ping) => self.answered = ping,
             Frame::Ready => {
                 self.is_ready = true;
                 let deposed = std::mem::take(&mut self.claimed);
-                self.shared.with(|table| deposed.values().for_each(|lease| table.release(lease)));
+                self.shared.with(|table| deposed.values().for_each(|lease| table.revoke(lease)));
+                std::mem::take(&mut self.claimants)
+                    .into_iter()
+                    .for_each(|id| self.withdraw(id, out));
             }
             frame => {
                 if let Some((channel, state)) = self.transfer.handle(frame, data, out)?
@@ -199,7 +229,8 @@ impl Uplink {
                     }
                     Poll::Ready(None) => {
                         Frame::Resign(channel).write(out);
-                        self.close_outlet(channel, out);
+                        let lease = self.close_outlet(channel, out);
+                        self.resigned.extend(lease.map(|lease| (channel, lease)));
                     }
                     Poll::Pending => {}
                 }
@@ -212,9 +243,9 @@ impl Uplink {
         }
     }
 
-    /// Whether the home was sent all states.
+    /// Whether the home was sent all states, and has answered the last ones.
     pub(super) fn is_idle(&self) -> bool {
-        self.claimed.is_empty() && self.transfer.is_idle()
+        self.claimed.is_empty() && self.resigned.is_empty() && self.transfer.is_idle()
     }
 
     fn write_contracts(&mut self, table: &mut Table, full: usize, out: &mut Vec<u8>) {
@@ -223,22 +254,29 @@ impl Uplink {
         {
             match change {
                 Some((target, terms)) => Frame::Declare(id, target, terms).write(out),
-                None if self.has_outlets(id) => _ = self.withdrawn.insert(id),
+                None if self.has_sinks(id) => _ = self.withdrawn.insert(id),
                 None => Frame::Withdraw(id).write(out),
             }
         }
     }
 
-    fn has_outlets(&self, contract: ContractId) -> bool {
-        self.outlets_of.range((contract, 0)..=(contract, Channel::MAX)).next().is_some()
+    fn has_sinks(&self, contract: ContractId) -> bool {
+        self.claimants.contains(&contract)
+            || self.outlets_of.range((contract, 0)..=(contract, Channel::MAX)).next().is_some()
     }
 
-    fn close_outlet(&mut self, channel: Channel, out: &mut Vec<u8>) {
-        let Some(Outlet { lease, .. }) = self.outlets.remove(&channel) else { return };
+    fn close_outlet(&mut self, channel: Channel, out: &mut Vec<u8>) -> Option<Arc<Lease>> {
+        let Outlet { lease, .. } = self.outlets.remove(&channel)?;
         self.transfer.close(channel);
         self.outlets_of.remove(&(lease.contract, channel));
-        if !self.has_outlets(lease.contract) && self.withdrawn.remove(&lease.contract) {
-            Frame::Withdraw(lease.contract).write(out);
+        self.withdraw(lease.contract, out);
+        Some(lease)
+    }
+
+    /// Withdraws a contract, if it has ended and waits for no more sinks.
+    fn withdraw(&mut self, contract: ContractId, out: &mut Vec<u8>) {
+        if !self.has_sinks(contract) && self.withdrawn.remove(&contract) {
+            Frame::Withdraw(contract).write(out);
         }
     }
 }

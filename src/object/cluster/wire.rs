@@ -3,7 +3,7 @@
 //! ```text
 //!   both      Status, again at each change; Bye
 //!   member    Attach   Declare…  Claim…  Have…  Ready        then Declare, Withdraw, Resign
-//!   home      Attached           Open…  Grant…  Ready        then Open, Close, Grant, Revoke
+//!   home      Attached [Unknown] Open…  Grant…  Ready        then Open, Close, Grant, Revoke; Accepted… before Bye
 //!   both      Update, Sync, Confirm, Ping
 //! ```
 //!
@@ -38,7 +38,7 @@ pub(super) enum Frame {
     /// A contract is new, or has new terms.
     Declare(ContractId, Target, Terms),
     Withdraw(ContractId),
-    /// A contract has an open sink from before.
+    /// A contract has a sink from before: an open one, or one whose last state is not confirmed.
     Claim(ContractId, ObjectDescriptor),
     /// The member has a state from before.
     Have(ObjectDescriptor, DataVersion),
@@ -62,6 +62,7 @@ pub(super) enum Frame {
         channel: Channel,
         accepted: Option<DataVersion>,
     },
+    /// A sink has ended. The answer is `Revoke`.
     Resign(Channel),
     Update(Update),
     /// An update on a stream of its own, with `len` bytes of data. The answer is `Confirm`.
@@ -76,6 +77,10 @@ pub(super) enum Frame {
     Confirm(Channel),
     /// The home sends this back when it has answered the contracts before it.
     Ping(u64),
+    /// The home has elected without this member. The last states of its ended sinks come too late.
+    Unknown,
+    /// The home leaves, and this is the last state of a sink that it has. The sink goes on at the next home.
+    Accepted(Channel, Option<DataVersion>),
 }
 
 /// What a node says of itself.

@@ -104,7 +104,7 @@ impl ObjectStateSink {
     /// An exposer on another node than the home learns late that it is deposed. [`publish`](Self::publish) succeeds
     /// meanwhile, and the home refuses these states.
     pub fn unconfirmed(&self) -> Option<ObjectState> {
-        self.has_ended().then(|| self.leased.lease.posted())?
+        self.has_ended().then(|| self.leased.lease.unconfirmed())?
     }
 
     pub(in crate::object) fn poll_ended(&self, cx: &Context<'_>) -> Poll<()> {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::object::Waits;
+use super::role::LastState;
 use super::{LOCAL, Record, Role, Table, Tag, Target, Terms};
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::lease::{ContractId, Key, Lease};
@@ -155,6 +156,11 @@ impl Table {
                 self.freed.push(record.id);
             }
             record.sinks -= 1;
+            if record.node == LOCAL && lease.unconfirmed().is_some() {
+                let object = object.cell.descriptor.clone();
+                let target = record.describe(|_| object.clone());
+                self.last_states.insert(lease.serial, LastState { object, target, lease });
+            }
         }
         self.charge(key, 1);
     }

@@ -39,7 +39,7 @@ use super::registry::Registry;
 use super::state::Office;
 use crate::Engine;
 use object::Object;
-use role::Changes;
+use role::{Changes, LastState};
 
 /// The key of this process among the nodes.
 pub(super) const LOCAL: Key = 0;
@@ -105,6 +105,8 @@ pub(super) struct Table {
     freed: Vec<ContractId>,
     /// What the home has yet to learn, if this node is attached to one.
     changes: Option<Changes>,
+    /// The sinks that have ended, and wait for the answer of a home, by serial.
+    last_states: BTreeMap<u64, LastState>,
     serial: u64,
 }
 
@@ -170,6 +172,7 @@ impl Table {
             timers: BTreeSet::new(),
             freed: Vec::new(),
             changes: None,
+            last_states: BTreeMap::new(),
             serial: 0,
         }
     }

@@ -5,13 +5,13 @@
 //! ```
 //!
 //! Sinks stay open over these changes. A member's sinks post their states for the home, and a home's write them.
+//! The last state of a member's sink stays in the table until a home has accepted or refused it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 
 use super::{LOCAL, Party, Record, Role, Table, Target, Terms};
-use crate::object::cell::Cell;
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::lease::{ContractId, Key, Lease};
 use crate::object::state::{Office, StaleReason};
@@ -40,7 +40,22 @@ impl Changes {
     }
 }
 
+/// A sink that has ended before the home has confirmed its last state.
+pub(in crate::object) struct LastState {
+    pub(in crate::object) object: ObjectDescriptor,
+    /// The target of its contract, which may have ended, too.
+    pub(in crate::object) target: Target,
+    pub(in crate::object) lease: Arc<Lease>,
+}
+
 impl Record {
+    pub(super) fn describe(&self, object: impl FnOnce(Key) -> ObjectDescriptor) -> Target {
+        match &self.target {
+            Target::Object(key) => Target::Object(object(*key)),
+            Target::Tag(tag) => Target::Tag(tag.clone()),
+        }
+    }
+
     fn concerns_home(&self) -> bool {
         self.node == LOCAL && self.terms != Terms::Hold
     }
@@ -51,8 +66,10 @@ impl Table {
         name.clone_into(&mut self.nodes[LOCAL as usize].name);
     }
 
-    pub(in crate::object) fn cells(&self) -> Vec<Arc<Cell>> {
-        self.objects.iter().map(|(_, object)| object.cell.clone()).collect()
+    /// The objects that a change of the home concerns.
+    pub(in crate::object) fn descriptors(&self) -> Vec<ObjectDescriptor> {
+        let alive = self.objects.iter().map(|(_, object)| &object.cell.descriptor);
+        alive.chain(self.last_states().map(|last| &last.object)).cloned().collect()
     }
 
     /// Ends the sinks of this node, and elects no more.
@@ -85,6 +102,16 @@ impl Table {
         if !self.change_role(Role::Gathering(office)) {
             return;
         }
+        for LastState { object, lease, .. } in std::mem::take(&mut self.last_states).values() {
+            let Some((cell, state)) = self.registry.get(object).zip(lease.unconfirmed()) else {
+                continue;
+            };
+            let Self { engine, wake_ups, now, .. } = self;
+            if cell.open(engine, wake_ups).take_over((lease, office), state, *now).is_ok() {
+                cell.open(engine, wake_ups).make_stale(StaleReason::ExposerLost, *now);
+                lease.end_posting();
+            }
+        }
         for key in self.all_objects() {
             // Of two sinks, the later one has taken over if it has a state.
             let object = self.object(key);
@@ -98,6 +125,7 @@ impl Table {
                 cell.take_over((&kept, office), state, self.now).ok();
             }
         }
+        self.last_states.clear(); // of the sinks that were deposed above
     }
 
     /// Lets a contract keep the sink that it had from the home before, if no other one has claimed it.
@@ -155,7 +183,7 @@ impl Table {
         }
     }
 
-    /// Begins to note changes for a home, to which all contracts are new. Returns the open sinks.
+    /// Begins to note changes for a home, to which all contracts are new. Returns the sinks to be claimed.
     pub(in crate::object) fn attach(
         &mut self,
         uplink: Waker,
@@ -166,7 +194,22 @@ impl Table {
         let sinks = self.objects.iter().flat_map(|(_, object)| {
             object.sinks().map(|lease| (object.cell.descriptor.clone(), lease.clone()))
         });
-        sinks.collect()
+        self.last_states.retain(|_, last| last.lease.unconfirmed().is_some());
+        self.last_states().map(|it| (it.object.clone(), it.lease.clone())).chain(sinks).collect()
+    }
+
+    pub(in crate::object) fn last_states(&self) -> impl Iterator<Item = &LastState> {
+        self.last_states.values().filter(|last| last.lease.unconfirmed().is_some())
+    }
+
+    pub(in crate::object) fn has_contract(&self, id: ContractId) -> bool {
+        self.find_contract(id).is_some()
+    }
+
+    /// Ends a sink of which the home takes no more states.
+    pub(in crate::object) fn revoke(&mut self, lease: &Lease) {
+        self.release(lease);
+        self.last_states.remove(&lease.serial);
     }
 
     pub(super) fn note(&mut self, id: ContractId, change: fn(&mut Changes, ContractId)) {
@@ -183,11 +226,8 @@ impl Table {
         &mut self,
     ) -> Option<(ContractId, Option<(Target, Terms)>)> {
         let (id, _) = self.changes.as_mut()?.contracts.pop_first()?;
-        let describe = |record: &Record| match &record.target {
-            Target::Object(key) => Target::Object(self.object(*key).cell.descriptor.clone()),
-            Target::Tag(tag) => Target::Tag(tag.clone()),
-        };
-        Some((id, self.find_contract(id).map(|record| (describe(record), record.terms))))
+        let object = |key| self.object(key).cell.descriptor.clone();
+        Some((id, self.find_contract(id).map(|record| (record.describe(object), record.terms))))
     }
 
     /// Opens a sink that the home has granted. None if the contract is gone, or at its limit.

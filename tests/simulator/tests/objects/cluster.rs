@@ -188,13 +188,16 @@ impl Cluster {
         self.nodes.remove(&place);
     }
 
-    pub fn leave(&mut self, place: u32) {
+    /// Returns whether the node has delivered its last states.
+    pub fn leave(&mut self, place: u32) -> bool {
         self.node(place).site.leave();
         self.leaving = Some(place);
         self.run(0.5);
         self.leaving = None;
         assert!(self.node(place).site.has_left());
+        let has_delivered = self.node(place).site.has_delivered();
         self.crash(place);
+        has_delivered
     }
 
     pub fn pause(&mut self, place: u32, seconds: u64) {

@@ -2,5 +2,6 @@
 
 mod cluster;
 mod faults;
+mod last_states;
 mod stranger;
 mod traffic;

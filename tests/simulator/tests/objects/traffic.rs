@@ -125,3 +125,19 @@ fn the_stream_of_a_tag_outlives_the_home_and_ends_with_its_object() {
         ready(&mut observer).is_none() && cluster.node(3).exchange.snapshot().objects.is_empty()
     );
 }
+
+/// A grant before the revocation would be refused, and the object would lose its turn.
+#[test]
+fn a_contract_at_its_limit_hears_of_the_end_of_a_sink_before_the_next_one() {
+    let mut cluster = Cluster::new(2, 1);
+    let mut exposer = cluster.node(1).exchange.tag_expose_contract("tag").with_limit(1).build();
+    (0..3).for_each(|object| cluster.observe(0, object));
+    for object in 0..3 {
+        cluster.run(1.0);
+        let sink = ready(&mut exposer).unwrap();
+        assert_eq!(sink.descriptor().json(), object, "the turn has gone to another object");
+        cluster.node(0).readers.remove(&object);
+        cluster.run(1.0);
+        assert!(sink.has_ended());
+    }
+}
