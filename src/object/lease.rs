@@ -53,6 +53,8 @@ pub(super) struct Lease {
     pub(super) object: Key,
     /// Set once, under the table's lock and that of `inner`.
     is_over: AtomicBool,
+    /// The sink has told its exposer to begin. The flag takes no memory here.
+    has_begun: AtomicBool,
     inner: Mutex<Inner>,
 }
 
@@ -69,12 +71,21 @@ struct Posted {
     state: Option<ObjectState>,
     /// Names that state between this node and the home. The home assigns the real version.
     version: DataVersion,
+    /// The last state that a home is known to have accepted.
+    accepted: Option<DataVersion>,
     uplink: Option<Waker>,
 }
 
 impl Lease {
     pub(super) fn new(serial: u64, contract: ContractId, object: Key) -> Self {
-        Self { serial, contract, object, is_over: false.into(), inner: Mutex::default() }
+        let (is_over, has_begun, inner) = Default::default();
+        Self { serial, contract, object, is_over, has_begun, inner }
+    }
+
+    /// Returns true at the first call.
+    pub(super) fn begin(&self) -> bool {
+        // Relaxed: only the sink uses the flag.
+        !self.has_begun.swap(true, Relaxed)
     }
 
     pub(super) fn is_over(&self) -> bool {
@@ -111,15 +122,26 @@ impl Lease {
         Ok(())
     }
 
-    /// Returns the newest state that was posted, unless the home has accepted it at the end of the lease.
+    /// Returns the newest state that was posted.
     pub(super) fn posted(&self) -> Option<ObjectState> {
         self.inner.lock().posted.as_ref()?.state.clone()
     }
 
-    /// The home has deposed the sink, and has accepted its states up to this one.
+    /// Returns the newest state that was posted, unless a home has accepted it.
+    pub(super) fn unconfirmed(&self) -> Option<ObjectState> {
+        self.inner
+            .lock()
+            .posted
+            .as_ref()
+            .filter(|it| it.accepted != Some(it.version))?
+            .state
+            .clone()
+    }
+
+    /// The home has accepted the states up to this one.
     pub(super) fn confirm(&self, accepted: Option<DataVersion>) {
         if let Some(posted) = &mut self.inner.lock().posted {
-            posted.state.take_if(|state| Some(state.version) == accepted);
+            posted.accepted = accepted;
         }
     }
 
@@ -127,7 +149,8 @@ impl Lease {
     pub(super) fn begin_posting(&self, serial: u64, state: Option<ObjectState>) {
         let version = DataVersion { home: serial, ..DataVersion::default() };
         let state = state.map(|state| ObjectState { version, ..state });
-        self.inner.lock().posted = Some(Box::new(Posted { state, version, uplink: None }));
+        self.inner.lock().posted =
+            Some(Box::new(Posted { state, version, accepted: None, uplink: None }));
     }
 
     /// From now on no state goes to another node. Returns the newest one.

@@ -99,7 +99,7 @@ impl Shared {
     /// `publish` is short, and runs no user code. The caller passes the second result to
     /// [`run_deferred`](Self::run_deferred) after it has released all its locks. If there is a number, a light barrier
     /// was passed after `publish`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn try_assign_mark_with(
         &self,
         publish: impl FnOnce(Seq) -> bool,
@@ -107,7 +107,7 @@ impl Shared {
         if let Drive::Manual(_) = self.drive {
             return (None, Deferred::default());
         }
-        self.with_dispatcher(|dispatcher, clock| {
+        self.with_dispatcher(#[inline(always)] |dispatcher, clock| {
             let publish = |seq| publish(Seq::new(seq));
             dispatcher.try_assign_mark(clock, self.timestamp(), publish).map(Seq::new)
         })
