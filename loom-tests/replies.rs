@@ -17,7 +17,7 @@ models! {
     a_task_wakes_for_the_answer, 3, 1000;
     a_wait_ends_with_a_dropped_reply, 3, 80;
     a_wait_for_an_answer_ends_with_the_engine, 3, 900;
-    an_answer_races_with_the_end, 2, 400;
+    an_answer_races_with_the_end, 3, 400;
     an_answer_races_with_a_cancelled_wait, 3, 4;
     a_reader_of_the_clock_finds_the_answer, 3, 50;
     an_answer_is_below_later_messages, 2, 6000;

@@ -34,11 +34,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "as with AcqRel; it is there for a thread that has taken that list before",
     ),
     (
-        "drive.baton.pass=Relaxed",
-        "keeps the release of the core before it; loom never swaps two stores",
-    ),
-    ("drive.baton.take=Relaxed", "the other half of drive.baton.pass"),
-    (
         "errands.take=Relaxed",
         "hidden by the pass's light barrier before it, which is a fence in models",
     ),
@@ -58,10 +53,7 @@ const SURVIVORS: &[(&str, &str)] = &[
         "lane.waived.publish=Relaxed",
         "the light barrier before it is a fence here, and none in the product",
     ),
-    (
-        "park.slept=Relaxed",
-        "shows a hand-off to a thread that did not park after all: more requests than a model makes",
-    ),
+    ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
         "close.drain.heavy=AcqRel",
         "the light barriers of the pass that follows are fences here, and none in the product",

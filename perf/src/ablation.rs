@@ -28,7 +28,6 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("parked-neighbours").setting("beside 256")]),
-    ("hand-off",      &[case("busy-wakeup").per("send p99"), case("churn").setting("churning").per("visit")]),
 ];
 
 const BARRIER: &str = "MAINSPRING_BARRIER";

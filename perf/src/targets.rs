@@ -105,9 +105,9 @@ pub(crate) fn table(document: &Document) -> Option<String> {
 /// Mainspring beside the fastest of these peers.
 fn fastest<'a>(document: &'a Document, case: Case, peers: &[ContenderId]) -> Option<Pairing<'a>> {
     let form = (case.scenario, Payload::Word.bytes(), case.batch);
-    let trial = document.trials.iter().find(|it| it.form() == form && it.capacity == CAPACITY)?;
-    trial
-        .pairings()
+    let trials = document.trials.iter().filter(|it| it.form() == form && it.capacity == CAPACITY);
+    trials
+        .flat_map(|trial| trial.pairings())
         .filter(|it| peers.iter().any(|id| it.peer.is(id.name(), case.setting, case.per)))
         .min_by(|a, b| a.ratio.median.total_cmp(&b.ratio.median))
 }

@@ -1,4 +1,5 @@
-//! The mechanisms that serve only speed, each with a switch, so that `cargo perf ablation` can measure what it is worth.
+//! The mechanisms that serve only speed, each with a switch, so that `cargo perf ablation` can measure what it is
+//! worth.
 //!
 //! With the feature `ablation`, `MAINSPRING_WITHOUT=fast-path` in the environment switches one off. Without the feature
 //! the switches are constants. The [barrier](mod@super::barrier) has a switch of its own, in every build.
@@ -19,7 +20,6 @@ pub(crate) enum Mechanism {
     OutboxWindow,
     /// Passes do not poll lanes that were silent for long.
     IdleLanes,
-    HandOff,
 }
 
 impl Mechanism {
@@ -37,7 +37,6 @@ impl Mechanism {
             "early-wake" => Self::EarlyWake,
             "outbox-window" => Self::OutboxWindow,
             "idle-lanes" => Self::IdleLanes,
-            "hand-off" => Self::HandOff,
             _ => return None,
         })
     }

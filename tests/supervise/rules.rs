@@ -93,6 +93,17 @@ fn s4_children_end_with_a_supervisor_that_dies() {
 }
 
 #[test]
+fn s4_children_end_with_a_supervisor_whose_task_is_stuck() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.deaf("a")]));
+    let leaf = stage.life("a").unwrap();
+    stage.freeze("root");
+    let end = tree.line().stop_within(secs(0)).wait();
+    assert_eq!(end.reason, Reason::Overdue);
+    assert_eq!(stage.finish(leaf.ended()).first_cause(), &end);
+}
+
+#[test]
 fn s5_the_intensity_slides_and_counts_a_group_once_and_a_failed_restart_again() {
     let stage = Stage::new();
     let tree =

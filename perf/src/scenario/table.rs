@@ -11,7 +11,7 @@ use super::streams::{many_to_one, merged, pairs, random, same_thread};
 use super::tasks::{ask, request_reply, task_stream};
 use super::trips::{ping_pong, ping_pong_events};
 use super::under_load::under_load;
-use super::wakeups::{busy_receiver, busy_wakeup, idle_wakeup, ping_pong_parked};
+use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
 use super::{ALONE, BATCH, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Shape::{Diamond, Pipeline};
@@ -110,9 +110,6 @@ pub(crate) static ALL: &[Scenario] = &[
     single("idle-wakeup", 60,
         "one way to a receiver that has slept for 5 ms, and the duration of the send that wakes it",
         runs!(idle_wakeup(), word: SLEEPERS)),
-    single("busy-wakeup", 500,
-        "one way to a sleeping receiver, and the send that wakes it, beside a busy thread",
-        runs!(busy_wakeup(), word: Crossbeam)),
     single("latency-under-load", 200_000,
         "one to one, messages on a schedule at a part of the contender's capacity; latency from the due time",
         runs!(under_load([0.1, 0.5, 0.8]), word:

@@ -1,13 +1,11 @@
 //! Latencies of a message whose receiver is not ready for it: the receiver sleeps, or it works.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::background::BackgroundThreads;
 use super::trips::{self, Quantiles};
-use super::{Figures, Load, flow};
+use super::{Figures, Load};
 use crate::contenders::{Clocked, Pair, Receiver, Sender};
 use crate::failure::{Failure, Result, check};
 use crate::message::{Expected, Message, values};
@@ -106,27 +104,6 @@ fn one_way<T: Message>(contender: &impl Pair, pause: Duration, load: &Load) -> R
 pub(super) fn idle_wakeup<C: Pair, T: Message>(load: &Load) -> Figures {
     let contender = C::open(load)?;
     ways(one_way::<T>(&contender, IDLE, load)?, 1, load.messages, &[("send p50", 0.5)], load)
-}
-
-/// Wakes a receiver beside a thread that sends to itself, and so requests pass after pass.
-///
-/// The waking send runs a pass, and then those that were requested meanwhile. The tail of its
-/// duration shows how long one caller works for others.
-pub(super) fn busy_wakeup<C: Pair, T: Message>(load: &Load) -> Figures {
-    let contender = C::open(load)?;
-    let both = one_way::<T>(&contender, PARKED, load)?;
-    let (mut to, mut from) = contender.pair::<T>(load)?;
-    let over = Arc::new(AtomicBool::new(false));
-    let (is_over, mut busy) = (over.clone(), BackgroundThreads::new());
-    busy.spawn("busy", move || {
-        // Relaxed: the flag publishes no other data.
-        while !is_over.load(Relaxed) && to.send(T::of(flow::WARM_UP)).is_ok() && from.recv().is_ok()
-        {
-        }
-    })?;
-    let figures = ways(both, 1, load.messages, &[("send p50", 0.5), ("send p99", 0.99)], load);
-    over.store(true, Relaxed);
-    busy.join(load.timeout()).and(figures)
 }
 
 /// The time from a send until the clock covers the message, while the only receiver works.

@@ -58,3 +58,11 @@ impl Sequencer {
         self.times.as_ref()
     }
 }
+
+#[test]
+fn the_fast_path_writes_one_shared_cache_line() {
+    use std::mem::offset_of;
+    let clock_and_lock = size_of::<ClockCell>() + align_of::<super::Dispatcher>();
+    let written = offset_of!(super::Dispatcher, sequencer) + offset_of!(Sequencer, times);
+    assert!(clock_and_lock + written <= 64);
+}

@@ -115,14 +115,12 @@ impl Shared {
             }
             if let Some(found) = self.check_before_park(what, &mut waiter) {
                 parker.unregister();
-                self.accept_hand_off();
                 break found;
             }
             let is_in_time = parker.park(deadline);
             if !is_in_time {
                 parker.unregister();
             }
-            self.accept_hand_off();
             if let Some(found) = waiter(WaitStep::Check) {
                 break Ok(found);
             }

@@ -78,9 +78,7 @@ impl Shared {
         let (seq, deferred) = self.try_assign_mark_with(|seq| mark.resolve(Some(seq.get())));
         self.run_deferred(deferred);
         match seq {
-            Some(_) => {
-                mark.wake();
-            }
+            Some(_) => mark.wake(),
             None => self.submit_mark(mark),
         }
     }
@@ -107,10 +105,13 @@ impl Shared {
         if let Drive::Manual(_) = self.drive {
             return (None, Deferred::default());
         }
-        self.with_dispatcher(#[inline(always)] |dispatcher, clock| {
-            let publish = |seq| publish(Seq::new(seq));
-            dispatcher.try_assign_mark(clock, self.timestamp(), publish).map(Seq::new)
-        })
+        self.with_dispatcher(
+            #[inline(always)]
+            |dispatcher, clock| {
+                let publish = |seq| publish(Seq::new(seq));
+                dispatcher.try_assign_mark(clock, self.timestamp(), publish).map(Seq::new)
+            },
+        )
     }
 
     /// Calls `assign` if the dispatcher is free. `assign` returns something if it has moved the clock.
@@ -133,7 +134,7 @@ impl Shared {
         (assigned, Deferred { needs_pass: held.release(), wakes_clock_waiters })
     }
 
-    /// Does what was left to do after [`try_assign_mark_with`](Self::try_assign_mark_with).
+    /// Does what was left to do after [`with_dispatcher`](Self::with_dispatcher).
     #[inline]
     pub(crate) fn run_deferred(&self, deferred: Deferred) {
         if deferred.needs_pass {
@@ -214,16 +215,14 @@ impl Shared {
         }
     }
 
-    /// Wakes the waiters of marks that have an outcome. True if there is a thread among them.
-    pub(super) fn wake_mark_waiters(&self, mut done: Chain<DONE_LINK>) -> bool {
-        let mut has_woken_thread = false;
+    /// Wakes the waiters of marks that have an outcome.
+    pub(super) fn wake_mark_waiters(&self, mut done: Chain<DONE_LINK>) {
         while let Some(mark) = done.pop() {
-            has_woken_thread |= mark.wake();
+            mark.wake();
             if mark.outcome() == Some(Err(WaitError)) {
                 mark.cancel_notice();
             }
         }
-        has_woken_thread
     }
 
     /// Runs some of the callbacks. True if more may be pending.

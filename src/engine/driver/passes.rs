@@ -8,23 +8,14 @@
 //! Wakers and callbacks run after the dispatcher's lock was released, because they can run user code.
 //!
 //! **Which thread continues.** If another thread has requested a pass meanwhile, the thread that releases the lock has
-//! to run it. After a few such passes it sets `hand_off` for a thread that it wakes, and that thread continues. If it
-//! has woken no thread, it leaves the lock free for a moment, so that the requesting threads run their passes
-//! themselves. So no call runs passes for other threads without end.
+//! to run it. After a few such passes it yields with the lock free, so that the requesting threads run their passes
+//! themselves.
 
 use super::Shared;
 use super::mode::Drive;
 use crate::engine::dispatcher::{Dispatcher, PassEffects};
 use crate::engine::shared::CombiningGuard;
 use crate::sync::{self, EXTRA_PASSES, Ordering::Relaxed};
-
-/// What came of waking the waiters that a pass has found.
-struct WakeResult {
-    /// Some waiters remain, for sequence numbers that the clock has not reached.
-    has_waiters_left: bool,
-    /// Another thread continues to run passes.
-    is_handed_off: bool,
-}
 
 impl Shared {
     /// Runs a pass if no other thread does. Leaves passes to the dispatcher thread, if there is one.
@@ -124,16 +115,11 @@ impl Shared {
                 self.pass_tickets.end_pass(last);
             }
             let is_due = effects.needs_pass || is_requested;
-            // With manual passes, no other thread would accept the hand-off.
-            let may_hand_off = passes >= EXTRA_PASSES
-                && !matches!(self.drive, Drive::Manual(_))
-                && sync::Mechanism::HandOff.is_on();
-            let WakeResult { has_waiters_left, is_handed_off } =
-                self.apply_effects(&mut effects, is_due && may_hand_off);
+            let has_waiters_left = self.apply_effects(&mut effects);
             // Waiters that remain need a pass after the next message. So the lanes need their flags set. A pass that
             // finds nothing sets them. If every pass finds something, one that `watches` does it.
             let needs_flags = has_waiters_left && !watches;
-            if is_handed_off || !(is_due || needs_flags) {
+            if !(is_due || needs_flags) {
                 break;
             }
             watches = needs_flags && !is_due && passes >= EXTRA_PASSES;
@@ -162,45 +148,17 @@ impl Shared {
         })
     }
 
-    /// Wakes the waiters that a pass has found. With `hand_off`, asks a thread among them to continue running passes.
-    fn apply_effects(&self, effects: &mut PassEffects, hand_off: bool) -> WakeResult {
-        if hand_off {
-            // Release: pairs with `accept_hand_off`. The thread that accepts requests its pass after this thread has
-            // released the dispatcher. A swap, as in `accept_hand_off`.
-            self.hand_off.swap(true, ord!("drive.baton.pass", Release));
-        }
-        let mut has_woken_thread = self.wake_mark_waiters(effects.take_marks());
-        for parker in effects.take_wakes() {
-            has_woken_thread |= parker.wake();
-        }
-        let mut has_waiters_left = false;
-        if effects.clock_moved {
-            let woken = self.board.clock_waiters.wake(self.clock().now());
-            has_woken_thread |= woken.thread;
-            has_waiters_left = woken.has_more;
-        }
-        // If no thread was woken, this one continues, unless another thread has accepted the hand-off all the same.
-        // Relaxed: the swap publishes nothing.
-        let is_handed_off = hand_off && (has_woken_thread || !self.hand_off.swap(false, Relaxed));
-        WakeResult { has_waiters_left, is_handed_off }
-    }
-
-    /// Continues to run passes if another thread has asked for that. Called by each thread that was parked, or about to
-    /// park.
-    pub(super) fn accept_hand_off(&self) {
-        // Relaxed: a woken thread has synchronised with the thread that woke it, which had set the flag before.
-        // Acquire: see `apply_effects`.
-        if self.hand_off.load(Relaxed)
-            && self.hand_off.swap(false, ord!("drive.baton.take", Acquire))
-        {
-            self.request_pass();
-        }
+    /// Wakes the waiters that a pass has found. True if others remain, for numbers that the clock has not reached.
+    fn apply_effects(&self, effects: &mut PassEffects) -> bool {
+        self.wake_mark_waiters(effects.take_marks());
+        effects.take_wakes().for_each(|parker| parker.wake());
+        effects.clock_moved && self.board.clock_waiters.wake(self.clock.now())
     }
 
     /// Wakes the waiters whose sequence number the clock has reached.
     #[cold]
     pub(super) fn wake_clock_waiters(&self) {
-        if self.board.clock_waiters.wake(self.clock().now()).has_more {
+        if self.board.clock_waiters.wake(self.clock().now()) {
             // The pass sets the flags by which the lanes request a pass after their next message, for the waiters that
             // remain.
             self.request_pass();

@@ -12,8 +12,7 @@
 //! thread, the receiver first asks to be polled again: the next task may send the message.
 //!
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
-//! forgotten one leaves a waker behind, which is woken once for nothing. No other thread relies on either: a task never
-//! gets the hand-off of the passes.
+//! forgotten one leaves a waker behind, which is woken once for nothing.
 
 use std::task::{Context, Poll};
 

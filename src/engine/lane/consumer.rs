@@ -170,8 +170,8 @@ impl<T> Consumer<T> {
         std::mem::take(&mut self.missed)
     }
 
-    /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The caller
-    /// [frees their slots](Self::release_slots) afterwards, also after a panic.
+    /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The
+    /// caller [frees their slots](Self::release_slots) afterwards, also after a panic.
     #[inline(always)]
     fn begin_chunk(&mut self, max: u64) -> u64 {
         self.owes_slots = true;
@@ -191,8 +191,8 @@ impl<T> Consumer<T> {
         let Some(cursor) = self.cursor.as_deref() else {
             let slots = lane.span(head.value, len);
             for slot in slots {
-                // SAFETY: as in `pop_moved`: the span ends at `granted` or before, and the message counts as read before `f`
-                // runs.
+                // SAFETY: as in `pop_moved`: the span ends at `granted` or before, and the message counts as read
+                // before `f` runs.
                 let value = unsafe { read_slot(slot) };
                 head.value += 1;
                 f(next_seq(), value);

@@ -17,6 +17,7 @@
 //! has been committed, and a forwarder that can still send accepts higher numbers only. The ring of a forwarder that
 //! has ended is kept until all of its numbers are committed.
 
+use std::hint::select_unpredictable;
 use std::sync::OnceLock;
 
 use super::state::LaneState;
@@ -96,22 +97,21 @@ impl ExplicitSeqs {
     }
 
     /// Whether the ring has a sequence number at a position from `from` on. The caller holds the lock under which the
-    /// forwarders publish.
-    fn contains_from(&self, seq: u64, from: u64) -> bool {
+    /// forwarders publish. `hint` is where the last search has ended: most often, this one ends just behind it.
+    fn contains_from(&self, seq: u64, from: u64, hint: &mut u64) -> bool {
         let (tail, _) = self.state.published();
         if tail <= from || self.seq(tail - 1) < seq {
             return false;
         }
         let oldest = tail.saturating_sub(self.capacity as u64);
         let (mut low, mut high) = (oldest.max(from), tail - 1);
+        let mut guesses = [hint.wrapping_sub(1), *hint + 3].into_iter();
         while low < high {
-            let middle = low + (high - low) / 2;
-            if self.seq(middle) < seq {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
+            let middle = guesses.next().unwrap_or((low + high) / 2).clamp(low, high - 1);
+            (low, high) =
+                select_unpredictable(self.seq(middle) < seq, (middle + 1, high), (low, middle));
         }
+        *hint = low;
         self.seq(low) == seq
     }
 
@@ -140,6 +140,7 @@ struct ForwardedRing {
     seqs: Arc<ExplicitSeqs>,
     /// Messages from this position on go to the receiver.
     from: u64,
+    hint: u64,
 }
 
 impl ForwardedSeqs {
@@ -148,7 +149,7 @@ impl ForwardedSeqs {
     pub(crate) fn add(&self, seqs: &Arc<ExplicitSeqs>, from: u64, now: u64) {
         let mut rings = self.rings.lock();
         rings.retain(|ring| !ring.seqs.is_committed(now));
-        rings.push(ForwardedRing { seqs: seqs.clone(), from });
+        rings.push(ForwardedRing { seqs: seqs.clone(), from, hint: from });
     }
 
     /// Removes a forwarder, whose messages do not go to this receiver any more.
@@ -175,7 +176,7 @@ impl ForwardedSeqs {
 
     /// Whether a forwarder has used this sequence number already.
     pub(crate) fn contains(&self, seq: u64) -> bool {
-        self.rings.lock().iter().any(|ring| ring.seqs.contains_from(seq, ring.from))
+        self.rings.lock().iter_mut().any(|it| it.seqs.contains_from(seq, it.from, &mut it.hint))
     }
 }
 
@@ -217,9 +218,9 @@ mod tests {
     fn a_number_is_found_among_the_last() {
         let numbers = [2, 3, 5, 8, 13, 21];
         let seqs = seqs_of(4, &numbers);
-        for number in 0..30 {
-            assert_eq!(seqs.contains_from(number, 0), numbers[2..].contains(&number), "{number}");
-            assert_eq!(seqs.contains_from(number, 4), numbers[4..].contains(&number), "{number}");
+        for (number, hint) in (0..30).flat_map(|number| (0..9).map(move |hint| (number, hint))) {
+            let found = [0, 4].map(|from| seqs.contains_from(number, from, &mut { hint }));
+            assert_eq!(found, [2, 4].map(|from| numbers[from..].contains(&number)), "{number}");
         }
     }
 }

@@ -383,7 +383,7 @@ impl<T: Send + 'static> EventReader<T> {
         }
         // Receivers that wait for each other's progress pass no fences.
         let fenced = self.dependencies.is_none();
-        WaitFor::Message { polls: self.runs.pace(), one_lane: self.waits_for_one_lane(), fenced }
+        WaitFor::Message { polls: self.runs.pace, one_lane: self.waits_for_one_lane(), fenced }
     }
 
     /// Whether the receiver waits for the next message of one lane, and reads that lane's tail itself.

@@ -77,8 +77,8 @@ impl<T: Send + 'static> EventReader<T> {
         None
     }
 
-    /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers stay
-    /// small.
+    /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers
+    /// stay small.
     #[inline(never)]
     fn take_fast_path(&mut self) {
         self.take_fast_path_inlined();

@@ -23,6 +23,9 @@ const ONE_BY_ONE_MAX: u64 = 8;
 /// many.
 const BURST_THRESHOLD_MAX: u64 = 32;
 
+/// A pass takes two cache lines from an outbox, and writes to several inboxes. So its receivers wait longer.
+const OUTBOX_PACE: u32 = 8;
+
 /// In `fast_path_tail`: the fast path is never worthwhile.
 const NEVER: u64 = u64::MAX;
 
@@ -37,8 +40,8 @@ pub(super) struct RunReader<T> {
     fast_path_tail: u64,
     /// Messages come one by one.
     is_one_by_one: bool,
-    /// The last run was long, or its messages lay among others of the same outbox.
-    is_bursty: bool,
+    /// How many times to look before the first pass: see [`WaitFor::Message`](crate::engine::driver::WaitFor).
+    pub(super) pace: u32,
     /// The other lanes that have had a run, by key.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
@@ -74,7 +77,7 @@ impl<T: Send + 'static> RunReader<T> {
             current: None,
             fast_path_tail: NEVER,
             is_one_by_one: false,
-            is_bursty: false,
+            pace: 0,
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
@@ -300,10 +303,11 @@ impl<T: Send + 'static> RunReader<T> {
         current.last = last;
         current.seqs = RunSeqs::new(first_seq, mask);
         // Sequence numbers between those of the run belong to other targets of the same outbox.
-        self.is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
+        let is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
             && Mechanism::Coalescing.is_on();
+        self.pace = u32::from(is_bursty) * if mask == 0 { 1 } else { OUTBOX_PACE };
         let is_plain = !last && current.lane.allows_fast_path();
-        self.is_one_by_one = is_plain && !self.is_bursty;
+        self.is_one_by_one = is_plain && !is_bursty;
         self.fast_path_tail = match is_plain {
             true if self.is_one_by_one => current.lane.granted() + 1,
             true if self.other_lane_count == 0 => {
@@ -349,11 +353,6 @@ impl<T: Send + 'static> RunReader<T> {
         let is_consumed =
             |current: &CurrentLane<T>| current.lane.state().published().0 <= current.lane.granted();
         self.has_one_lane_to_rearm() && self.current.as_ref().is_some_and(is_consumed)
-    }
-
-    /// How many times to look before the first pass: see [`WaitFor::Message`](crate::engine::driver::WaitFor).
-    pub(super) fn pace(&self) -> u32 {
-        u32::from(self.is_bursty)
     }
 
     /// Whether the receiver may assign the current lane's sequence numbers itself.

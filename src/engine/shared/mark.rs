@@ -217,13 +217,13 @@ impl Mark {
         drop(previous);
     }
 
-    /// Wakes the waiters of a mark that has an outcome. True if there is a thread among them.
-    pub(crate) fn wake(&self) -> bool {
+    /// Wakes the waiters of a mark that has an outcome.
+    pub(crate) fn wake(&self) {
         let waiters = std::mem::take(&mut *self.waiters.lock());
         let changed: &[_] =
             if let Attachment::States(changed) = &self.attachment { changed } else { &[] };
-        let woke = waiters.into_iter().flatten().fold(false, |woke, parker| parker.wake() | woke);
-        changed.iter().fold(woke, |woke, notify| notify.wake() | woke)
+        waiters.into_iter().flatten().for_each(|parker| parker.wake());
+        changed.iter().for_each(|notify| notify.wake());
     }
 
     pub(crate) fn has_callback(&self) -> bool {

@@ -58,15 +58,6 @@ pub(crate) struct WaiterId {
     ticket: u64,
 }
 
-/// What [`SeqWaiters::wake`] has woken.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Woken {
-    /// A thread was woken, which can take over passes from the caller.
-    pub(crate) thread: bool,
-    /// Other waiters are left, for higher numbers that will be reached.
-    pub(crate) has_more: bool,
-}
-
 impl Default for SeqWaiters {
     /// With memory for a few waiters, so that the first need not allocate.
     fn default() -> Self {
@@ -119,8 +110,8 @@ impl SeqWaiters {
         self.least.load(Relaxed) < NEVER
     }
 
-    /// Wakes the waiters for numbers up to `now`.
-    pub(crate) fn wake(&self, now: u64) -> Woken {
+    /// Wakes the waiters for numbers up to `now`. True if others are left, for higher numbers that will be reached.
+    pub(crate) fn wake(&self, now: u64) -> bool {
         let mut list = self.list.lock();
         let mut woken = std::mem::take(&mut list.woken);
         while let Some(&Reverse((seq, ticket, key))) = list.order.peek() {
@@ -132,12 +123,9 @@ impl SeqWaiters {
         }
         let has_more = self.update_least(&mut list) < NEVER;
         drop(list);
-        let mut thread = false;
-        for parker in woken.drain(..) {
-            thread |= parker.wake();
-        }
+        woken.drain(..).for_each(|parker| parker.wake());
         self.list.lock().woken = woken;
-        Woken { thread, has_more }
+        has_more
     }
 
     /// Publishes the lowest number. Under the lock.

@@ -116,8 +116,8 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         if self.wait_for_free_slots() { self.send(value) } else { Err(self.send_error(value)) }
     }
 
-    /// Publishes the `count` values that were written. Returns the first flags of the lane, with those that only the log
-    /// can have.
+    /// Publishes the `count` values that were written. Returns the first flags of the lane, with those that only the
+    /// log can have.
     #[inline(always)]
     fn publish_last(&mut self, count: u64) -> u32 {
         let (lane, log, position) = (self.lane.producer.state(), self.log, *self.log_tail);
