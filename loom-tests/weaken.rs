@@ -141,7 +141,7 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
     in_parallel(mutants, |mutant| {
         let began = Instant::now();
         let is_known = survivors.contains_key(mutant.weakened.as_str());
-        let verdict = judge(&mutant, killers.get(&mutant.weakened), is_known);
+        let verdict = judge(&mutant, models, killers.get(&mutant.weakened), is_known);
         println!("{:36} {verdict} ({:.1} s)", mutant.weakened, began.elapsed().as_secs_f32());
         verdicts.lock().unwrap().insert(mutant.weakened, verdict);
     });
@@ -268,9 +268,10 @@ impl fmt::Display for Verdict {
     }
 }
 
-fn judge(mutant: &Mutant, killer: Option<&String>, is_known: bool) -> Verdict {
+fn judge(mutant: &Mutant, all: &[Model], killer: Option<&String>, is_known: bool) -> Verdict {
     let weakened = &mutant.weakened;
-    let first = mutant.models.iter().find(|model| Some(model.name) == killer.map(String::as_str));
+    // A known killer can reach the site later than `SITES_WITHIN`.
+    let first = all.iter().find(|model| Some(model.name) == killer.map(String::as_str));
     if let Some(model) = first
         && let Outcome::Failed { why } = run_apart(model, Some(weakened), None)
     {
@@ -299,7 +300,7 @@ fn judge(mutant: &Mutant, killer: Option<&String>, is_known: bool) -> Verdict {
         models = unfinished;
     }
     if let Some(&(_, barrier, name)) = hidden
-        && let Some(model) = mutant.models.iter().find(|model| model.name == name)
+        && let Some(model) = all.iter().find(|model| model.name == name)
         && let Outcome::Held { .. } = run_apart(model, Some(barrier), None)
         && let Outcome::Failed { why } =
             run_apart(model, Some(&format!("{weakened},{barrier}")), None)
@@ -309,7 +310,7 @@ fn judge(mutant: &Mutant, killer: Option<&String>, is_known: bool) -> Verdict {
     undecided.unwrap_or(Verdict::Survives)
 }
 
-/// A model has reached all of its sites after this many executions.
+/// Most models have reached all of their sites after this many executions.
 const SITES_WITHIN: &str = "3000";
 
 /// Every weakened form of every site that a model reaches.
