@@ -326,7 +326,7 @@ impl<T> Drop for MessageRef<'_, T> {
     fn drop(&mut self) {
         let consumer = &mut *self.consumer;
         let value = consumer.cursor.is_none().then(|| {
-            // SAFETY: as in `pop`: the message counts as read since it was lent, and nothing else has moved it out.
+            // SAFETY: as in `pop_moved`: the message counts as read since it was lent, and is still in its slot.
             unsafe { read_slot(consumer.lane.slot(consumer.head - 1)) }
         });
         consumer.release_slots();
