@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use mainspring::supervise::Strategy::{OneForAll, OneForOne, RestForOne};
 use mainspring::supervise::{
-    AutoShutdown, Backoff, Change, Child, Error, Reason, Restart, State, Supervisor,
+    AutoShutdown, Backoff, Change, Child, Error, Outcome, Reason, Restart, State, Supervisor,
 };
 
-use crate::stage::{Stage, now, root, secs};
+use crate::stage::{Stage, crash, now, root, secs};
+use crate::support::by_hand;
 
 fn fixed(seconds: u64) -> Backoff {
     Backoff::exponential(secs(seconds)..=secs(seconds))
@@ -236,4 +237,28 @@ fn jitter_shortens_each_delay_within_its_share() {
         }
         assert!(delays.len() >= distinct && delays.first() >= Some(&secs(shortest)), "{delays:?}");
     }
+}
+
+#[test]
+fn a_task_is_ready_after_its_first_poll_although_its_report_waits_for_a_pass() {
+    let (stage, engine) = (Stage::new(), by_hand());
+    let (tx, _rx) = engine.channel::<u8>();
+    let once = Child::task("once", move |cx| std::future::ready(cx.owns(&tx)));
+    let tree = stage.start(root(OneForOne, [once.restart(Restart::Transient)]));
+    engine.run_until_idle();
+    stage.run();
+    assert_eq!(tree.tree().children[0].last_reason, Some(Reason::Returned));
+}
+
+#[test]
+fn a_task_is_ready_after_its_first_poll_although_its_outcome_panics() {
+    struct Panics;
+    impl Outcome for Panics {
+        fn into_result(self) -> Result<(), Reason> {
+            crash()
+        }
+    }
+    let child = Child::task("a", |_| async { Panics }).backoff(fixed(1));
+    let tree = Stage::new().start(root(OneForOne, [child]));
+    assert!(matches!(tree.tree().children[0].last_reason, Some(Reason::Panic(_))));
 }

@@ -18,8 +18,9 @@ pub(super) struct Attachment {
 
 /// A part of a supervision tree that learns of the end of its own device. That costs less than a link.
 pub(crate) trait EndHook: Send + Sync {
-    /// Called once, without a lock, before the watchers get the report.
-    fn handle_end(&self);
+    /// Called without a lock, before the watchers get the report. If the report of a life has to wait for a fence, a
+    /// call without `has_report` comes first.
+    fn handle_end(&self, has_report: bool);
 }
 
 /// Senders of one engine.
@@ -56,7 +57,7 @@ impl Attachment {
         for monitor in &self.monitors {
             monitor.end(Some(notice.get_or_insert_with(|| Notice::new(report.clone())).clone()));
         }
-        self.supervisor.as_ref().inspect(|supervisor| supervisor.handle_end());
+        self.supervisor.as_ref().inspect(|supervisor| supervisor.handle_end(true));
     }
 }
 

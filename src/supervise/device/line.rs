@@ -200,8 +200,9 @@ impl Line {
         let Some(owned) = state.attachment.as_mut().and_then(|it| it.owned.take()) else {
             return self.publish(state, reason, None);
         };
+        let (line, life) = (self.clone(), state.life.clone());
         drop(state);
-        let line = self.clone();
+        life.inspect(|life| life.handle_end(false));
         owned.revoke(move |seq| line.publish(line.lock(), reason, seq));
     }
 
@@ -218,9 +219,7 @@ impl Line {
         if let Some(attachment) = attachment {
             attachment.notify(&self.clone().into_report());
         }
-        if let Some(life) = life {
-            life.handle_end();
-        }
+        life.inspect(|life| life.handle_end(true));
         targets.for_each(|target| drop(target.lock().watchers.remove(device)));
         watchers.for_each(|watcher| {
             let mut state = watcher.lock();

@@ -8,7 +8,7 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use super::context::Context;
-use crate::supervise::panic::poll_catching;
+use crate::supervise::panic::{catch, poll_catching};
 use crate::supervise::report::Reason;
 use crate::supervise::rules::{Backoff, Policy, Restart, Settings};
 use crate::sync::Ordering::Relaxed;
@@ -44,7 +44,8 @@ pub(super) trait ChildFuture: Send {
 
 impl<F: Future<Output: Outcome> + Send> ChildFuture for F {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Result<(), Reason>> {
-        poll_catching(self, cx).map_err(Reason::Panic)?.map(Outcome::into_result)
+        let polled = poll_catching(self, cx).map_err(Reason::Panic)?;
+        polled.map(|outcome| catch(|| outcome.into_result()).map_err(Reason::Panic)?)
     }
 }
 

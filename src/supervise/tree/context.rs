@@ -33,7 +33,7 @@ pub(super) struct Parent {
     pub(super) line: Line,
     pub(super) path: Arc<str>,
     pub(super) log: Arc<Log>,
-    /// The children that have become ready or have ended since the supervisor's last poll: two entries a life at most.
+    /// The children that may be ready or have ended since the supervisor's last poll: three entries a life at most.
     pub(super) news: Mutex<Vec<(Key, News)>>,
 }
 
@@ -50,8 +50,8 @@ impl Facts {
 }
 
 impl EndHook for Facts {
-    fn handle_end(&self) {
-        self.tell_supervisor(News::Ended);
+    fn handle_end(&self, has_report: bool) {
+        self.tell_supervisor(if has_report { News::Ended } else { News::Ready });
     }
 }
 

@@ -76,7 +76,7 @@ impl Shared {
 
 /// The device of an overdue supervisor ends before its task is dropped.
 impl EndHook for Shared {
-    fn handle_end(&self) {
+    fn handle_end(&self, _has_report: bool) {
         self.link_children();
     }
 }
