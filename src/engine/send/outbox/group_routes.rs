@@ -22,7 +22,7 @@ use std::task::{Context, Poll, ready};
 
 use super::Outbox;
 use super::key_hash::mix;
-use super::target::{GroupTarget, Recipients, Target, TargetLane, find_lane};
+use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use crate::engine::driver::{Shared, TaskWait, WaitFor, WaitStep};
 use crate::engine::error::{AddressError, Reason};
 use crate::engine::lane::{Lane, Producer};
@@ -114,10 +114,41 @@ impl<T: Send + 'static> GroupRoutes<T> {
                 greatest..greatest + 1
             }
             Selection::Next => {
-                let first = if self.next < count { self.next } else { self.next % count };
+                let first = self.wrap(self.next);
                 first..first + count
             }
         }
+    }
+
+    /// An index modulo the number of members, most often without a division.
+    #[inline(always)]
+    fn wrap(&self, index: usize) -> usize {
+        let count = self.members.len();
+        index
+            .checked_sub(count)
+            .map_or(index, |rest| if rest < count { rest } else { rest % count })
+    }
+
+    /// Finds the first candidate whose lane has a free slot, or is closed.
+    #[inline(always)]
+    fn find_free(&self, candidates: Range<usize>, targets: &mut [TargetEntry]) -> Option<usize> {
+        for index in candidates.map(|index| self.wrap(index)) {
+            if let Some(TargetLane { producer, .. }) =
+                find_lane(targets, self.members[index].target)
+                && (producer.has_free_slot() || detect_close(producer))
+            {
+                return Some(index);
+            }
+        }
+        None
+    }
+
+    #[inline(always)]
+    fn select(&mut self, index: usize, selection: Selection) -> Target<T> {
+        if let Selection::Next = selection {
+            self.next = index + 1;
+        }
+        self.members[index].target
     }
 
     /// Takes the targets of all lanes, so that the outbox can remove them.
@@ -148,15 +179,9 @@ impl Outbox {
         if let Some(routes) = self.groups.get_mut(group.index).and_then(|it| it.routes(group.id))
             && routes.generation == Some(routes.group.state.generation())
             && !routes.members.is_empty()
+            && let Some(free) = routes.find_free(routes.candidates(selection), &mut self.targets)
         {
-            let first = routes.candidates(selection).start;
-            let target = routes.members[first].target;
-            if find_lane(&mut self.targets, target).is_some_and(|it| it.producer.has_free_slot()) {
-                if let Selection::Next = selection {
-                    routes.next = first + 1;
-                }
-                return Ok(target);
-            }
+            return Ok(routes.select(free, selection));
         }
         self.wait_for_member(group, selection, waits)
     }
@@ -226,17 +251,8 @@ impl Outbox {
                 return Poll::Ready(Err(reason));
             }
             let candidates = routes.candidates(selection);
-            let GroupRoutes { group, generation, members, next, parker, .. } = routes;
-            let mut find_free = || {
-                let mut indices = candidates.clone().map(|index| index % members.len());
-                indices.find(|&index| {
-                    find_lane(targets, members[index].target).is_some_and(
-                        |TargetLane { producer, .. }| {
-                            producer.has_free_slot() || detect_close(producer)
-                        },
-                    )
-                })
-            };
+            let GroupRoutes { group, generation, members, parker, .. } = &*routes;
+            let mut find_free = || routes.find_free(candidates.clone(), targets);
             let mut selected = find_free();
             if selected.is_none() {
                 // With several candidates, the outbox waits for no receiver in particular.
@@ -260,11 +276,7 @@ impl Outbox {
                     None => {}
                 }
             }
-            let selected = selected.unwrap_or(candidates.start);
-            if let Selection::Next = selection {
-                *next = selected + 1;
-            }
-            return Poll::Ready(Ok(members[selected].target));
+            return Poll::Ready(Ok(routes.select(selected.unwrap_or(candidates.start), selection)));
         }
     }
 
