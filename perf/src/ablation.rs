@@ -24,7 +24,7 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
-    ("early-wake",    &[case("idle-wakeup").per("way p50"), case("ping-pong-parked").per("way p50")]),
+    ("early-wake",    &[case("idle-wakeup").per("way p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("parked-neighbours").setting("beside 256")]),
@@ -33,12 +33,12 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
 const BARRIER: &str = "MAINSPRING_BARRIER";
 const WITHOUT: &str = "MAINSPRING_WITHOUT";
 
-/// Chance alone can put the whole middle half on one side of 1. A verdict needs this margin, too.
+/// A smaller difference does not count, however certain it is.
 const MARGIN: f64 = 1.03;
 
 pub(crate) const LEGEND: &str = "\
 Ratio: the time without the mechanism divided by the time with it, the median of the rounds. A mechanism
-pays, or costs, if the whole middle half is more than 3 % away from 1.";
+pays, or costs, if the 95 % interval of that median is more than 3 % away from 1.";
 
 /// The results of one mechanism in one case.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,7 +73,10 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
     let (mut with, mut without) = (Samples::default(), Samples::default());
     let switch = if mechanism == "membarrier" { (BARRIER, "fence") } else { (WITHOUT, mechanism) };
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
-    for _ in 0..trial.rounds {
+    // Wake-ups vary by a fifth from process to process.
+    let rounds =
+        trial.rounds * if case.scenario == "idle-wakeup" && !effort.quick { 15 } else { 1 };
+    for _ in 0..rounds {
         for (samples, switch) in &mut sides {
             let mut command = Command::new(env::current_exe()?);
             command.env_remove(BARRIER).env_remove(WITHOUT).envs(*switch);
@@ -92,7 +95,8 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
 pub(crate) fn table(document: &Document) -> Option<String> {
     let rows =
         document.ablations.iter().cloned().map(|Ablation { mechanism, case, with, without }| {
-            let ratio = Quartiles::of_ratios(&without.runs_ns, &with.runs_ns);
+            let ratio =
+                interval(Quartiles::of_ratios(&without.runs_ns, &with.runs_ns), with.runs_ns.len());
             let [with, without] = [with, without].map(|side| tables::digits(side.ns.median));
             let verdict = if document.quick { "too short" } else { verdict(ratio) }.into();
             [
@@ -106,8 +110,14 @@ pub(crate) fn table(document: &Document) -> Option<String> {
             ]
         });
     let header =
-        ["mechanism", "scenario", "with, ns", "without, ns", "ratio", "middle half", "verdict"];
+        ["mechanism", "scenario", "with, ns", "without, ns", "ratio", "95 % interval", "verdict"];
     (!document.ablations.is_empty()).then(|| tables::markdown(header, rows))
+}
+
+/// The 95 % interval of the median, in place of the middle half: the notch of a box plot (McGill and others, 1978).
+fn interval(Quartiles { low, median, high }: Quartiles, rounds: usize) -> Quartiles {
+    let half = 1.58 * (high - low) / (rounds as f64).sqrt();
+    Quartiles { low: median - half, median, high: median + half }
 }
 
 fn verdict(ratio: Quartiles) -> &'static str {
@@ -123,8 +133,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_verdict_needs_the_whole_middle_half_beyond_the_margin() {
+    fn a_verdict_needs_the_whole_interval_beyond_the_margin() {
         let ratios = [[1.1; 3], [0.9; 3], [1.01; 3], [0.7, 1.2, 1.3]];
-        assert_eq!(ratios.map(Quartiles::of).map(verdict), ["pays", "costs", "noise", "noise"]);
+        let after = |rounds| ratios.map(|it| verdict(interval(Quartiles::of(it), rounds)));
+        assert_eq!(after(3), ["pays", "costs", "noise", "noise"]);
+        assert_eq!(after(100), ["pays", "costs", "noise", "pays"]);
     }
 }
