@@ -68,14 +68,15 @@ pub(crate) fn run(
 
 fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -> Result<Ablation> {
     let trial = case.trial(effort);
-    let messages = trial.load.messages;
+    let (mut messages, mut rounds) = (trial.load.messages, trial.rounds);
+    if case.scenario == "idle-wakeup" && !effort.quick {
+        // The time of a wake-up drifts within a second. Many short runs keep the two sides close together.
+        (messages, rounds) = (messages / 3, rounds * 40);
+    }
     let job = Job::new(&trial, ContenderId::Mainspring, vec![messages.div_ceil(10), messages]);
     let (mut with, mut without) = (Samples::default(), Samples::default());
     let switch = if mechanism == "membarrier" { (BARRIER, "fence") } else { (WITHOUT, mechanism) };
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
-    // Wake-ups vary by a fifth from process to process.
-    let rounds =
-        trial.rounds * if case.scenario == "idle-wakeup" && !effort.quick { 15 } else { 1 };
     for _ in 0..rounds {
         for (samples, switch) in &mut sides {
             let mut command = Command::new(env::current_exe()?);

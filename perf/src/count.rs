@@ -29,7 +29,8 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
     let mut rows = Vec::new();
     for (target, peers) in targets::of(scenarios) {
         let counted = match target.scenario {
-            "latency-under-load" => continue,
+            "latency-under-load" | "ping-pong-parked" => continue,
+            _ if peers.is_empty() && more.is_empty() => continue,
             "churn" if target.setting == "sharing" => continue,
             // The number of visits beside a stream depends on the scheduler.
             "churn" => case("visits"),

@@ -29,6 +29,14 @@ pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
     (case("churn").setting("churning").per("visit"),                   &[(Crossbeam, 0.1)]),
     (case("churn").setting("sharing").per("visit"),                    &[(Crossbeam, 0.1)]),
     (case("log-pipeline"),                                             &[(Crossbeam, 1.0)]),
+    // Only the rivals count here.
+    (case("by-turn"),                                                  &[]),
+    (case("ping-pong-parked").per("way p50"),                          &[]),
+    (case("async-one-to-one"),                                         &[]),
+    (case("local-one-to-one"),                                         &[]),
+    (case("async-request-reply").per("trip p50"),                      &[]),
+    (case("async-ask").per("trip p50"),                                &[]),
+    (case("local-ask").per("trip p50"),                                &[]),
 ];
 
 /// Crates with which mainspring should be level in every case. The faster form of each counts.
