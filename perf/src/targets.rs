@@ -33,6 +33,7 @@ pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
     (case("by-turn"),                                                  &[]),
     (case("ping-pong-parked").per("way p50"),                          &[]),
     (case("async-one-to-one"),                                         &[]),
+    (case("async-four-to-one"),                                        &[]),
     (case("local-one-to-one"),                                         &[]),
     (case("async-request-reply").per("trip p50"),                      &[]),
     (case("async-ask").per("trip p50"),                                &[]),

@@ -58,7 +58,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 39, "{list}");
+    assert_eq!(names.len(), 38, "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
