@@ -57,7 +57,7 @@ fn count(case: Case, id: ContenderId) -> Result<f64> {
     let total = |messages| instructions(&Job::new(&trial, id, vec![messages]));
     let sent = |messages| {
         let messages = id.shorten(messages);
-        messages + if case.scenario == "ping-pong" { scenario::warm_up(messages) } else { 0 }
+        messages + if case.per.starts_with("trip") { scenario::warm_up(messages) } else { 0 }
     };
     Ok((total(2 * short)? - total(short)?) / (sent(2 * short) - sent(short)) as f64)
 }
