@@ -70,19 +70,26 @@ impl ExplicitSeqs {
 
     /// Returns the sequence number at a position that was published, and whose slot was not written again.
     pub(crate) fn seq(&self, position: u64) -> u64 {
-        let seqs = self.seqs.get().expect("a sequence number is written before it is published");
+        self.by_position()(position)
+    }
+
+    /// Looks the ring up once, for a loop that reads [sequence numbers](Self::seq).
+    #[inline(always)]
+    fn by_position(&self) -> impl Fn(u64) -> u64 + '_ {
+        let seqs = &**self.seqs.get().expect("a sequence number is written before it is published");
         // Relaxed: acquired with the tail.
-        seqs[position as usize & (self.capacity - 1)].load(Relaxed)
+        move |position| seqs[position as usize & (seqs.len() - 1)].load(Relaxed)
     }
 
     /// Returns the longest run that begins at `position` and ends before `end`, with sequence numbers up to `stop`.
     /// They are adjacent, or as many as a mask can express. The first message is always part of it.
     pub(crate) fn span(&self, position: u64, end: u64, stop: u64) -> SeqSpan {
-        let first = self.seq(position);
+        let seq_at = self.by_position();
+        let first = seq_at(position);
         let (mut len, mut last, mut mask) = (1, first, 1);
         let mut adjacent = 1;
         for position in position + 1..end {
-            let seq = self.seq(position);
+            let seq = seq_at(position);
             let offset = seq - first;
             if seq > stop || offset > adjacent.max(MASK_BITS - 1) {
                 break;
@@ -105,14 +112,20 @@ impl ExplicitSeqs {
         }
         let oldest = tail.saturating_sub(self.capacity as u64);
         let (mut low, mut high) = (oldest.max(from), tail - 1);
-        let mut guesses = [hint.wrapping_sub(1), *hint + 3].into_iter();
+        let seq_at = self.by_position();
+        if (low + 1..=high).contains(hint) && seq_at(*hint - 1) < seq {
+            low = *hint;
+        }
+        if low + 3 < high && seq_at(low + 3) >= seq {
+            high = low + 3;
+        }
         while low < high {
-            let middle = guesses.next().unwrap_or((low + high) / 2).clamp(low, high - 1);
+            let middle = (low + high) / 2;
             (low, high) =
-                select_unpredictable(self.seq(middle) < seq, (middle + 1, high), (low, middle));
+                select_unpredictable(seq_at(middle) < seq, (middle + 1, high), (low, middle));
         }
         *hint = low;
-        self.seq(low) == seq
+        seq_at(low) == seq
     }
 
     /// The number up to which a live forwarder will forward nothing more. None if it has ended. For reports.

@@ -39,8 +39,14 @@ impl<const LINK: usize> Chain<LINK> {
         }
     }
 
-    /// Removes the oldest mark.
+    /// Removes the oldest mark. Most passes have none, and only pay for the check.
+    #[inline(always)]
     pub(crate) fn pop(&mut self) -> Option<Arc<Mark>> {
+        if self.is_empty() { None } else { self.unlink_first() }
+    }
+
+    #[inline(never)]
+    fn unlink_first(&mut self) -> Option<Arc<Mark>> {
         let (first, last) = self.ends.take()?;
         let next = first.links[LINK].lock().take();
         self.ends = next.map(|next| (next, last));
@@ -59,6 +65,7 @@ impl<const LINK: usize> Chain<LINK> {
 
 impl<const LINK: usize> Drop for Chain<LINK> {
     /// Drops the marks one by one: a recursive drop along the links could overflow the stack.
+    #[inline]
     fn drop(&mut self) {
         while self.pop().is_some() {}
     }
