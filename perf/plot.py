@@ -14,6 +14,10 @@ from urllib.parse import quote
 LABEL, AXIS, WIDTH, LINE = 170, 480, 860, 20
 # A bar is cut at this multiple of mainspring's time, so that one slow peer does not hide all others.
 CUT = 12
+LEGEND = [
+    "Bar: the median time, shorter is faster. Line: the middle half. ×: the time divided by mainspring's.",
+    "Pale: the runs lay too far apart to tell. …: the bar is cut. RESULTS.md tells how the runs were made.",
+]
 
 
 def bars(rows):
@@ -33,7 +37,7 @@ def bars(rows):
 
 
 def picture(charts):
-    lines = []
+    lines = [f'<text fill="#555">{line}</text>' for line in LEGEND] + [""]
     for title, rows in charts.items():
         lines += [f'<text font-weight="bold">{escape(title)}</text>', *bars(rows), ""]
     body = "\n".join(f'<g transform="translate({LABEL} {LINE * nth})">{it}</g>' for nth, it in enumerate(lines, 1))

@@ -38,7 +38,8 @@ const MARGIN: f64 = 1.03;
 
 pub(crate) const LEGEND: &str = "\
 Ratio: the time without the mechanism divided by the time with it, the median of the rounds. A mechanism
-pays, or costs, if the 95 % interval of that median is more than 3 % away from 1.";
+pays, or costs, if the 95 % interval of that median is more than 3 % away from 1. A verdict needs 9 rounds.
+docs/performance.md describes the mechanisms.";
 
 /// The results of one mechanism in one case.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -98,8 +99,9 @@ pub(crate) fn table(document: &Document) -> Option<String> {
         document.ablations.iter().cloned().map(|Ablation { mechanism, case, with, without }| {
             let ratio =
                 interval(Quartiles::of_ratios(&without.runs_ns, &with.runs_ns), with.runs_ns.len());
+            let verdict =
+                if document.is_too_short(&with) { "too short" } else { verdict(ratio) }.into();
             let [with, without] = [with, without].map(|side| tables::digits(side.ns.median));
-            let verdict = if document.quick { "too short" } else { verdict(ratio) }.into();
             [
                 mechanism,
                 case,

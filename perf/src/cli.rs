@@ -78,7 +78,7 @@ pub(crate) enum Command {
         /// The scenarios to count [default: all that have a target].
         #[arg(value_parser = target_scenarios())]
         scenario: Vec<String>,
-        /// More peers to count, separated by commas.
+        /// More peers to count where they support the scenario, separated by commas.
         #[arg(long, value_name = "PEER", value_delimiter = ',', value_parser = peers())]
         #[arg(hide_possible_values = true)]
         against: Vec<Peer>,
@@ -151,7 +151,8 @@ pub(crate) struct ReportArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// Writes RESULTS.md, results.json, results.csv and pictures/ into this folder.
+    /// Writes RESULTS.md, results.json, results.csv and pictures/ into this folder. Replaces an
+    /// earlier report there.
     #[arg(long = "report", value_name = "DIR")]
     dir: PathBuf,
     /// Writes even if the folder holds files that do not belong to an earlier report.
@@ -259,7 +260,12 @@ impl TrialArgs {
         let trials: Vec<_> =
             every_trial(self.run.effort).filter_map(|it| self.narrow(it)).collect();
         if trials.is_empty() {
-            exit_with_usage_error("no scenario has this form, or no peer supports it");
+            exit_with_usage_error(
+                match every_trial(self.run.effort).any(|it| self.has_form(&it)) {
+                    true => "no peer of --against supports this scenario: see `cargo perf list`",
+                    false => "the scenario does not run with this --payload or --batch",
+                },
+            );
         }
         trials
     }
@@ -277,12 +283,16 @@ impl TrialArgs {
             Crossbeam | MutexCrossbeam | TokioWatch => true,
             _ => trial.payload == Payload::Word,
         });
+        let has_peers = trial.contenders.len() > 1 || self.against.iter().all(Option::is_none);
+        (has_peers && self.has_form(&trial)).then_some(trial)
+    }
+
+    /// Whether the options ask for the scenario, payload and batch of a trial.
+    fn has_form(&self, trial: &Trial) -> bool {
         let is_named = self.scenario.iter().any(|name| name == trial.scenario.name);
-        let is_wanted = (is_named || self.scenario.is_empty())
+        (is_named || self.scenario.is_empty())
             && self.payload.is_none_or(|payload| payload == trial.payload)
             && self.batch.as_ref().is_none_or(|batch| batch.parse() == Ok(trial.load.batch))
-            && (trial.contenders.len() > 1 || self.against.iter().all(Option::is_none));
-        is_wanted.then_some(trial)
     }
 }
 

@@ -17,7 +17,8 @@ use crate::{progress, scenario, tables, targets};
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
 runs one thread at a time, so a thread that waits spends all of its polls: in ping-pong and idle-wakeup,
-these are most of the count. latency-under-load has no count, because its sender polls the time.";
+these are most of the count. latency-under-load, ping-pong-parked and the visits of a shared sender have
+no count, because theirs would depend on the time and the scheduler.";
 
 /// Counts the targets of these scenarios: for mainspring, for their peers, and for `more` peers.
 pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {
@@ -26,11 +27,10 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
             "this needs valgrind (on Debian: apt install valgrind): {error}"
         )));
     }
-    let mut rows = Vec::new();
+    let (mut rows, rivals) = (Vec::new(), targets::RIVALS.map(|forms| forms[0]));
     for (target, peers) in targets::of(scenarios) {
         let counted = match target.scenario {
             "latency-under-load" | "ping-pong-parked" => continue,
-            _ if peers.is_empty() && more.is_empty() => continue,
             "churn" if target.setting == "sharing" => continue,
             // The number of visits beside a stream depends on the scheduler.
             "churn" => case("visits"),
@@ -38,6 +38,7 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
         };
         progress::print_line(target.label());
         let ours = count(counted, ContenderId::Mainspring)?;
+        let more = if peers.is_empty() && more.is_empty() { &rivals } else { more };
         let is_wanted = |id: &_| more.contains(id) || peers.iter().any(|(peer, _)| peer == id);
         for peer in scenario::Scenario::named(counted.scenario).contenders().filter(is_wanted) {
             let theirs = count(counted, peer)?;

@@ -133,14 +133,15 @@ fn facts(document: &Document) -> Vec<String> {
     let mut facts = vec![
         format!("Command: `{command}`, started {began}, took {took_s:.0} s"),
         format!("Machine: {machine}"),
-        format!("Trials: {} of {planned}, each of at least {rounds} rounds", trials.len()),
-        format!(
-            "Round trip of a cache line: {} ns (middle half {})",
-            digits(line.median),
-            middle(line)
-        ),
-        format!("Versions: {}", tables::versions(document)),
     ];
+    if !trials.is_empty() {
+        let (median, middle) = (digits(line.median), middle(line));
+        facts.extend([
+            format!("Trials: {} of {planned}, each of at least {rounds} rounds", trials.len()),
+            format!("Round trip of a cache line: {median} ns (middle half {middle})"),
+            format!("Versions: {}", tables::versions(document)),
+        ]);
+    }
     facts.extend(document.failure.iter().map(|failure| format!("**Incomplete**: {failure}")));
     facts.extend(document.quick.then(|| format!("**{}**", tables::QUICK)));
     if machine.load.is_some_and(|load| load > machine.cores as f64) {

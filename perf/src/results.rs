@@ -99,6 +99,11 @@ pub(crate) struct Ratio {
 }
 
 impl Document {
+    /// Whether these runs are too short or too few for a verdict.
+    pub(crate) fn is_too_short(&self, samples: &Samples) -> bool {
+        self.quick || samples.runs_ns.len() < 9
+    }
+
     /// A document without results, for a run that begins now.
     pub(crate) fn new(command: String, quick: bool) -> Self {
         let now = OffsetDateTime::now_utc();
@@ -284,16 +289,20 @@ pub(crate) mod tests {
     use crate::trial::{Effort, case};
 
     /// The document of a trial with these runs, between which the cores did not move.
-    pub(crate) fn document(
+    pub(crate) fn document<const ROUNDS: usize>(
         scenario: &'static str,
-        runs: &[(ContenderId, &str, [f64; 3])],
+        runs: &[(ContenderId, &str, [f64; ROUNDS])],
     ) -> Document {
-        let samples = |ns: [f64; 3]| Samples { runs_ns: ns.into(), ns: Quartiles::of(ns) };
+        let samples = |ns: [f64; ROUNDS]| Samples { runs_ns: ns.into(), ns: Quartiles::of(ns) };
         let row =
             |&(id, setting, ns)| Row { samples: samples(ns), ..Row::new(id, setting, MESSAGE) };
         let trial = case(scenario).trial(Effort::default());
         let mut document = Document::new("cargo perf".into(), false);
-        document.push(Comparison::new(&trial, runs.iter().map(row).collect(), samples([100.0; 3])));
+        document.push(Comparison::new(
+            &trial,
+            runs.iter().map(row).collect(),
+            samples([100.0; ROUNDS]),
+        ));
         document
     }
 

@@ -41,11 +41,12 @@ pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
 ];
 
 /// Crates with which mainspring should be level in every case. The faster form of each counts.
-const RIVALS: [&[ContenderId]; 2] = [&[Crossfire, CrossfireSpin], &[Rapidfire]];
+pub(crate) const RIVALS: [&[ContenderId]; 2] = [&[Crossfire, CrossfireSpin], &[Rapidfire]];
 
 pub(crate) const LEGEND: &str = "\
 Wanted and measured: the peer's time divided by mainspring's, the median of the rounds. crossfire and
-rapidfire have a row where their median is the better one. They are level if the middle half reaches 1.";
+rapidfire have a row where their median is the better one, or where they are the only peers. They are
+level if the middle half reaches 1. A verdict needs 9 rounds. That of a void comparison (~) has a question mark.";
 
 /// Whether the targets need this peer in this trial.
 pub(crate) fn need(trial: &Trial, id: ContenderId) -> bool {
@@ -75,13 +76,15 @@ pub(crate) fn table(document: &Document) -> Option<String> {
     let (mut rows, mut reached, mut unmeasured) = (Vec::new(), 0, 0);
     for &(case, peers) in ALL {
         let mut judge = |found: &Pairing<'_>, wanted, is_reached| {
-            let is_reached = is_reached && !document.quick;
+            let is_short = document.is_too_short(&found.peer.samples);
+            let is_reached = is_reached && !is_short;
             reached += usize::from(is_reached);
             let verdict = match is_reached {
                 true => "reached",
-                false if document.quick => "too short",
+                false if is_short => "too short",
                 false => "missed",
             };
+            let doubt = if !is_short && (found.ours.void || found.peer.void) { "?" } else { "" };
             let (peer, measured) = (found.peer.contender.clone(), tables::signed(found));
             rows.push([
                 case.label(),
@@ -89,7 +92,7 @@ pub(crate) fn table(document: &Document) -> Option<String> {
                 wanted,
                 measured,
                 tables::middle(found.ratio),
-                verdict.into(),
+                format!("{verdict}{doubt}"),
             ]);
         };
         for &(peer, wanted) in peers {
@@ -99,7 +102,7 @@ pub(crate) fn table(document: &Document) -> Option<String> {
             }
         }
         let rivals = RIVALS.iter().filter_map(|forms| fastest(document, case, forms));
-        for found in rivals.filter(|found| found.ratio.median < 1.0) {
+        for found in rivals.filter(|found| found.ratio.median < 1.0 || peers.is_empty()) {
             judge(&found, "level".into(), found.ratio.high >= 1.0);
         }
     }
@@ -130,7 +133,7 @@ mod tests {
     /// The table of `keyed`, in which mainspring takes 10 ns.
     fn keyed(peers: &[(ContenderId, f64)]) -> String {
         let all = peers.iter().chain(&[(Mainspring, 10.0)]);
-        let runs: Vec<_> = all.map(|&(id, ns)| (id, ALONE, [ns; 3])).collect();
+        let runs: Vec<_> = all.map(|&(id, ns)| (id, ALONE, [ns; 9])).collect();
         table(&document("keyed", &runs)).unwrap()
     }
 
@@ -138,6 +141,18 @@ mod tests {
     fn a_target_is_reached_at_its_limit_and_missed_below() {
         assert!(keyed(&[(Crossbeam, 9.0)]).contains("| reached"));
         assert!(keyed(&[(Crossbeam, 8.9)]).contains("| missed"));
+    }
+
+    #[test]
+    fn a_verdict_needs_nine_rounds() {
+        let runs = [(Mainspring, ALONE, [10.0; 8]), (Crossbeam, ALONE, [20.0; 8])];
+        assert!(table(&document("keyed", &runs)).unwrap().contains("| too short"));
+    }
+
+    #[test]
+    fn a_case_without_other_peers_shows_a_slower_rival() {
+        let runs = [(Mainspring, ALONE, [10.0; 9]), (Crossfire, ALONE, [20.0; 9])];
+        assert!(table(&document("by-turn", &runs)).unwrap().contains("1 of 1."));
     }
 
     #[test]
