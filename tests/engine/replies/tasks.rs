@@ -56,37 +56,41 @@ fn tasks_ask_and_answer_on_any_executor() {
 /// way in which a wait can end, in each drive, with wakers that count.
 #[test]
 fn a_task_is_woken_once() {
-    for engine in engines().into_iter().chain([by_hand()]) {
-        for way in 0..3 {
-            let (reply, mut answer) = engine.reply();
-            let (first_waker, first) = counter();
-            let (waker, count) = counter();
-            poll_until_asleep(&mut answer, &first_waker);
-            poll_until_asleep(&mut answer, &waker);
-            let woken = (first.count(), count.count());
-            let expected = match way {
-                0 => {
-                    let mut ticket = reply.submit("yes").unwrap();
-                    engine.pass();
-                    Ok((ticket.wait().unwrap(), "yes"))
-                }
-                1 => {
-                    drop(reply);
-                    Err(AnswerError::Dropped)
-                }
-                _ => {
-                    parts::poison(&engine);
-                    assert!(reply.send("too late").is_err());
-                    Err(AnswerError::Closed)
-                }
-            };
-            assert_eq!(poll_once(&mut answer, &waker), Poll::Ready(expected));
-            assert_eq!((first.count(), count.count()), (woken.0, woken.1 + 1), "way {way}");
-            drop((first_waker, waker));
-            let left = (Arc::strong_count(&first), Arc::strong_count(&count));
-            assert_eq!(left, (1, 1), "no waker is left, way {way}");
+    to_the_end(|| {
+        for engine in engines().into_iter().chain([by_hand()]) {
+            for way in 0..3 {
+                let (reply, mut answer) = engine.reply();
+                let (first_waker, first) = counter();
+                let (waker, count) = counter();
+                poll_until_asleep(&mut answer, &first_waker);
+                poll_until_asleep(&mut answer, &waker);
+                let woken = (first.count(), count.count());
+                let expected = match way {
+                    0 => {
+                        let mut ticket = reply.submit("yes").unwrap();
+                        engine.pass();
+                        Ok((ticket.wait().unwrap(), "yes"))
+                    }
+                    1 => {
+                        drop(reply);
+                        Err(AnswerError::Dropped)
+                    }
+                    _ => {
+                        parts::poison(&engine);
+                        assert!(reply.send("too late").is_err());
+                        Err(AnswerError::Closed)
+                    }
+                };
+                // A dispatcher thread wakes the task, and drops its waker, after the ticket can see the number.
+                until(|| count.count() > woken.1 && Arc::strong_count(&count) == 2);
+                assert_eq!(poll_once(&mut answer, &waker), Poll::Ready(expected));
+                assert_eq!((first.count(), count.count()), (woken.0, woken.1 + 1), "way {way}");
+                drop((first_waker, waker));
+                let left = (Arc::strong_count(&first), Arc::strong_count(&count));
+                assert_eq!(left, (1, 1), "no waker is left, way {way}");
+            }
         }
-    }
+    });
 }
 
 /// Goal: an answer wakes the task or thread that waited for it last. Method: a parked task hands it to a thread, and
