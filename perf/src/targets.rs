@@ -84,7 +84,7 @@ pub(crate) fn table(document: &Document) -> Option<String> {
                 false if is_short => "too short",
                 false => "missed",
             };
-            let doubt = if !is_short && (found.ours.void || found.peer.void) { "?" } else { "" };
+            let doubt = if !is_short && found.sign() == '~' { "?" } else { "" };
             let (peer, measured) = (found.peer.contender.clone(), tables::signed(found));
             rows.push([
                 case.label(),
@@ -147,6 +147,14 @@ mod tests {
     fn a_verdict_needs_nine_rounds() {
         let runs = [(Mainspring, ALONE, [10.0; 8]), (Crossbeam, ALONE, [20.0; 8])];
         assert!(table(&document("keyed", &runs)).unwrap().contains("| too short"));
+    }
+
+    #[test]
+    fn the_verdict_of_a_void_comparison_has_a_question_mark() {
+        let spread = std::array::from_fn(|round| 10.0 * (round + 1) as f64);
+        let runs = [(Mainspring, ALONE, [10.0; 9]), (Crossbeam, ALONE, spread)];
+        assert!(table(&document("keyed", &runs)).unwrap().contains("| reached?"));
+        assert!(!keyed(&[(Crossbeam, 20.0)]).contains('?'));
     }
 
     #[test]

@@ -140,6 +140,14 @@ fn a_wrong_argument_ends_with_status_2() {
 }
 
 #[test]
+fn an_empty_selection_names_the_option_that_caused_it() {
+    for [option, value] in [["--against", "rtrb"], ["--batch", "32"]] {
+        let output = perf(&["keyed", option, value]);
+        assert!(String::from_utf8_lossy(&output.stderr).contains(option), "{output:?}");
+    }
+}
+
+#[test]
 fn nodes_are_compared_with_plain_connections() {
     let table = stdout(&perf(&["node", "--rounds", "1", "--millis", "20"]));
     for name in ["mainspring", "quinn, a stream", "TCP with rustls"] {

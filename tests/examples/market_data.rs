@@ -124,7 +124,7 @@ impl Account {
             // A quote can arrive before the clock covers it.
             let lag = clock.now().get().saturating_sub(self.last.get());
             self.lag = (lag, self.lag.1.max(lag));
-            // How slow this subscriber is.
+            // This is the subscriber's work, not a wait for an event.
             thread::sleep(rest);
         }
         (self.joined, self.missed) = (quotes.joined_at().unwrap_or_default(), quotes.missed());
@@ -190,7 +190,7 @@ pub(crate) fn run(time: Duration, out: &mut dyn Write) -> Result<bool, Box<dyn E
         ];
         let feeds = feeds.map(|feed| scope.spawn(move || feed.run(began + time)));
         while let Some(left) = time.checked_sub(began.elapsed()) {
-            // Until the next line of the display.
+            // This is the pace of the display, not a wait for an event.
             thread::sleep(left.min(time / 2).min(Duration::from_secs(1)));
             show(clock.now(), &watched, out)?;
             if readers.len() == 4 {

@@ -252,7 +252,6 @@ fn a_wait_for_subscribers_does_not_count_one_that_has_gone() {
     let (topic, receiver) = connect::<u32>(&here, &there);
     drop(receiver);
     wait_for(&mut here.events(), |event| matches!(event, Event::Unsubscribed { .. }));
-    std::thread::sleep(Duration::from_millis(200));
     assert!(topic.subscribers().is_empty());
     assert!(topic.wait_for_subscribers(1).wait_timeout(Duration::from_millis(500)).is_none());
 }
@@ -266,7 +265,7 @@ fn a_node_leaves_in_time_though_nobody_reads_what_is_undelivered() {
     let _undelivered = topic.undelivered();
     topic.broadcaster().send_batch(0..5000).unwrap();
     drop(receiver);
-    std::thread::sleep(Duration::from_millis(500));
+    wait_for(&mut here.events(), |event| matches!(event, Event::Unsubscribed { .. }));
     let began = Instant::now();
     let is_settled = here.leave(SOON).wait();
     assert!(began.elapsed() < SOON, "{is_settled} after {:?}", began.elapsed());
@@ -287,29 +286,29 @@ fn a_removal_elsewhere_does_not_stop_a_publisher() {
     };
     let (to_here, to_third, remote) = (topic(&here), topic(&third), topic(&there));
     let message = bytes::Bytes::from(vec![1; 50_000]);
+    let mut events = [here.events(), third.events()];
     let began = Instant::now();
     for round in 0..40 {
         if began.elapsed() > Duration::from_secs(3) {
             break;
         }
         let receiver = remote.subscribe().unwrap();
-        let until = Instant::now() + SOON;
-        while to_here.subscribers().is_empty() || to_third.subscribers().is_empty() {
-            assert!(Instant::now() < until);
-            std::thread::sleep(Duration::from_millis(1));
+        for topic in [&to_here, &to_third] {
+            topic.wait_for_subscribers(1).wait_timeout(SOON).unwrap().unwrap();
         }
         let mut sender = to_here.broadcaster();
         while sender.send_timeout(message.clone(), Duration::from_millis(30)).is_ok() {}
         assert!(to_third.remove(&to_third.subscribers()[0].address));
         let until = Instant::now() + SOON;
-        while !to_here.subscribers().is_empty() {
-            if Instant::now() > until {
+        for events in &mut events {
+            let next = || events.recv_timeout(until.saturating_duration_since(Instant::now())).ok();
+            if !std::iter::from_fn(next).any(|(_, it)| matches!(it, Event::Unsubscribed { .. })) {
                 let stats = here.stats().topics;
                 std::mem::forget(here); // its end would wait for ever
                 panic!("the publisher hangs in round {round}: {stats:?}");
             }
-            std::thread::sleep(Duration::from_millis(1));
         }
+        assert!(to_here.subscribers().is_empty());
         drop(receiver);
     }
 }

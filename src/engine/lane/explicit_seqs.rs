@@ -229,9 +229,9 @@ mod tests {
 
     #[test]
     fn a_number_is_found_among_the_last() {
-        let numbers = [2, 3, 5, 8, 13, 21];
-        let seqs = seqs_of(4, &numbers);
-        for (number, hint) in (0..30).flat_map(|number| (0..9).map(move |hint| (number, hint))) {
+        let numbers = [2, 3, 5, 8, 13, 14, 17, 21, 22, 27];
+        let seqs = seqs_of(8, &numbers);
+        for (number, hint) in (0..30).flat_map(|number| (0..13).map(move |hint| (number, hint))) {
             let found = [0, 4].map(|from| seqs.contains_from(number, from, &mut { hint }));
             assert_eq!(found, [2, 4].map(|from| numbers[from..].contains(&number)), "{number}");
         }
