@@ -10,7 +10,7 @@
 //! A loan owns its message, and the receiver is locked only for one poll. A loan is dropped with the work of its life,
 //! which is before the supervisor gets the report. So the next life finds the returned message before any other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll, Waker, ready};
@@ -19,6 +19,7 @@ use super::panic::catch;
 use super::rules::Change;
 use super::tree::Context;
 use super::wait::{Signal, block_on};
+use crate::engine::Outcome;
 use crate::sync::{Arc, Mutex};
 use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 
@@ -26,6 +27,9 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 ///
 /// Move it into the child's factory: then it lasts as long as the child's place in the tree, and senders notice
 /// nothing of a restart but backpressure. The children of a pool can share one; each message goes to one of them.
+///
+/// The receiver's [progress](Receiver::progress) passes a message when it is finished or set aside, also if the
+/// receiver is a [stage](Receiver::stage). The publisher of a topic gets a message back that was set aside.
 pub struct Kept<T: Send + 'static>(Arc<Lender<T>>);
 
 /// A message that is being handled. It dereferences to the message.
@@ -92,13 +96,36 @@ struct Queue<T: Send + 'static> {
     returned: BTreeMap<Seq, (u32, T)>,
     repeats_max: u32,
     stats: KeptStats,
+    /// The messages that are lent or returned, the oldest first. None if the receiver publishes no progress.
+    open: Option<VecDeque<Seq>>,
+}
+
+impl<T: Send + 'static> Queue<T> {
+    /// No child gets this message again.
+    fn finish(&mut self, seq: Seq, outcome: Outcome) {
+        match outcome {
+            Outcome::Handled => self.stats.handled += 1,
+            Outcome::GivenUp => self.stats.set_aside += 1,
+        }
+        if let Some(open) = &mut self.open
+            && let Ok(index) = open.binary_search(&seq)
+        {
+            open.remove(index);
+            self.receiver.finish(seq, outcome, open.front().copied());
+        }
+    }
 }
 
 impl<T: Send + 'static> Kept<T> {
     /// Keeps a receiver.
-    pub fn new(receiver: Receiver<T>) -> Self {
-        let (returned, stats) = Default::default();
-        let queue = Mutex::new(Queue { receiver, returned, repeats_max: 1, stats });
+    pub fn new(mut receiver: Receiver<T>) -> Self {
+        let queue = Mutex::new(Queue {
+            open: receiver.await_outcomes().then(VecDeque::new),
+            receiver,
+            returned: BTreeMap::new(),
+            repeats_max: 1,
+            stats: KeptStats::default(),
+        });
         let readers = Arc::<Signal>::default();
         let waker = readers.clone().into();
         Self(Arc::new(Lender { queue, dead_letters: Mutex::new(None), readers, waker }))
@@ -123,6 +150,11 @@ impl<T: Send + 'static> Kept<T> {
     /// Returns what has become of the messages so far.
     pub fn stats(&self) -> KeptStats {
         self.0.queue.lock().stats
+    }
+
+    /// Returns how many messages the receiver has [missed](Receiver::missed).
+    pub fn missed(&self) -> u64 {
+        self.0.queue.lock().receiver.missed()
     }
 
     /// Passes each message to `handler`, until the child should stop or the receiver closes. Skips notices.
@@ -214,7 +246,12 @@ impl<T: Send + 'static> Lender<T> {
         }
         let found = ready!(queue.receiver.poll_message(&task::Context::from_waker(&self.waker)));
         Poll::Ready(match found {
-            Ok((seq, message)) => Ok(loan(seq, 0, message)),
+            Ok((seq, message)) => {
+                if let Some(open) = &mut queue.open {
+                    open.push_back(seq);
+                }
+                Ok(loan(seq, 0, message))
+            }
             Err(RecvError::Notice) => match queue.receiver.try_recv_event() {
                 Ok(Event::Notice(seq, notice)) => Err(LendError::Notice(seq, notice)),
                 _ => unreachable!("the receiver has found a notice"),
@@ -247,7 +284,7 @@ impl<T: Send + 'static> Loan<'_, T> {
 
     /// Counts the message as handled, and returns it: for instance to answer a [`Reply`](crate::Reply) in it.
     pub fn done(mut self) -> T {
-        self.lender.queue.lock().stats.handled += 1;
+        self.lender.queue.lock().finish(self.seq, Outcome::Handled);
         self.message.take().expect("a loan has its message")
     }
 }
@@ -270,7 +307,7 @@ impl<T: Send + 'static> Drop for Loan<'_, T> {
             drop(queue);
             self.lender.readers.wake_all();
         } else {
-            queue.stats.set_aside += 1;
+            queue.finish(self.seq, Outcome::GivenUp);
             drop(queue);
             self.lender.set_aside(DeadLetter { seq: self.seq, message });
             self.cx.emit(Change::SetAside(self.seq));

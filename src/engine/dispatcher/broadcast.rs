@@ -1,13 +1,13 @@
 //! Broadcasts: one run for several receivers, and the members that join and leave.
 //!
 //! A broadcast needs a free entry in the inbox of every member. If one inbox is full, the source waits there, and
-//! nothing is handed out.
+//! nothing is handed out. A group with an owner has other rules: see `send/owned_group.rs`.
 
 use super::destinations::Destinations;
 use super::sequencer::Sequencer;
 use super::source::{Member, Recipients, Route, SourceKind, TURN_MAX};
 use super::sources::Sources;
-use crate::engine::lane::Run;
+use crate::engine::lane::{Run, Tally};
 use crate::engine::shared::Membership;
 use crate::sync::Arc;
 
@@ -37,7 +37,8 @@ pub(super) fn run_turn(
     destinations: &mut Destinations,
 ) -> bool {
     let mut members = sources.take_members(id, None);
-    let waits = !sources[id].ended && must_wait(id, &members, granted, sources, destinations);
+    let may_wait = !sources[id].ended && sources[id].state().tally.get().is_none();
+    let waits = may_wait && must_wait(id, &members, granted, sources, destinations);
     if !waits {
         assign_run(id, &mut members, sequencer, sources, destinations);
     }
@@ -63,20 +64,23 @@ fn assign_run(
     let (start, rest) = (source.assigned, source.tail - source.assigned);
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     // Before the entries are written: a receiver that reads one may park, and set the flag again.
-    source.state().clear_needs_pass(keeps_flags);
+    source.state().clear_needs_pass(keeps_flags || skips_member(members, start + len));
     let first_seq = sequencer.assign(len);
     let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: source.ended };
     source.assigned += len;
     source.state().set_assigned(source.assigned, sequencer.last());
     let is_known = source.assigned > 0;
     end_wait(id, sources, destinations);
-    if members.is_empty() {
+    if members.iter().all(|member| member.start > start) {
         // No receiver will report free slots to the writer.
         sources.wake_writer(id);
     }
     // No receiver knows a lane that has had no message.
     if is_known {
-        hand_out(members, run, start, run.last, destinations);
+        match sources[id].state().tally.get() {
+            Some(tally) => hand_out_counted(members, run, start, tally, destinations),
+            None => hand_out(members, run, start, run.last, destinations),
+        }
     }
     if run.last {
         for member in std::mem::take(members) {
@@ -104,6 +108,37 @@ pub(super) fn hand_out(
         destinations[destination].hand_out(run, ended, true);
         destinations.wake_receiver(destination);
     }
+}
+
+/// Hands out a run in a group with an owner: to each member from its start on, whether its inbox is full or not.
+pub(super) fn hand_out_counted(
+    members: &[Member],
+    run: Run,
+    position: u64,
+    tally: &Tally,
+    destinations: &mut Destinations,
+) {
+    let len = u64::from(run.len);
+    let mut unheard = len;
+    for member in members {
+        let skipped = member.start.saturating_sub(position).min(len);
+        unheard = unheard.min(skipped);
+        if skipped < len || run.last {
+            let Route { destination, key } = member.route;
+            let first_seq = run.first_seq + skipped;
+            let run = Run { key, len: (len - skipped) as u32, first_seq, ..run };
+            destinations[destination].hand_out(run, true, true);
+            destinations.wake_receiver(destination);
+        }
+    }
+    if len > 0 {
+        tally.add_run(run.first_seq + len - 1, unheard);
+    }
+}
+
+/// Whether a member gets nothing of a run that ends before `end`. It still relies on the lane's wake-up flag then.
+pub(super) fn skips_member(members: &[Member], end: u64) -> bool {
+    members.iter().any(|member| member.start >= end)
 }
 
 /// Whether a broadcast has to wait, because the inbox of a member is full. Then the source waits there.
@@ -146,7 +181,7 @@ pub(super) fn add_member(
     let Some(route) = destinations.connect(&membership.inbox, membership.key) else { return };
     let start = match &membership.explicit_seqs {
         Some((_, start)) => *start,
-        None => assigned(id, target, sources),
+        None => assigned(id, target, sources).max(membership.not_before),
     };
     let Some(broadcast) = sources.broadcast_mut(id, target) else {
         unreachable!("the lane of a group has members")

@@ -187,7 +187,11 @@ impl OutboxTurn<'_> {
         let Self { id, sequencer, sources, destinations, .. } = self;
         let (id, keeps_flags) = (*id, sources.keeps_flags());
         let (members, ended) = (sources.take_members(id, Some(index)), sources[id].ended);
-        if !ended && broadcast::must_wait(id, &members, granted, sources, destinations) {
+        let target = sources[id].outbox().targets[usize::from(index)].as_ref();
+        let target = target.expect("it was found");
+        let keeps_flags = keeps_flags || broadcast::skips_member(&members, target.assigned + len);
+        let may_wait = !ended && target.lane.tally.get().is_none();
+        if may_wait && broadcast::must_wait(id, &members, granted, sources, destinations) {
             sources.put_members(id, Some(index), members);
             return Step::Blocked;
         }
@@ -201,9 +205,12 @@ impl OutboxTurn<'_> {
         let (start, first_seq) = (target.assigned, sequencer.assign(len));
         target.assigned += len;
         target.lane.set_assigned(target.assigned, sequencer.last());
-        broadcast::end_wait(id, sources, destinations);
         let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: false };
-        broadcast::hand_out(&members, run, start, ended, destinations);
+        match target.lane.tally.get() {
+            Some(tally) => broadcast::hand_out_counted(&members, run, start, tally, destinations),
+            None => broadcast::hand_out(&members, run, start, ended, destinations),
+        }
+        broadcast::end_wait(id, sources, destinations);
         sources.put_members(id, Some(index), members);
         self.finish_target_if_due(index);
         Step::Next

@@ -8,7 +8,7 @@ use crate::engine::shared::{Chain, QUEUE_LINK};
 use crate::sync::Arc;
 
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.
-pub(super) const TURN_MAX: u64 = 1024;
+pub(crate) const TURN_MAX: u64 = 1024;
 
 /// One source. A *position* counts the messages of its lane; of an outbox, the entries of its target log.
 ///

@@ -31,12 +31,20 @@ pub(crate) const NOTICE_KEY: u32 = 1 << 28;
 pub struct Notice {
     value: Arc<dyn Any + Send + Sync>,
     type_name: &'static str,
+    /// Of a gap: how many messages the receiver counts as missed.
+    pub(crate) missed: Option<u64>,
 }
 
 impl Notice {
     /// Makes a notice with this value.
     pub fn new<V: Any + Send + Sync>(value: V) -> Self {
-        Self { value: Arc::new(value), type_name: type_name::<V>() }
+        Self { value: Arc::new(value), type_name: type_name::<V>(), missed: None }
+    }
+
+    /// Makes a notice that stands for missing messages. Calls that receive only messages pass over it.
+    #[cfg(feature = "net")]
+    pub(crate) fn gap<V: Any + Send + Sync>(value: V, missed: u64) -> Self {
+        Self { missed: Some(missed), ..Self::new(value) }
     }
 
     /// Returns the value, if it is a `V`.
@@ -75,6 +83,8 @@ pub(crate) trait NoticeKeys: Send + Sync {
 pub(crate) struct PendingNotice {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) key: u32,
+    /// See [`Notice::missed`].
+    pub(crate) missed: Option<u64>,
     notice: Mutex<Option<Notice>>,
     keys: Arc<dyn NoticeKeys>,
 }
@@ -86,7 +96,7 @@ impl PendingNotice {
         notice: Notice,
         keys: Arc<dyn NoticeKeys>,
     ) -> Self {
-        Self { inbox, key, notice: Mutex::new(Some(notice)), keys }
+        Self { inbox, key, missed: notice.missed, notice: Mutex::new(Some(notice)), keys }
     }
 
     /// Takes the notice out, once.

@@ -181,7 +181,7 @@ impl<T> Producer<T> {
 
     /// Returns how many messages the slowest subscriber has yet to read.
     pub(crate) fn max_lag(&self) -> u64 {
-        self.slowest().map_or(0, |(_, head)| self.tail - head)
+        self.slowest().map_or(0, |(_, head)| self.tail.saturating_sub(head))
     }
 
     /// Publishes all messages that were pushed. Returns the flags of the lane, nearly always 0.

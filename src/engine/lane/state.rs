@@ -12,12 +12,15 @@
 //!
 //! `assigned` can pass a message that is never read, since its receiver has left. `head` never passes `tail`.
 
+use std::sync::OnceLock;
+
 use crossbeam_utils::CachePadded;
 
 use super::flags::{
     CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, POISONED, RECEIVER_GONE, REVOKED, WAKE_RECEIVER,
 };
 use super::stall_count::StallCount;
+use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicU32, AtomicU64};
@@ -50,6 +53,8 @@ pub(crate) struct LaneState {
     pub(crate) stalls: StallCount,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
+    /// Of a lane to a group with an owner. Set before the dispatcher hears of the lane.
+    pub(crate) tally: OnceLock<Arc<Tally>>,
 }
 
 /// The words that a sender writes and reads for each message.
@@ -105,6 +110,7 @@ impl LaneState {
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
             receiver_label: LabelCell::default(),
+            tally: OnceLock::new(),
         }
     }
 

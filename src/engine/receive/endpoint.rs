@@ -45,7 +45,7 @@ pub(crate) struct Endpoint<T> {
     /// In a follower: which sequence numbers the receiver is to get.
     pub(crate) forwarded: ForwardedSeqs,
     state: Mutex<EndpointState<T>>,
-    /// Messages that the receiver lost because it was removed from a group.
+    /// Messages that the receiver lost in gaps, or because it was removed from a group.
     missed: AtomicU64,
 }
 
@@ -165,6 +165,11 @@ impl<T: Send + 'static> Endpoint<T> {
         self.state.lock().lanes[key as usize].clone()
     }
 
+    #[cfg(feature = "net")]
+    pub(super) fn lanes(&self) -> Vec<IncomingLane<T>> {
+        self.state.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
+    }
+
     /// Adds a notice. It stays in the table until the receiver takes it, or it is withdrawn.
     pub(crate) fn add_notice(
         self: &Arc<Self>,
@@ -216,7 +221,7 @@ impl<T: Send + 'static> Endpoint<T> {
         self.missed.load(Relaxed)
     }
 
-    /// The receiver loses `count` messages, since it was removed from a group.
+    /// The receiver loses `count` messages.
     pub(super) fn add_missed(&self, count: u64) {
         // Relaxed: a count.
         self.missed.fetch_add(count, Relaxed);

@@ -136,14 +136,30 @@ impl<T: Send + 'static> EventReader<T> {
         if !self.runs.find_next() {
             return Some(Found::Closed);
         }
-        self.try_next()
+        // What was left may be only gaps.
+        self.try_next().or_else(|| (!self.runs.find_next()).then_some(Found::Closed))
     }
 
     fn try_next(&mut self) -> Option<Found<()>> {
-        if self.find_run() {
-            return Some(Found::Item(()));
+        while !self.find_run() {
+            if !self.may_take_notice() {
+                return None;
+            }
+            if !self.pass_gap() {
+                return Some(Found::Notice);
+            }
         }
-        self.may_take_notice().then_some(Found::Notice)
+        Some(Found::Item(()))
+    }
+
+    /// Whether a gap comes next, as of the last look.
+    pub(super) fn has_gap(&self) -> bool {
+        self.runs.has_gap() && self.last_notice.is_none()
+    }
+
+    /// Passes over the gap that comes next. False if there is none that may be returned.
+    fn pass_gap(&mut self) -> bool {
+        self.has_gap() && self.may_take_notice() && self.take_notice().is_some()
     }
 
     /// Whether a notice comes next and may be returned, as of the last look.
@@ -310,9 +326,15 @@ impl<T: Send + 'static> EventReader<T> {
         // First the flag and the clock, then the look: see the module's documentation.
         let closed = self.is_closed();
         let mut now = self.now();
-        let next = self.peek();
+        let mut next = self.peek();
+        while next.is_some_and(|next| next <= seq.get()) && self.pass_gap() {
+            next = self.peek();
+        }
         let ends = self.last_notice.is_some();
         if !ends && next.is_some_and(|next| next <= seq.get()) {
+            if self.has_gap() {
+                return None; // dependencies hold it back
+            }
             return self.try_next().map(|found| match found {
                 Found::Item(()) => Found::Item(false),
                 Found::Closed => Found::Closed,

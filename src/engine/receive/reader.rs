@@ -215,10 +215,18 @@ impl<T: Send + 'static> RunReader<T> {
         self.notice.as_ref().map(|(seq, _)| *seq)
     }
 
+    /// Whether the notice that comes next is a gap.
+    pub(super) fn has_gap(&self) -> bool {
+        self.notice.as_ref().is_some_and(|(_, notice)| notice.missed.is_some())
+    }
+
     /// Takes the notice that comes next.
     pub(super) fn take_notice(&mut self) -> Option<(Seq, Notice)> {
         let (seq, pending_notice) = self.notice.take()?;
         self.consumed_up_to = self.consumed_up_to.max(seq);
+        if let Some(missed) = pending_notice.missed {
+            self.endpoint.add_missed(missed);
+        }
         self.endpoint.release_notice_key(pending_notice.key);
         Some((Seq::new(seq), pending_notice.take_notice()?))
     }

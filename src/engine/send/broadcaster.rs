@@ -100,8 +100,8 @@ impl<T: Send + 'static> Group<T> {
             members,
         });
         let mut producer = Producer::new(lane);
-        if self.shared().is_closing() {
-            // The closing engine may have missed the lane on the group's list.
+        if self.shared().is_closing() || self.state.is_closed() {
+            // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();
         }
         trace::joined(Participant::Broadcaster(self.name()));
@@ -365,7 +365,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     pub fn slowest(&self) -> Option<Slowest<T>> {
         let (cursor, head) = self.writer.producer.slowest()?;
         let member = self.group.state.member_of(&cursor)?;
-        Some(Slowest { member, behind: self.writer.producer.tail() - head })
+        Some(Slowest { member, behind: self.writer.producer.tail().saturating_sub(head) })
     }
 
     /// Drops the messages that all members have read.

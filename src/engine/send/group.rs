@@ -123,7 +123,8 @@ impl<T: Send + 'static> Group<T> {
     /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
     /// that was for it alone. To rule that out, call [`Outbox::stamped`](crate::Outbox::stamped) first.
     pub fn leave(&self, member: &Address<T>) -> bool {
-        self.state.end_membership(&member.endpoint, false)
+        self.state.ask_owner_to_end(member, false)
+            || self.state.end_membership(&member.endpoint, false)
     }
 
     /// Ends a membership at once. The receiver loses the broadcasts that it has not read.
@@ -137,7 +138,8 @@ impl<T: Send + 'static> Group<T> {
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.
     pub fn remove(&self, member: &Address<T>) -> bool {
-        self.state.end_membership(&member.endpoint, true)
+        self.state.ask_owner_to_end(member, true)
+            || self.state.end_membership(&member.endpoint, true)
     }
 
     /// Returns the members, in the order in which they joined.

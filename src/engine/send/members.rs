@@ -12,16 +12,16 @@
 //!
 //! The lock is released before a pass is requested, since a pass can run user code.
 
-use std::sync::Weak;
+use std::sync::{OnceLock, Weak};
 
 use crate::engine::driver::Shared;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{ExplicitSeqs, Lane, RemovalFlag, SubscriberCursor};
+use crate::engine::lane::{ExplicitSeqs, Lane, RemovalFlag, SubscriberCursor, Tally};
 use crate::engine::receive::{Address, Endpoint, IncomingLane};
 use crate::engine::shared::{Change, Membership};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
-use crate::sync::atomic::AtomicU64;
+use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
 /// What the handles of a group share.
@@ -35,6 +35,26 @@ pub(crate) struct GroupState<T> {
     /// How often the members have changed. Written under the lock.
     generation: AtomicU64,
     lists: Mutex<MemberLists<T>>,
+    pub(super) owner: OnceLock<Owner>,
+}
+
+/// See `owned_group.rs`.
+pub(super) struct Owner {
+    pub(super) tally: Arc<Tally>,
+    end_member: Box<dyn Fn(u64, bool) -> bool + Send + Sync>,
+    is_closed: AtomicBool,
+}
+
+#[cfg(feature = "net")]
+impl Owner {
+    pub(super) fn new(end_member: Box<dyn Fn(u64, bool) -> bool + Send + Sync>) -> Self {
+        Self { tally: Arc::default(), end_member, is_closed: AtomicBool::new(false) }
+    }
+
+    pub(super) fn close(&self) {
+        // Relaxed: the caller takes the group's lock next, which orders it with a lane that is added.
+        self.is_closed.store(true, Relaxed);
+    }
 }
 
 struct MemberLists<T> {
@@ -80,7 +100,23 @@ impl<T: Send + 'static> GroupState<T> {
             outbox_parkers: Vec::new(),
         };
         let (generation, lists) = (AtomicU64::new(0), Mutex::new(lists));
-        Self { shared, name, capacity, inbox, generation, lists }
+        Self { shared, name, capacity, inbox, generation, lists, owner: OnceLock::new() }
+    }
+
+    /// Whether the owner refuses further broadcasts.
+    pub(super) fn is_closed(&self) -> bool {
+        // Relaxed: the group's lock orders it for a lane that was just added.
+        self.owner.get().is_some_and(|owner| owner.is_closed.load(Relaxed))
+    }
+
+    /// Lets the owner end a membership. False if there is none, or it leaves that to the caller.
+    pub(super) fn ask_owner_to_end(&self, member: &Address<T>, at_once: bool) -> bool {
+        self.owner.get().is_some_and(|owner| (owner.end_member)(member.id(), at_once))
+    }
+
+    #[cfg(feature = "net")]
+    pub(super) fn lanes(&self) -> Vec<Arc<Lane<T>>> {
+        self.lists.lock().lanes.iter().map(|known| known.lane.clone()).collect()
     }
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
@@ -189,6 +225,9 @@ impl<T: Send + 'static> GroupState<T> {
     ) {
         let mut lists = self.lists.lock();
         lists.remove_closed();
+        if let Some(owner) = self.owner.get() {
+            lane.state().tally.get_or_init(|| owner.tally.clone());
+        }
         let lane = GroupLane { lane: lane.clone(), explicit_seqs };
         let now = self.shared.clock().now();
         let members = lists.members.iter_mut();
@@ -397,6 +436,7 @@ impl<T: Send + 'static> Member<T> {
             target_log: lane.target_log().cloned(),
             cursor,
             explicit_seqs,
+            not_before: lane.state().tally.get().map_or(0, |_| lane.state().published().0),
             inbox: self.endpoint.inbox.clone(),
             key,
         };

@@ -41,6 +41,18 @@ impl<T: Send + 'static> Permit<'_, T> {
     pub fn send(self, value: T) -> Result<(), SendError<T>> {
         self.writer.send(value)
     }
+
+    /// Sends as many values as fit into the lane and into one run. Returns how many; none if the lane has closed.
+    ///
+    /// They get adjacent sequence numbers if all earlier messages of the lane have theirs.
+    #[cfg(feature = "net")]
+    #[inline]
+    pub(crate) fn send_run(self, values: impl Iterator<Item = T>) -> Option<u64> {
+        let mut values = values.take(crate::engine::dispatcher::TURN_MAX as usize);
+        let (sent, _, returned) =
+            super::batch::send_available(self.writer.as_target(), &mut None, &mut values);
+        returned.is_empty().then_some(sent as u64)
+    }
 }
 
 impl<T: Send + 'static> fmt::Debug for Permit<'_, T> {

@@ -68,6 +68,8 @@ pub(crate) struct Membership {
     pub(crate) cursor: Arc<SubscriberCursor>,
     /// A forwarder's sequence numbers, and the position of the first message that this receiver gets.
     pub(crate) explicit_seqs: Option<(Arc<ExplicitSeqs>, u64)>,
+    /// In a group with an owner: the lane's tail when the receiver joined. It gets no message before. Otherwise 0.
+    pub(crate) not_before: u64,
     pub(crate) inbox: Arc<Inbox>,
     /// The lane's key at the receiver.
     pub(crate) key: u32,

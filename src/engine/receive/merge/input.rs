@@ -39,6 +39,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether [`peek`](Self::peek) has found a notice.
     fn has_notice(&self) -> bool;
 
+    /// Whether that notice is a gap.
+    fn has_gap(&self) -> bool;
+
     /// Takes the notice that [`peek`](Self::peek) has found.
     fn take_notice(&mut self) -> Option<(Seq, Notice)>;
 
@@ -147,6 +150,10 @@ where
         }
         let (seq, value) = self.receiver.events.take_from_run()?;
         Some((seq, (self.map)(value)))
+    }
+
+    fn has_gap(&self) -> bool {
+        self.receiver.events.has_gap()
     }
 
     fn has_notice(&self) -> bool {

@@ -198,6 +198,18 @@ impl<M: 'static> InputSet<M> {
         self.inputs[self.current?].input.take_notice()
     }
 
+    /// [Selects](Self::select) the next input, and passes over gaps on the way.
+    pub(super) fn select_past_gaps(&mut self, shared: &Shared) -> Selection {
+        loop {
+            let selection = self.select(shared);
+            let has_gap = |index: usize| self.inputs[index].input.has_gap();
+            if selection != Selection::Notice || !self.current.is_some_and(has_gap) {
+                return selection;
+            }
+            self.take_notice();
+        }
+    }
+
     /// Passes up to `max` messages of the current input to `f`, as long as they come next.
     pub(super) fn take_batch(&mut self, max: usize, f: &mut dyn FnMut(Seq, M)) -> usize {
         let Some(index) = self.current else { return 0 };

@@ -12,7 +12,7 @@ impl<M: 'static> Merge<M> {
     /// Finds whether a message or a notice comes next, or the end. None if it is too early to say.
     pub(super) fn try_message(&mut self) -> Option<NextEvent> {
         let Some(shared) = &self.shared else { return Some(NextEvent::Closed) };
-        match self.inputs.select(shared) {
+        match self.inputs.select_past_gaps(shared) {
             Selection::Ready => Some(NextEvent::Message),
             Selection::Notice => Some(NextEvent::Notice),
             Selection::Empty | Selection::Blocked => None,

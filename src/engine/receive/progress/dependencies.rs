@@ -25,6 +25,13 @@ use crate::engine::shared::OnceFlags;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
 
+/// What has become of a message that a worker had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Handled,
+    GivenUp,
+}
+
 /// See the module's documentation. Written for each message: so those of two receivers share no cache line.
 #[derive(Default)]
 #[repr(align(128))]
@@ -57,6 +64,10 @@ pub(crate) struct Dependencies {
     blocked: bool,
     /// The entries of a blocked receiver in the waiter lists of the others, and of the clock.
     waits: Option<(ProgressWaiters, WaiterId)>,
+    /// The receiver declares its progress as a stage does, but its end frees the receivers behind it.
+    pub(super) never_ends_early: bool,
+    /// See [`outcome`](super::outcome).
+    pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
 }
 
 impl Dependencies {
@@ -158,6 +169,15 @@ impl Dependencies {
     pub(crate) fn declare_stage(&mut self, last_seq: Seq) {
         self.declared.get_or_insert_with(|| last_seq.get());
         self.limit_at_once = 0;
+    }
+
+    /// The receiver declares what it has handled from now on, if it publishes a progress. Returns whether it does.
+    pub(super) fn await_outcomes(&mut self, last_seq: Seq) -> bool {
+        if self.progress.is_some() && !self.is_stage() {
+            self.never_ends_early = true;
+            self.declare_stage(last_seq);
+        }
+        self.is_stage()
     }
 
     /// The stage has handled everything up to `seq`, of what it has returned.

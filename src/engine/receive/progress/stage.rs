@@ -57,7 +57,12 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// The receiver is dropped. If it is a stage, and has not handled everything, those behind it stay there.
     pub(crate) fn end_stage(&mut self) {
-        if !self.events.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_stage()) {
+        if !self
+            .events
+            .dependencies
+            .as_ref()
+            .is_some_and(|it| it.is_stage() && !it.never_ends_early)
+        {
             return;
         }
         // First the flag and the clock, then the look.

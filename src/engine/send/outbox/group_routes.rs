@@ -286,6 +286,9 @@ impl Outbox {
         group: GroupTarget<T>,
     ) -> Result<Target<T>, Reason> {
         let routes = self.routes(group)?;
+        if routes.group.state.is_closed() {
+            return Err(Reason::Closed);
+        }
         if let Some(target) = routes.to_all {
             return Ok(target);
         }

@@ -1,0 +1,37 @@
+//! Receivers whose messages several workers finish, in any order.
+//!
+//! Progress is one number, so it stays before the oldest message that a worker still has. What that number cannot say
+//! goes to the receiver's observer: a message that was finished ahead of it, or that was given up.
+
+use super::dependencies::Outcome;
+use crate::engine::clock::Seq;
+use crate::engine::receive::Receiver;
+
+impl<T: Send + 'static> Receiver<T> {
+    /// Sets the observer. It runs on the worker's thread, before the progress passes the message.
+    #[cfg(feature = "net")]
+    pub(crate) fn observe_outcomes(
+        &mut self,
+        observer: impl Fn(Seq, Outcome) + Send + Sync + 'static,
+    ) {
+        self.events.dependencies.get_or_insert_default().observer = Some(Box::new(observer));
+    }
+
+    /// From now on only [`finish`](Self::finish) moves the progress. Returns false if the receiver publishes none.
+    pub(crate) fn await_outcomes(&mut self) -> bool {
+        let last_seq = self.events.last_seq();
+        self.events.dependencies.as_mut().is_some_and(|it| it.await_outcomes(last_seq))
+    }
+
+    /// A worker is through with the message `seq`. `oldest_open` is the first message that still has no outcome.
+    pub(crate) fn finish(&mut self, seq: Seq, outcome: Outcome, oldest_open: Option<Seq>) {
+        let is_ahead = oldest_open.is_some_and(|open| open < seq);
+        if (is_ahead || outcome == Outcome::GivenUp)
+            && let Some(dependencies) = &self.events.dependencies
+            && let Some(observer) = &dependencies.observer
+        {
+            observer(seq, outcome);
+        }
+        self.handled(oldest_open.map_or(Seq::MAX, |open| Seq::new(open.get() - 1)));
+    }
+}

@@ -1,0 +1,85 @@
+//! A group whose owner accounts for each broadcast: the group of a topic.
+//!
+//! In a plain group, the members of the moment at which a broadcast gets its sequence number receive it. That moment
+//! can be long after the send. In an owned group, the moment of the send counts:
+//!
+//! - A new member begins at the tail of each lane, not after the last message with a number.
+//! - A broadcast does not wait for an entry in a full inbox. It goes to the overflow queue, which its lane bounds. So a
+//!   pass before a member leaves gives that member everything that was sent to it.
+//! - Passes count the broadcasts that find no member.
+
+use super::group::Group;
+use super::members::Owner;
+use crate::engine::clock::Seq;
+use crate::engine::event::{Marker, Source, Ticket};
+use crate::engine::receive::{Address, Receiver};
+use crate::engine::shared::Origin;
+
+/// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
+/// belongs to an outbox that waits for another receiver, or to an engine that only its program drives.
+const PASSES_MAX: usize = 8;
+
+impl<T: Send + 'static> Group<T> {
+    /// Gives a new group its owner. [`leave`](Self::leave) and [`remove`](Self::remove) first ask `end_member`, with
+    /// the receiver's id and whether it is a removal. It returns whether the owner has ended the membership.
+    pub(crate) fn set_owner(&self, end_member: impl Fn(u64, bool) -> bool + Send + Sync + 'static) {
+        self.state.owner.get_or_init(|| Owner::new(Box::new(end_member)));
+    }
+
+    /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
+    pub(crate) fn assign_sent(&self) {
+        let lanes = self.state.lanes();
+        let tails: Vec<_> = lanes.iter().map(|lane| lane.state().published().0).collect();
+        for _ in 0..PASSES_MAX {
+            self.shared().pass_for_try(|| true);
+            if lanes.iter().zip(&tails).all(|(lane, &tail)| lane.state().assigned() >= tail) {
+                break;
+            }
+        }
+    }
+
+    /// Creates a member. Also returns a sequence number: the member gets the later broadcasts, and no earlier one.
+    pub(crate) fn admit(&self, name: String, id: u64) -> (Receiver<T>, Seq) {
+        self.assign_sent();
+        let before = Seq::new(self.shared().clock().now());
+        let receiver = self.subscribe_as(name, id);
+        self.shared().pass_for_try(|| true);
+        let joined_at = receiver.joined_at().unwrap_or(before);
+        (receiver, joined_at)
+    }
+
+    /// Ends a membership. The receiver still gets what was sent before the call.
+    pub(crate) fn dismiss(&self, member: &Address<T>) {
+        self.assign_sent();
+        self.state.end_membership(&member.endpoint, false);
+        self.shared().pass_for_try(|| true);
+    }
+
+    /// Ends a membership as [`remove`](Self::remove) does, without asking the owner.
+    pub(crate) fn expel(&self, member: &Address<T>) {
+        self.assign_sent();
+        self.state.end_membership(&member.endpoint, true);
+    }
+
+    /// Refuses all further broadcasts. When the ticket is ready, those of broadcasters have their sequence numbers.
+    pub(crate) fn close(&self) -> Ticket {
+        // First the flag, then the list: a new broadcaster is in the list, or finds the flag.
+        self.state.owner.get().inspect(|owner| owner.close());
+        let mut lanes = self.state.lanes();
+        // An outbox may have other targets. It looks at the flag for each broadcast.
+        lanes.retain(|lane| lane.target_log().is_none());
+        let origins = lanes.iter().map(|lane| Origin::Lane(lane.state().clone()));
+        let sources: Vec<_> = origins.map(|it| Source::new(self.shared().clone(), it)).collect();
+        Marker::new(self.shared().clone()).fence(&sources).expect("the lanes are of this engine")
+    }
+
+    /// How many broadcasts have found no member, of those that have their sequence numbers.
+    pub(crate) fn unheard(&self) -> u64 {
+        self.state.owner.get().map_or(0, |owner| owner.tally.unheard())
+    }
+
+    /// The sequence number of the last broadcast, or 0.
+    pub(crate) fn last_broadcast(&self) -> Seq {
+        Seq::new(self.state.owner.get().map_or(0, |owner| owner.tally.last_seq()))
+    }
+}
