@@ -8,14 +8,18 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quinn::{Endpoint, EndpointConfig, IdleTimeout, TokioRuntime, TransportConfig, VarInt};
+use quinn::{
+    AsyncUdpSocket, Endpoint, EndpointConfig, IdleTimeout, TokioRuntime, TransportConfig, VarInt,
+};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::access::{
     CertificateFiles, Credentials, CredentialsError, Home, HomeError, Secret, default_folder,
 };
-use super::connect::socket::{bind, check_address, default_address, reachable_address, resolve};
+use super::connect::socket::{
+    Socket, bind, check_address, default_address, reachable_address, resolve,
+};
 use super::connect::{accept, dial_members, keep_joined};
 use super::core::{Core, Limits};
 use super::event::Feed;
@@ -48,7 +52,19 @@ pub struct Builder {
     membership: Config,
     limits: Limits,
     idle_timeout: Duration,
+    simulation: Option<Simulation>,
 }
+
+/// What a test supplies in place of the system's network and calendar.
+#[derive(Clone, Debug)]
+struct Simulation {
+    socket: Arc<dyn AsyncUdpSocket>,
+    life: u64,
+}
+
+// A `Builder` can cross `catch_unwind`, which the trait object would forbid.
+impl std::panic::UnwindSafe for Simulation {}
+impl std::panic::RefUnwindSafe for Simulation {}
 
 /// What shows that the node belongs to the cluster.
 #[derive(Clone, Debug)]
@@ -157,6 +173,7 @@ impl Builder {
             membership: Config::lan(),
             limits: Limits { subscriptions: 128, unhandled_bytes: 1 << 20 },
             idle_timeout: Duration::from_secs(15),
+            simulation: None,
         }
     }
 
@@ -271,6 +288,13 @@ impl Builder {
         self
     }
 
+    /// Runs the node on a socket of a simulated network, with `life` as the number of its run.
+    #[doc(hidden)] // for tests
+    pub fn simulated(mut self, socket: Arc<dyn AsyncUdpSocket>, life: u64) -> Self {
+        self.simulation = Some(Simulation { socket, life });
+        self
+    }
+
     /// Starts the node. Its messages get their numbers from `engine`.
     ///
     /// The call does not wait for other nodes.
@@ -288,7 +312,13 @@ impl Builder {
             check_address(address).map_err(invalid_address(address))?;
         }
         let listen = listen.unwrap_or_else(|| default_address(&join).to_owned());
-        let (socket, listens_at) = bind(&listen).map_err(invalid_address(&listen))?;
+        let bound = match &self.simulation {
+            Some(Simulation { socket, .. }) => {
+                socket.local_addr().map(|address| (Socket::Simulated(socket.clone()), address))
+            }
+            None => bind(&listen),
+        };
+        let (socket, listens_at) = bound.map_err(invalid_address(&listen))?;
         let (credentials, home) = find_credentials(identity, home, listens_at)?;
         let (mut server, mut client) = credentials.into_configs()?;
         let transport = Arc::new(transport(&self.limits, self.idle_timeout));
@@ -305,14 +335,19 @@ impl Builder {
         };
         let entered = runtime.enter();
         let config = EndpointConfig::default();
-        let endpoint = Endpoint::new(config, Some(server), socket, Arc::new(TokioRuntime));
+        let endpoint = socket.register().and_then(|socket| {
+            Endpoint::new_with_abstract_socket(config, Some(server), socket, Arc::new(TokioRuntime))
+        });
         drop(entered);
         let mut endpoint = endpoint.map_err(invalid_address(&listen))?;
         endpoint.set_default_client_config(client);
 
         let contact = Contact { name: name.into(), address };
         let membership = Config { cluster: cluster.clone(), ..self.membership };
-        let members = Membership::new(contact.clone(), membership, fastrand::u64(..));
+        let mut members = Membership::new(contact.clone(), membership, fastrand::u64(..));
+        if let Some(simulation) = &self.simulation {
+            members = members.with_life(simulation.life);
+        }
         let id = NodeId { name: contact.name, life: members.me().life() };
         let (wanted, wishes) = mpsc::unbounded_channel();
         let (events, peers) = (Arc::new(Feed::remembering(engine)), Arc::<Peers>::default());

@@ -17,6 +17,7 @@ use super::event::{Event, Feed};
 use super::identity::{Contact, NodeId};
 use super::peers::Peers;
 use super::reason::{Down, Ended};
+use super::waiting::now;
 use crate::cluster::{self, Cause, Membership, Notification, Runtime, Timer};
 
 /// How long members have to confirm that this node leaves.
@@ -79,6 +80,10 @@ impl Runtime<Contact> for Wishes {
 
     fn submit_after(&mut self, timer: Timer<Contact>, after: Duration) {
         self.timers.push((self.now() + after, timer));
+    }
+
+    fn now(&self) -> Instant {
+        now()
     }
 
     fn notify_more(&mut self, event: cluster::Event<'_, Contact>) {

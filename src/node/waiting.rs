@@ -7,9 +7,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
-/// The time.
+/// The time of the node's timers, which is virtual in a runtime whose clock is paused.
 pub(super) fn now() -> Instant {
-    Instant::now()
+    tokio::time::Instant::now().into_std()
 }
 
 /// A result that takes time: a thread [waits](Self::wait) for it, a task awaits it.
@@ -38,7 +38,8 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there, or the time is up.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Option<R> {
-        self.wait_until(now().checked_add(timeout))
+        // A thread parks in real time.
+        self.wait_until(Instant::now().checked_add(timeout))
     }
 
     fn wait_until(&mut self, deadline: Option<Instant>) -> Option<R> {
@@ -50,7 +51,7 @@ impl<R> Waiting<R> {
             }
             match deadline {
                 None => std::thread::park(),
-                Some(deadline) => match deadline.checked_duration_since(now()) {
+                Some(deadline) => match deadline.checked_duration_since(Instant::now()) {
                     None | Some(Duration::ZERO) => return None,
                     Some(rest) => std::thread::park_timeout(rest),
                 },

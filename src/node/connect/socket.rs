@@ -2,7 +2,9 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::sync::Arc;
 
+use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
 
 /// How much the system may keep for the node before the node reads or sends it.
@@ -23,14 +25,30 @@ pub(in crate::node) fn resolve(address: &str) -> io::Result<SocketAddr> {
     address.to_socket_addrs()?.next().ok_or_else(none)
 }
 
-pub(in crate::node) fn bind(address: &str) -> io::Result<(UdpSocket, SocketAddr)> {
+/// A socket that no runtime polls yet.
+pub(in crate::node) enum Socket {
+    System(UdpSocket),
+    Simulated(Arc<dyn AsyncUdpSocket>),
+}
+
+impl Socket {
+    /// Registers the socket with the current runtime.
+    pub(in crate::node) fn register(self) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        match self {
+            Self::System(socket) => TokioRuntime.wrap_udp_socket(socket),
+            Self::Simulated(socket) => Ok(socket),
+        }
+    }
+}
+
+pub(in crate::node) fn bind(address: &str) -> io::Result<(Socket, SocketAddr)> {
     let socket = UdpSocket::bind(resolve(address)?)?;
     // As much as the system allows. A burst that finds no room is lost, and slows the connection down.
     let options = SockRef::from(&socket);
     drop(options.set_recv_buffer_size(SOCKET_BUFFER));
     drop(options.set_send_buffer_size(SOCKET_BUFFER));
     let address = socket.local_addr()?;
-    Ok((socket, address))
+    Ok((Socket::System(socket), address))
 }
 
 /// The address at which other nodes reach a socket.
