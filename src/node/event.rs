@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -127,7 +126,7 @@ impl fmt::Display for Event {
 pub(super) struct Feed<T: Clone + Send + 'static> {
     engine: Engine,
     /// None after the end.
-    senders: Mutex<Option<Vec<Arc<SharedSender<T>>>>>,
+    senders: Mutex<Option<Vec<SharedSender<T>>>>,
     /// The first receiver, until a caller of `subscribe` takes it. It has what came before.
     first: Mutex<Option<Receiver<T>>>,
 }
@@ -136,14 +135,10 @@ pub(super) struct Feed<T: Clone + Send + 'static> {
 const FEED_CAPACITY: usize = 1 << 16;
 
 impl<T: Clone + Send + 'static> Feed<T> {
-    pub(super) fn new(engine: &Engine) -> Self {
-        let senders = Mutex::new(Some(Vec::new()));
-        Self { engine: engine.clone(), senders, first: Mutex::default() }
-    }
-
     /// The first receiver will have everything from now on, too.
     pub(super) fn remembering(engine: &Engine) -> Self {
-        let feed = Self::new(engine);
+        let senders = Mutex::new(Some(Vec::new()));
+        let feed = Self { engine: engine.clone(), senders, first: Mutex::default() };
         let first = feed.subscribe();
         *feed.first.lock() = Some(first);
         feed
@@ -157,7 +152,7 @@ impl<T: Clone + Send + 'static> Feed<T> {
         let (sender, receiver) = channel.expect("the capacity is valid");
         // After the end, the sender is dropped, and the receiver closes.
         if let Some(senders) = &mut *self.senders.lock() {
-            senders.push(Arc::new(sender.into_shared()));
+            senders.push(sender.into_shared());
         }
         receiver
     }
@@ -166,15 +161,6 @@ impl<T: Clone + Send + 'static> Feed<T> {
     pub(super) fn send(&self, value: &T) {
         if let Some(senders) = &mut *self.senders.lock() {
             senders.retain(|sender| sender.try_send(value.clone()).is_ok() || !sender.is_closed());
-        }
-    }
-
-    /// Sends to all receivers, and waits for those that are full.
-    pub(super) async fn send_async(&self, value: &T) {
-        let senders = self.senders.lock().clone();
-        for sender in senders.into_iter().flatten() {
-            // One that was dropped gets no more: `send` forgets it.
-            sender.send_async(value.clone()).await.ok();
         }
     }
 

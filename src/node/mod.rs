@@ -39,12 +39,14 @@ mod wire;
 pub use access::{Secret, SecretError};
 pub use builder::{Builder, StartError};
 pub use codec::Message;
+pub use connect::Unreached;
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};
 pub use stats::{NodeStats, PeerStats, SubscriberStats, TopicStats};
 pub use topic::{
-    ReachedError, Received, Subscriber, Topic, TopicError, TopicOptions, Undeliverable, Undelivered,
+    Gap, Publisher, ReachedError, Received, Subscriber, Topic, TopicError, TopicOptions,
+    Undeliverable, Undelivered,
 };
 pub use waiting::Waiting;
 
@@ -61,7 +63,7 @@ use builder::NodeThread;
 pub(crate) use core::Core;
 use core::GRACE;
 #[cfg(feature = "object")]
-pub(crate) use {peers::Peer, registry::Layer, wire::LAYER};
+pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::UNKNOWN_STREAM};
 
 /// A program that is connected to others: an engine, and topics that span it and the engines of the other nodes.
 ///
@@ -84,7 +86,7 @@ pub(crate) use {peers::Peer, registry::Layer, wire::LAYER};
 /// # The end
 ///
 /// [`leave`](Self::leave) ends a node in order. Dropping it ends it at once: what other nodes have not handled by then
-/// is undelivered there, and local subscribers close. The engine goes on in both cases. If the engine is closed first,
+/// is undelivered, and local subscribers close. The engine goes on in both cases. If the engine is closed first,
 /// the node's topics end as if it had left.
 pub struct Node {
     core: Arc<Core>,
@@ -187,28 +189,22 @@ impl Node {
         })
     }
 
-    /// Leaves the cluster in order, within a time. Returns false if some messages were not handled by then.
+    /// Leaves the cluster in order, within a time. Returns whether nothing was lost.
     ///
-    /// Subscribers on other nodes get what was sent on this one before the call. Subscribers of this node get what
-    /// other nodes have sent to them by now, and have this time to handle it. What is not handled in time is
-    /// undelivered. Then the topics end, and the subscribers of this node close.
+    /// 1. The subscribers of this node take nothing new from other nodes, and finish what was sent to them. Their work
+    ///    can still send.
+    /// 2. The topics refuse further messages, and the subscribers of this node close.
+    /// 3. The subscribers on other nodes handle what was sent on this one.
+    ///
+    /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
+    ///
+    /// The result is false if a message of this node was ever undelivered, a subscriber has not finished step 1, or the
+    /// last state of an object has not arrived. It is also false if a topic has lost its subscribers since the call,
+    /// and a broadcast has found none.
     pub fn leave(&self, within: Duration) -> Waiting<bool> {
         drop(self.entry.lock().take());
         *self.leaves_within.lock() = Some(within);
-        let core = self.core.clone();
-        let leaving = self.core.runtime.spawn(async move {
-            for topic in core.topics.all() {
-                topic.leave();
-            }
-            if let Some(layer) = core.topics.layer() {
-                layer.leave();
-            }
-            let is_settled = core.links_ended(within).await
-                && core.topics.layer().is_none_or(|layer| layer.has_delivered());
-            core.gossip.leave().await;
-            core.end().await;
-            is_settled
-        });
+        let leaving = self.core.runtime.spawn(core::leave(self.core.clone(), within));
         Waiting::new(async move { leaving.await.unwrap_or(false) })
     }
 }
@@ -216,10 +212,9 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         drop(self.entry.get_mut().take());
-        let core = self.core.clone();
         let leaves_within = *self.leaves_within.get_mut();
         if leaves_within.is_none() {
-            self.core.runtime.spawn(async move { core.end().await });
+            self.core.runtime.spawn(core::abort(self.core.clone()));
         }
         // A runtime of the program's own goes on.
         if let Some(thread) = self.thread.take() {

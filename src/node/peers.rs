@@ -19,21 +19,20 @@ use tokio::sync::watch;
 
 use super::identity::{Name, NodeId};
 use super::reason::Ended;
-use super::wire::{Close, Ready};
+use super::wire::{Abilities, Close, Ready};
 
 /// One run of another node.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     pub(crate) address: SocketAddr,
+    pub(super) abilities: Abilities,
     state: watch::Sender<State>,
     current: Mutex<Option<Established>>,
     /// The latest connection that the peer has dialled, and this node has used.
     seen: Mutex<Option<u64>>,
     /// How many subscriptions of the peer this node serves.
     subscriptions: AtomicUsize,
-    /// Its subscriptions that were removed here, the latest last.
-    removed: Mutex<VecDeque<u64>>,
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +49,8 @@ pub(super) struct Established {
     pub(super) is_own: bool,
     /// How many connections the dialler had opened before.
     pub(super) dial: u64,
+    /// What the other node has stated in the handshake.
+    pub(super) abilities: Abilities,
 }
 
 /// What to do with a new connection.
@@ -77,15 +78,15 @@ fn choose(
 }
 
 impl Peer {
-    fn new(id: NodeId, address: SocketAddr) -> Self {
+    fn new(id: NodeId, address: SocketAddr, abilities: Abilities) -> Self {
         Self {
             id,
             address,
+            abilities,
             state: watch::Sender::new(State::Away),
             current: Mutex::default(),
             seen: Mutex::default(),
             subscriptions: AtomicUsize::new(0),
-            removed: Mutex::default(),
         }
     }
 
@@ -176,15 +177,6 @@ impl Peer {
         self.subscriptions.fetch_sub(1, Relaxed);
         None
     }
-
-    /// Notes that a subscription of the peer was removed, so that it does not come back.
-    pub(super) fn note_removed(&self, subscription: u64) {
-        remember(&mut self.removed.lock(), subscription);
-    }
-
-    pub(super) fn is_removed(&self, subscription: u64) -> bool {
-        self.removed.lock().contains(&subscription)
-    }
 }
 
 /// The place of a peer's subscription. Free again when this is dropped.
@@ -211,7 +203,7 @@ pub(super) struct Peers {
 }
 
 /// Remembers the last 1,024 things that have ended: other nodes may still speak of them for a while.
-fn remember<T>(list: &mut VecDeque<T>, ended: T) {
+pub(super) fn remember<T>(list: &mut VecDeque<T>, ended: T) {
     if list.len() == 1024 {
         list.pop_front();
     }
@@ -240,6 +232,12 @@ impl Peers {
         self.table.lock().values().cloned().collect()
     }
 
+    /// Whether this run of a node has left, or a later one has replaced it.
+    pub(super) fn is_past(&self, node: &NodeId) -> bool {
+        let is_replaced = self.get(&node.name).is_some_and(|peer| peer.id.life > node.life);
+        is_replaced || self.departed.lock().contains(node)
+    }
+
     /// The number of the next connection that this node opens.
     pub(super) fn next_dial(&self) -> u64 {
         self.dials.fetch_add(1, Relaxed)
@@ -262,7 +260,7 @@ impl Peers {
         if self.departed.lock().contains(&id) {
             return None;
         }
-        let peer = enter(&mut table, id, address)?;
+        let peer = enter(&mut table, id, address, new.abilities)?;
         let seen = *peer.seen.lock();
         let is_used = peer.accepts(&new, None, *me < peer.id);
         is_used.then(|| peer.use_connection(new));
@@ -281,7 +279,7 @@ impl Peers {
         if self.departed.lock().contains(&id) {
             return None;
         }
-        let peer = enter(&mut table, id, address)?;
+        let peer = enter(&mut table, id, address, new.abilities)?;
         let is_used = peer.accepts(&new, ready.seen, *me < peer.id);
         is_used.then(|| peer.use_connection(new));
         is_used.then_some(peer)
@@ -333,6 +331,7 @@ fn enter(
     table: &mut HashMap<Name, Arc<Peer>>,
     id: NodeId,
     address: SocketAddr,
+    abilities: Abilities,
 ) -> Option<Arc<Peer>> {
     match table.get(&id.name) {
         Some(known) if known.id.life > id.life => return None,
@@ -340,7 +339,7 @@ fn enter(
         Some(earlier) => earlier.end(Ended::Down),
         None => {}
     }
-    let peer = Arc::new(Peer::new(id.clone(), address));
+    let peer = Arc::new(Peer::new(id.clone(), address, abilities));
     table.insert(id.name, peer.clone());
     Some(peer)
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use quinn::VarInt;
 use serde::{Deserialize, Serialize};
 
 /// Why a node does not accept another one, or a subscription.
@@ -46,7 +45,7 @@ pub enum Refusal {
         /// How many that is.
         max: usize,
     },
-    /// A message is not what the subscriber expects. Both ends should name a schema.
+    /// A message is not what the subscriber expects. Only the first such message of a node is an event.
     Undecodable {
         /// The topic.
         topic: String,
@@ -55,6 +54,15 @@ pub enum Refusal {
     },
     /// The two nodes share no objects, for this reason. Their topics go on.
     Objects(String),
+    /// The publisher and the subscriber of a topic have [codecs](super::Codec) that do not agree.
+    OtherCodec {
+        /// The topic.
+        topic: String,
+        /// The publisher's codec.
+        expected: String,
+        /// The subscriber's codec.
+        found: String,
+    },
 }
 
 impl fmt::Display for Refusal {
@@ -73,6 +81,10 @@ impl fmt::Display for Refusal {
             Self::OtherSchema { topic, expected, found } => write!(
                 f,
                 "the topic {topic:?} has the schema {expected:?}, the subscriber expects {found:?}"
+            ),
+            Self::OtherCodec { topic, expected, found } => write!(
+                f,
+                "the topic {topic:?} has the codec {expected:?}, the subscriber expects {found:?}"
             ),
             Self::TooManySubscriptions { max } => {
                 write!(f, "a node may have {max} subscriptions at another one")
@@ -105,7 +117,7 @@ pub enum Down {
 #[non_exhaustive]
 #[repr(u8)]
 pub enum Ended {
-    /// The subscriber has dropped its receiver.
+    /// The subscriber has dropped its receiver, or has [drained](super::Topic::drain).
     Dropped = 1,
     /// A publisher has [removed](super::Topic::remove) the subscriber.
     Removed,
@@ -115,15 +127,6 @@ pub enum Ended {
     Down,
     /// The subscriber cannot decode the messages.
     Undecodable,
-}
-
-impl Ended {
-    /// The reason that a stream was reset with.
-    pub(super) fn from_code(code: VarInt) -> Option<Self> {
-        [Self::Dropped, Self::Removed, Self::Left, Self::Down, Self::Undecodable]
-            .into_iter()
-            .find(|&reason| code == VarInt::from_u32(reason as u32))
-    }
 }
 
 impl fmt::Display for Ended {

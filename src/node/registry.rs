@@ -1,20 +1,28 @@
 //! The topics of a node, by name, whatever their types, and the layer above the node.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Poll, ready};
 
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::peers::{Peer, Place};
 use super::stats::TopicStats;
-use super::wire::Subscribe;
+use super::waiting::Waiting;
+use super::wire::{Subscribe, SubscriberTerms};
+use crate::sync::unique_id;
+use crate::{Progress, Seq, Ticket};
 
 /// A subscription of another node, as it has arrived.
 pub(super) struct Arrived {
     pub(super) peer: Arc<Peer>,
     pub(super) request: Subscribe,
+    pub(super) terms: Option<SubscriberTerms>,
     pub(super) send: SendStream,
     pub(super) recv: RecvStream,
     /// None if the peer has as many subscriptions as it may have.
@@ -32,8 +40,18 @@ pub(super) trait AnyTopic: std::any::Any + Send + Sync {
     /// Whether this node has the subscription.
     fn has_subscription(&self, id: u64) -> bool;
 
-    /// Ends all links in order: each has what was sent before.
-    fn leave(&self);
+    /// The subscriptions take nothing new from other nodes. The result is whether they have handled the rest.
+    fn drain(&self) -> Waiting<bool>;
+
+    /// The progress of each subscriber of this node, and the number of the last event that it was given.
+    fn given(&self) -> Vec<(Progress, Seq)>;
+
+    /// Refuses further messages and links, and ends the subscriptions of this node. When the ticket is ready, the
+    /// links have all that was sent.
+    fn close(&self) -> Ticket;
+
+    /// Ends the links to subscribers on other nodes: at once, or when these have handled everything.
+    fn end_links(&self, at_once: bool);
 
     /// The links have ended: closes the receivers of what is undelivered.
     fn end(&self);
@@ -61,11 +79,32 @@ pub(crate) trait Layer: std::any::Any + Send + Sync {
     fn end(&self);
 }
 
+/// How far a node has come with its end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    #[default]
+    Running,
+    /// It begins no subscription.
+    Draining,
+    /// It opens no topic.
+    Closed,
+}
+
+/// A subscription that waits for its topic.
+struct Parked {
+    arrived: Arrived,
+    /// Ends the task that watches the stream.
+    _taken: oneshot::Sender<()>,
+}
+
 #[derive(Default)]
 pub(super) struct Registry {
+    /// By topic, in the order of arrival. The lock is held while a topic is opened, and comes before the others.
+    parked: Mutex<BTreeMap<(String, u64), Parked>>,
     topics: Mutex<BTreeMap<String, Arc<dyn AnyTopic>>>,
-    /// How many topics there were so far.
-    added: watch::Sender<usize>,
+    stage: Mutex<Stage>,
+    /// Something that this node had accepted was not delivered.
+    has_lost: AtomicBool,
     pub(super) layer: watch::Sender<Option<Arc<dyn Layer>>>,
 }
 
@@ -86,36 +125,89 @@ impl Registry {
         }
     }
 
-    /// Returns the topic of this name. If there is none, `make` makes it.
+    pub(super) fn stage(&self) -> Stage {
+        *self.stage.lock()
+    }
+
+    /// Goes on to a later stage. Returns the topics that were opened before.
+    pub(super) fn enter(&self, next: Stage) -> Vec<Arc<dyn AnyTopic>> {
+        let _no_opening = self.parked.lock();
+        let mut stage = self.stage.lock();
+        *stage = next.max(*stage);
+        self.all()
+    }
+
+    pub(super) fn note_loss(&self) {
+        // Relaxed, here and below: the reader has waited for the end of the links.
+        self.has_lost.store(true, Relaxed);
+    }
+
+    pub(super) fn has_lost(&self) -> bool {
+        self.has_lost.load(Relaxed)
+    }
+
+    /// Returns the topic of this name, unless the node has left. If there is none, `make` makes it, and it gets the
+    /// subscriptions that wait for it before any caller can send.
     pub(super) fn get_or_add(
         &self,
         name: &str,
         make: impl FnOnce() -> Arc<dyn AnyTopic>,
-    ) -> Arc<dyn AnyTopic> {
-        let mut topics = self.topics.lock();
-        if let Some(topic) = topics.get(name) {
-            return topic.clone();
+    ) -> Option<Arc<dyn AnyTopic>> {
+        let mut parked = self.parked.lock();
+        if self.stage() == Stage::Closed {
+            return None;
+        }
+        if let Some(topic) = self.get(name) {
+            return Some(topic);
         }
         let topic = make();
-        topics.insert(name.to_owned(), topic.clone());
-        self.added.send_modify(|added| *added += 1);
-        topic
+        let of_topic = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
+        for (_, Parked { arrived, .. }) in parked.extract_if(of_topic, |_, _| true) {
+            topic.clone().serve(arrived);
+        }
+        self.topics.lock().insert(name.to_owned(), topic.clone());
+        Some(topic)
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<dyn AnyTopic>> {
         self.topics.lock().get(name).cloned()
     }
 
-    /// Waits until there is a topic of this name.
-    pub(super) async fn find(&self, name: &str) -> Arc<dyn AnyTopic> {
-        let mut added = self.added.subscribe();
-        loop {
-            if let Some(topic) = self.get(name) {
-                return topic;
+    /// Writes `answer` to a subscriber, and keeps its subscription until the topic is opened, or the subscriber goes.
+    pub(super) async fn park(&self, arrived: Arrived, mut answer: &[u8]) {
+        let key = (arrived.request.topic.clone(), unique_id());
+        let (_taken, taken) = oneshot::channel();
+        let mut entry = Some(Parked { arrived, _taken });
+        // Under the lock: a topic that is opened after the subscriber has the answer finds the subscription.
+        let parking = poll_fn(|cx| {
+            let mut parked = self.parked.lock();
+            while let (Some(Parked { arrived, .. }), [_, ..]) = (&mut entry, answer) {
+                match ready!(Pin::new(&mut arrived.send).poll_write(cx, answer)) {
+                    Ok(len) => answer = &answer[len..],
+                    Err(_) => entry = None,
+                }
             }
-            if added.changed().await.is_err() {
-                std::future::pending::<()>().await;
+            match (entry.take(), self.get(&key.0)) {
+                (Some(entry), Some(topic)) => topic.serve(entry.arrived),
+                (entry, _) => parked.extend(entry.map(|entry| (key.clone(), entry))),
             }
+            Poll::Ready(())
+        });
+        parking.await;
+
+        // Whatever the stream brings now is the end of the subscription, or of the connection.
+        let withdrawn = poll_fn(|cx| {
+            let mut parked = self.parked.lock();
+            if let Some(Parked { arrived, .. }) = parked.get_mut(&key) {
+                ready!(arrived.recv.poll_read(cx, &mut [0])).ok();
+                parked.remove(&key);
+            }
+            Poll::Ready(())
+        });
+        tokio::select! {
+            biased;
+            _ = taken => {}
+            () = withdrawn => {}
         }
     }
 
@@ -125,6 +217,7 @@ impl Registry {
 
     /// Forgets all topics, so that they can end.
     pub(super) fn clear(&self) {
+        self.parked.lock().clear();
         self.topics.lock().clear();
     }
 }

@@ -29,7 +29,7 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there. In a task, await it instead.
     pub fn wait(mut self) -> R {
-        self.wait_until(None).expect("it waits without a limit")
+        self.wait_timeout(Duration::MAX).expect("it waits without a limit")
     }
 
     /// Waits for the result, but no longer than `timeout`. Returns none if time is up.
@@ -38,24 +38,29 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there, or the time is up.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Option<R> {
-        // A thread parks in real time.
-        self.wait_until(Instant::now().checked_add(timeout))
+        block_on(self.0.as_mut(), timeout)
     }
+}
 
-    fn wait_until(&mut self, deadline: Option<Instant>) -> Option<R> {
-        let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-        let mut cx = Context::from_waker(&waker);
-        loop {
-            if let Poll::Ready(result) = self.0.as_mut().poll(&mut cx) {
-                return Some(result);
-            }
-            match deadline {
-                None => std::thread::park(),
-                Some(deadline) => match deadline.checked_duration_since(Instant::now()) {
-                    None | Some(Duration::ZERO) => return None,
-                    Some(rest) => std::thread::park_timeout(rest),
-                },
-            }
+/// Blocks the thread until a future is ready. None if the time is up.
+pub(super) fn block_on<F: Future + ?Sized>(
+    mut future: Pin<&mut F>,
+    timeout: Duration,
+) -> Option<F::Output> {
+    // A thread parks in real time.
+    let deadline = Instant::now().checked_add(timeout);
+    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let mut cx = Context::from_waker(&waker);
+    loop {
+        if let Poll::Ready(result) = future.as_mut().poll(&mut cx) {
+            return Some(result);
+        }
+        match deadline {
+            None => std::thread::park(),
+            Some(deadline) => match deadline.checked_duration_since(Instant::now()) {
+                None | Some(Duration::ZERO) => return None,
+                Some(rest) => std::thread::park_timeout(rest),
+            },
         }
     }
 }

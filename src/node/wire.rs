@@ -11,17 +11,18 @@
 //!   datagram                        one message of the membership
 //! ```
 //!
-//! A frame is its length, in two bytes, the lower one first, and a value in the format of postcard. New fields and
-//! variants come last.
+//! `docs/wire.md` has the bytes. A value on the wire never changes: an extension follows it in the same frame, and a
+//! new variant comes last.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quinn::{Connection, ReadExactError, RecvStream, SendStream, VarInt, WriteError};
+use quinn::{Connection, ReadError, ReadExactError, RecvStream, SendStream, VarInt, WriteError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::codec::Offer;
 use super::identity::{NodeId, is_name};
 use super::reason::{Ended, Refusal};
 use crate::Seq;
@@ -32,6 +33,23 @@ pub(super) const PING: u8 = 2;
 pub(super) const STATUS: u8 = 3;
 pub(super) const QUESTION: u8 = 4;
 pub(crate) const LAYER: u8 = 5;
+
+/// The code with which a node refuses a stream of an unknown kind.
+pub(crate) const UNKNOWN_STREAM: VarInt = VarInt::from_u32(255);
+
+/// What a node can do beyond the first release, a bit each. It extends [`Hello`] and [`Welcome::Accepted`].
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Abilities(u64);
+
+impl Abilities {
+    const ACCOUNTS: u64 = 1;
+    pub(super) const OWN: Self = Self(Self::ACCOUNTS);
+
+    /// Whether the node knows terms, [`Subscribed::Waiting`], sized records and requests, and counted ends of links.
+    pub(super) fn has_accounts(self) -> bool {
+        self.0 & Self::ACCOUNTS != 0
+    }
+}
 
 /// Why a node closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +121,63 @@ pub(super) enum Subscribed {
     Refused(Refusal),
     /// The publisher has ended the link, for this reason.
     Ended(Ended),
+    /// The node has no such topic yet, and keeps the subscription. Another answer follows.
+    Waiting,
+}
+
+/// Extends [`Subscribe`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SubscriberTerms {
+    pub(super) message_max: u64,
+    pub(super) offer: Offer,
+}
+
+/// Extends [`Subscribed::Accepted`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct PublisherTerms {
+    /// Before this link, the node had no message above this number that could concern the subscriber.
+    pub(super) sent_before: Seq,
+    pub(super) offer: Offer,
+}
+
+/// How a publisher has ended a link: the code with which it resets the stream.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LinkEnd {
+    pub(super) reason: Ended,
+    /// How many messages there were for the link, sent or not.
+    pub(super) messages: Option<u64>,
+}
+
+impl LinkEnd {
+    pub(super) fn uncounted(reason: Ended) -> Self {
+        Self { reason, messages: None }
+    }
+
+    pub(super) fn code(self, subscriber: Abilities) -> VarInt {
+        let count = self.messages.filter(|_| subscriber.has_accounts()).map_or(0, |it| it + 1);
+        let reason = self.reason as u8;
+        VarInt::from_u64(count << 8 | u64::from(reason)).unwrap_or_else(|_| reason.into())
+    }
+
+    pub(super) fn from_code(code: VarInt) -> Option<Self> {
+        let code = code.into_inner();
+        let known = [Ended::Dropped, Ended::Removed, Ended::Left, Ended::Down, Ended::Undecodable];
+        let reason = known.into_iter().find(|&reason| reason as u8 == code as u8);
+        // A reason of a later version ends the link, too.
+        let reason = reason.or_else(|| (code != 0).then_some(Ended::Down))?;
+        Some(Self { reason, messages: (code >> 8).checked_sub(1) })
+    }
+}
+
+/// Passes over the rest of a stream. Returns the end of the link, if the stream ends with one.
+pub(super) async fn skip_to_end(stream: &mut RecvStream) -> Option<LinkEnd> {
+    loop {
+        match stream.read_chunk(usize::MAX, true).await {
+            Ok(Some(_)) => {}
+            Err(ReadError::Reset(code)) => return LinkEnd::from_code(code),
+            Ok(None) | Err(_) => return None,
+        }
+    }
 }
 
 /// Asks whether the other node still has a subscription.
@@ -139,6 +214,8 @@ const FRAME_MAX: usize = 4096;
 pub(super) enum FrameError {
     /// The connection, or the stream, has ended.
     Broken,
+    /// The other node has reset the stream, with this code.
+    Reset(VarInt),
     /// What has arrived is no such frame.
     Malformed,
 }
@@ -150,8 +227,11 @@ impl From<WriteError> for FrameError {
 }
 
 impl From<ReadExactError> for FrameError {
-    fn from(_: ReadExactError) -> Self {
-        Self::Broken
+    fn from(error: ReadExactError) -> Self {
+        match error {
+            ReadExactError::ReadError(ReadError::Reset(code)) => Self::Reset(code),
+            _ => Self::Broken,
+        }
     }
 }
 
@@ -175,6 +255,13 @@ pub(super) fn encode_frame(value: &impl Serialize) -> Option<Vec<u8>> {
 pub(super) async fn read_frame<T: DeserializeOwned>(
     stream: &mut RecvStream,
 ) -> Result<T, FrameError> {
+    Ok(read_extended::<T, ()>(stream).await?.0)
+}
+
+/// Reads a value, and the extension behind it if the frame has one.
+pub(super) async fn read_extended<T: DeserializeOwned, E: DeserializeOwned>(
+    stream: &mut RecvStream,
+) -> Result<(T, Option<E>), FrameError> {
     let mut len = [0; 2];
     stream.read_exact(&mut len).await?;
     let len = usize::from(u16::from_le_bytes(len));
@@ -183,8 +270,10 @@ pub(super) async fn read_frame<T: DeserializeOwned>(
     }
     let mut frame = vec![0; len];
     stream.read_exact(&mut frame).await?;
-    // What a later version has added is passed over.
-    postcard::take_from_bytes(&frame).map(|(value, _)| value).map_err(|_| FrameError::Malformed)
+    let (value, rest) = postcard::take_from_bytes(&frame).map_err(|_| FrameError::Malformed)?;
+    // What a later version has added behind the extension is passed over.
+    let extension = (!rest.is_empty()).then(|| postcard::from_bytes(rest));
+    Ok((value, extension.transpose().map_err(|_| FrameError::Malformed)?))
 }
 
 impl Hello {

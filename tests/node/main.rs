@@ -1,6 +1,8 @@
 //! Nodes: programs that send each other numbered messages.
 
+mod account;
 mod basics;
+mod ends;
 mod faults;
 mod link;
 mod promises;

@@ -88,7 +88,7 @@ fn schemas_are_compared() {
 
 /// Without schemas, the first message tells.
 #[test]
-fn a_message_of_another_type_ends_the_subscription_at_both_ends() {
+fn a_message_of_another_type_is_refused_at_both_ends() {
     let nodes = Nodes::new();
     let here = nodes.start("here", &[]);
     let there = nodes.start("there", &[here.address()]);

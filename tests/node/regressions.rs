@@ -84,11 +84,11 @@ fn a_subscriber_that_pauses_keeps_its_subscription_over_a_new_connection() {
 }
 
 #[test]
-fn a_link_that_has_begun_anew_has_the_right_numbers() {
+fn a_message_behind_a_gap_has_the_right_number() {
     let nodes = Nodes::new();
     let there = nodes.start("there", &[]);
     let here = nodes.start("here", &[there.address()]);
-    // The two nodes have different limits, so the first message ends the link.
+    // The two nodes have different limits, so the first message is missing.
     let remote = there.topic_options().message_max(100).open::<String>("messages").unwrap();
     let mut receiver = remote.subscribe_with_origin().unwrap();
     let mut events = here.events();
@@ -97,7 +97,6 @@ fn a_link_that_has_begun_anew_has_the_right_numbers() {
     wait_for(&mut events, is_subscribed);
     let mut sender = topic.broadcaster();
     let lost = sender.send_stamped("x".repeat(200)).unwrap();
-    wait_for(&mut events, is_subscribed);
     let seq = sender.send_stamped("short".to_owned()).unwrap();
     let received = receiver.recv_timeout(SOON).unwrap().1;
     let reached = remote.reached(&receiver, here.id(), lost).wait_timeout(SOON);
@@ -127,21 +126,9 @@ fn a_subscriber_that_was_held_for_down_knows_that_it_has_missed_messages() {
     wait_for(&mut events, |event| matches!(event, Event::Subscribed { .. }));
     sender.send(2).unwrap();
     assert_eq!(receiver.recv_timeout(SOON).unwrap().1, 2);
+    assert_eq!(receiver.missed(), 1);
     let reached = remote.reached(&receiver, here.id(), lost).wait_timeout(SOON);
     assert_eq!(reached, Some(Err(ReachedError::Interrupted)));
-}
-
-/// Values of JSON can be serialized by postcard, and not deserialized.
-#[test]
-fn a_message_that_nobody_can_decode_is_counted() {
-    let nodes = Nodes::new();
-    let there = nodes.start("there", &[]);
-    let here = nodes.start("here", &[there.address()]);
-    let (topic, _receiver) = connect::<serde_json::Value>(&here, &there);
-    let mut events = here.events();
-    topic.broadcaster().send(serde_json::json!({ "price": 7 })).unwrap();
-    wait_for(&mut events, |event| matches!(event, Event::Unsubscribed { .. }));
-    assert_eq!(here.stats().topics[0].undelivered, 1);
 }
 
 #[test]

@@ -218,13 +218,56 @@ fn a_peer_that_gives_a_stream_no_room_can_be_removed() {
 }
 
 #[test]
-fn a_malformed_request_closes_the_connection_with_a_code() {
+fn what_a_later_version_asks_for_is_refused_alone() {
     let credentials = Credentials::new();
     let here = credentials.builder("here").start(&Engine::new()).unwrap();
-    let _topic = here.topic::<u32>("messages").unwrap();
+    let topic = here.topic::<u32>("messages").unwrap();
     let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
-    let (mut send, _recv) = stranger.subscribe("messages", 1);
-    stranger.assert_rejected(&mut send, &[99]);
+    let (mut send, mut recv) = stranger.subscribe("messages", 1);
+    let is_reset = async |stream: &mut RecvStream, code: u32| {
+        stream.received_reset().await == Ok(Some(code.into()))
+    };
+    let asking = async {
+        read_frame(&mut recv).await;
+        let (mut unknown, mut answer) = stranger.connection.open_bi().await.unwrap();
+        unknown.write_all(&[99]).await.unwrap();
+        assert!(is_reset(&mut answer, 255).await);
+
+        let (mut refusal, mut message) = ([0; 4], [0; 3]);
+        send.write_all(&[99, 2, 0, 0]).await.unwrap();
+        recv.read_exact(&mut refusal).await.unwrap();
+        assert_eq!(refusal, [0, 18, 1, 99]);
+        topic.broadcaster().send(7).unwrap();
+        recv.read_exact(&mut message).await.unwrap();
+        assert_eq!(message[1..], [1, 7]); // plain postcard: the stranger has stated no abilities
+
+        // A request without a length cannot be passed over, so its link ends.
+        send.write_all(&[9]).await.unwrap();
+        assert!(is_reset(&mut recv, 4).await);
+    };
+    stranger.runtime.block_on(async { tokio::time::timeout(SOON, asking).await }).unwrap();
+    assert_eq!((stranger.connection.close_reason(), topic.stats().undelivered), (None, 1));
+}
+
+#[test]
+fn a_record_of_a_later_version_is_passed_over() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let mut receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
+    let bytes = [frame(&(0_u8, 0_u64)), vec![0, 99, 2, 5, 5], vec![1, 1, 7]].concat();
+    stranger.runtime.block_on(send.write_all(&bytes)).unwrap();
+    assert_eq!(receiver.recv_timeout(SOON).unwrap().1, 7);
+}
+
+#[test]
+fn a_malformed_frame_closes_the_connection_with_a_code() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.open_bi()).unwrap();
+    stranger.assert_rejected(&mut send, &[1, 255, 255]);
 }
 
 #[test]

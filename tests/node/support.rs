@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use mainspring::cluster::Config;
-use mainspring::node::{Builder, Event, Message, Node, Secret, Topic};
+use mainspring::node::{Builder, Event, Message, Node, Secret, Topic, Undelivered, Waiting};
 use mainspring::{Engine, Receiver};
 
 /// Nothing here takes longer, unless it never ends.
@@ -55,6 +55,31 @@ pub(crate) fn connect<T: Message>(from: &Node, to: &Node) -> (Topic<T>, Receiver
     let topic = from.topic("messages").unwrap();
     assert!(topic.wait_for_subscribers(1).wait_timeout(LONG).is_some(), "no subscriber");
     (topic, receiver)
+}
+
+/// The nodes "here" and "there". A busy machine does not make them declare each other dead.
+pub(crate) fn pair() -> (Node, Node) {
+    let nodes = Nodes::new();
+    let start = |builder: Builder| builder.membership(Config::lan()).start(&Engine::new()).unwrap();
+    let there = start(nodes.builder("there", &[]));
+    (start(nodes.builder("here", &[there.address()])), there)
+}
+
+#[track_caller]
+pub(crate) fn done<R>(mut waiting: Waiting<R>) -> R {
+    waiting.wait_timeout(LONG).expect("the wait ends")
+}
+
+/// The messages that are reported by now.
+pub(crate) fn messages_of<T: Message>(undelivered: &mut Receiver<Undelivered<T>>) -> Vec<T> {
+    std::iter::from_fn(|| undelivered.try_recv().ok()).map(|(_, it)| it.message).collect()
+}
+
+#[track_caller]
+pub(crate) fn read_to_end<T: Message>(receiver: &mut Receiver<T>) -> Vec<T> {
+    let read = std::iter::from_fn(|| receiver.recv_timeout(LONG).ok()).map(|it| it.1).collect();
+    assert!(receiver.is_closed());
+    read
 }
 
 /// Waits for an event. The others before it are passed over.

@@ -3,10 +3,14 @@
 //! A node dials the addresses that it was given, for ever, and each member of the cluster to which it has no
 //! connection. It dials again when a connection breaks. [`peers`](super::peers) has the rule for two nodes that dial
 //! each other at once. `socket` finds the addresses of the node, and `serve` answers what comes over a connection.
+//! `census` waits until all nodes are reached.
 
+mod census;
 mod serve;
 pub(super) mod socket;
 
+pub use census::Unreached;
+pub(super) use census::wait_for_all;
 pub(super) use serve::ask_for_stats;
 
 use std::net::SocketAddr;
@@ -23,7 +27,9 @@ use crate::node::identity::{Contact, NodeId};
 use crate::node::peers::{Established, Peer};
 use crate::node::reason::{Ended, Refusal};
 use crate::node::waiting::now;
-use crate::node::wire::{Close, FrameError, Hello, Ready, Welcome, read_frame, write_frame};
+use crate::node::wire::{
+    Abilities, Close, FrameError, Hello, Ready, Welcome, read_extended, read_frame, write_frame,
+};
 use serve::{ping, serve};
 
 /// How long a node has to answer, and to say who it is.
@@ -56,7 +62,9 @@ impl From<ConnectionError> for DialError {
 impl From<FrameError> for DialError {
     fn from(error: FrameError) -> Self {
         match error {
-            FrameError::Broken => Self::NoAnswer("the connection has broken".to_owned()),
+            FrameError::Broken | FrameError::Reset(_) => {
+                Self::NoAnswer("the connection has broken".to_owned())
+            }
             FrameError::Malformed => Self::Refused(Refusal::OtherProtocol),
         }
     }
@@ -119,7 +127,7 @@ pub(super) async fn keep_joined(
                 pause = PAUSE_MAX;
             }
             Err(DialError::NoAnswer(reason)) => {
-                if told.is_none() && silent_since.elapsed() >= GREETING {
+                if told.is_none() && now() - silent_since >= GREETING {
                     told = Some(reason.clone());
                     core.events.send(&Event::Unreachable { address: address.clone(), reason });
                 }
@@ -207,13 +215,15 @@ async fn dial(core: &Arc<Core>, address: SocketAddr) -> Result<NodeId, DialError
 async fn greet(core: &Arc<Core>, connection: &Connection, dial: u64) -> Result<NodeId, DialError> {
     let (mut send, mut recv) = connection.open_bi().await?;
     let (id, cluster, address) = (core.id.clone(), core.cluster.clone(), core.address);
-    write_frame(&mut send, &Hello { cluster, id, address, dial }).await?;
-    let (id, address) = match read_frame(&mut recv).await? {
+    write_frame(&mut send, &(Hello { cluster, id, address, dial }, Abilities::OWN)).await?;
+    let (welcome, abilities) = read_extended(&mut recv).await?;
+    let abilities = abilities.unwrap_or_default();
+    let (id, address) = match welcome {
         Welcome::Accepted { id, .. } if id == core.id => return Err(DialError::Itself),
         Welcome::Accepted { id, address } => (id, address),
         Welcome::Refused(reason) => return Err(DialError::Refused(reason)),
     };
-    let new = Established { connection: connection.clone(), is_own: true, dial };
+    let new = Established { connection: connection.clone(), is_own: true, dial, abilities };
     let Some((peer, ready)) = core.peers.add_dialled(&core.id, (id.clone(), address), new) else {
         return Err(DialError::Connected(id));
     };
@@ -280,7 +290,7 @@ enum GreetingError {
 impl From<FrameError> for GreetingError {
     fn from(error: FrameError) -> Self {
         match error {
-            FrameError::Broken => Self::Broken,
+            FrameError::Broken | FrameError::Reset(_) => Self::Broken,
             FrameError::Malformed => Self::Malformed,
         }
     }
@@ -288,7 +298,8 @@ impl From<FrameError> for GreetingError {
 
 async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), GreetingError> {
     let (mut send, mut recv) = connection.accept_bi().await.map_err(|_| GreetingError::Broken)?;
-    let hello: Hello = read_frame(&mut recv).await?;
+    let (hello, abilities): (Hello, _) = read_extended(&mut recv).await?;
+    let abilities = abilities.unwrap_or_default();
     if !hello.is_valid() {
         return Err(GreetingError::Malformed);
     }
@@ -299,9 +310,10 @@ async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), Gre
         return Err(GreetingError::Refused(reason));
     }
     let welcome = Welcome::Accepted { id: core.id.clone(), address: core.address };
-    write_frame(&mut send, &welcome).await?;
+    write_frame(&mut send, &(welcome, Abilities::OWN)).await?;
     let ready: Ready = read_frame(&mut recv).await?;
-    let new = Established { connection: connection.clone(), is_own: false, dial: hello.dial };
+    let new =
+        Established { connection: connection.clone(), is_own: false, dial: hello.dial, abilities };
     match core.peers.add_accepted(&core.id, (hello.id, hello.address), new, &ready) {
         Some(peer) => begin(core, peer, connection.clone()),
         None => connection.close(Close::Replaced.into(), b"there is another connection"),

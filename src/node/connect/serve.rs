@@ -13,7 +13,7 @@ use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
     Close, FrameError, LAYER, PING, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
-    read_frame,
+    UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
 };
 
 /// How long a node has to answer a ping.
@@ -74,10 +74,7 @@ async fn answer(
     }
     match kind {
         [PING] => send.write_all(&kind).await?,
-        [STATUS] => {
-            let stats = postcard::to_stdvec(&core.stats()).map_err(|_| FrameError::Malformed)?;
-            send.write_all(&stats).await?;
-        }
+        [STATUS] => send.write_all(&core.stats().into_wire()).await?,
         [SUBSCRIBE] => return subscribe(core, peer, send, recv).await,
         [LAYER] => {
             // The stream waits for the layer, as a subscription waits for its topic.
@@ -94,7 +91,12 @@ async fn answer(
             let is_there = topic.is_some_and(|topic| topic.has_subscription(subscription));
             send.write_all(&[is_there.into()]).await?;
         }
-        _ => return Err(FrameError::Malformed),
+        _ => {
+            // A kind of a later version.
+            recv.stop(UNKNOWN_STREAM).ok();
+            send.reset(UNKNOWN_STREAM).ok();
+            return Ok(());
+        }
     }
     send.finish().ok();
     Ok(())
@@ -106,24 +108,23 @@ async fn subscribe(
     send: SendStream,
     mut recv: RecvStream,
 ) -> Result<(), FrameError> {
-    let Ok(request) = timeout(REQUEST_TIMEOUT, read_frame::<Subscribe>(&mut recv)).await else {
+    let Ok(request) = timeout(REQUEST_TIMEOUT, read_extended::<Subscribe, _>(&mut recv)).await
+    else {
         return Err(FrameError::Broken);
     };
-    let request = request?;
+    let (request, terms) = request?;
     let place = peer.take_place(core.limits.subscriptions);
-    let mut byte = [0];
-    let topic = tokio::select! {
-        biased;
-        topic = core.topics.find(&request.topic) => topic,
+    let arrived = Arrived { peer: peer.clone(), request, terms, send, recv, place };
+    if let Some(topic) = core.topics.get(&arrived.request.topic) {
+        topic.serve(arrived);
+    } else if arrived.place.is_none() {
         // It would wait for the topic in a place that it has not. It asks again.
-        () = std::future::ready(()), if place.is_none() => {
-            let reason = Refusal::TooManySubscriptions { max: core.limits.subscriptions };
-            core.refuse(peer, send, Subscribed::Refused(reason));
-            return Ok(());
-        }
-        _ = recv.read(&mut byte) => return Ok(()), // the subscriber has ended, or the connection
-    };
-    topic.serve(Arrived { peer: peer.clone(), request, send, recv, place });
+        let reason = Refusal::TooManySubscriptions { max: core.limits.subscriptions };
+        core.refuse(peer, arrived.send, reason);
+    } else {
+        let answer = encode_frame(&Subscribed::Waiting).filter(|_| peer.abilities.has_accounts());
+        core.topics.park(arrived, &answer.unwrap_or_default()).await;
+    }
     Ok(())
 }
 
@@ -142,7 +143,7 @@ pub(in crate::node) async fn ask_for_stats(connection: Connection) -> Option<Nod
     let answered = async {
         let (mut send, mut recv) = connection.open_bi().await.ok()?;
         send.write_all(&[STATUS]).await.ok()?;
-        postcard::from_bytes(&recv.read_to_end(STATUS_MAX).await.ok()?).ok()
+        NodeStats::from_wire(&recv.read_to_end(STATUS_MAX).await.ok()?)
     };
     timeout(REQUEST_TIMEOUT, answered).await.ok().flatten()
 }

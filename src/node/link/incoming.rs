@@ -1,6 +1,9 @@
 //! The subscriber's half of a link.
 
-use super::{ACKNOWLEDGED, CLOCK, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint};
+use super::{
+    ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, REJECTED, SIZED, SKIPPED, STOP,
+    UNDECODABLE, WANTED, put_sized, put_varint, take_number, take_sized, take_varint,
+};
 use crate::Seq;
 
 /// The buffer is at least so large, and grows to the second size while the streams fill it.
@@ -27,6 +30,17 @@ pub enum Record<'a> {
     Message(Seq, &'a [u8]),
     /// Every message for this link up to this number came before.
     Clock(Seq),
+}
+
+/// What the publisher says between its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Note<'a> {
+    /// The message with this number could not be sent, for this cause. It counts as a message of the link.
+    Skipped(Seq, &'a [u8]),
+    /// The publisher has the acknowledgement of so many messages, and all rejections among them.
+    Confirmed(u64),
+    /// A kind that asks nothing of this version.
+    Other,
 }
 
 /// Why a stream cannot be read any further.
@@ -81,7 +95,7 @@ impl Incoming {
         }
     }
 
-    /// Returns the next record that has arrived as a whole.
+    /// Returns the next record that has arrived as a whole. None also if a [note](Self::next_note) comes next.
     #[inline]
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Unreadable> {
         if self.buffer[self.start..self.end].first() == Some(&0) {
@@ -95,17 +109,56 @@ impl Incoming {
             return Err(if is_possible { Unreadable::TooLong } else { Unreadable::Malformed });
         }
         let Some(message) = rest.split_off(..len as usize) else { return Ok(None) };
+        let (end, len) = (self.end - rest.len(), message.len());
+        let seq = self.count_message(step)?;
+        self.start = end;
+        Ok(Some(Record::Message(seq, &self.buffer[end - len..end])))
+    }
+
+    #[inline]
+    fn count_message(&mut self, step: u64) -> Result<Seq, Malformed> {
         self.last_seq = self.last_seq.checked_add(step).ok_or(Malformed)?;
         self.clock = self.clock.max(self.last_seq);
         self.received += 1;
+        Ok(Seq::new(self.last_seq))
+    }
+
+    /// Whether a message comes next, or the beginning of one.
+    pub fn has_message(&self) -> bool {
+        self.buffer[self.start..self.end].first().is_some_and(|&step| step != 0)
+    }
+
+    /// How many bytes have arrived that belong to no record or note that was returned.
+    pub fn unread_bytes(&self) -> usize {
+        self.end - self.start
+    }
+
+    /// Returns the note that comes next, if it has arrived as a whole.
+    pub fn next_note(&mut self) -> Result<Option<Note<'_>>, Malformed> {
+        let [0, kind @ SIZED..=u8::MAX, ref rest @ ..] = self.buffer[self.start..self.end] else {
+            return Ok(None);
+        };
+        let mut rest = rest;
+        let Some(mut body) = take_sized(&mut rest)? else { return Ok(None) };
         self.start = self.end - rest.len();
-        Ok(Some(Record::Message(Seq::new(self.last_seq), message)))
+        Ok(Some(match kind {
+            SKIPPED => {
+                let step = take_number(&mut body)?;
+                let cause = self.start - body.len()..self.start;
+                Note::Skipped(self.count_message(step)?, &self.buffer[cause])
+            }
+            CONFIRMED => Note::Confirmed(take_number(&mut body)?),
+            _ => Note::Other,
+        }))
     }
 
     #[cold]
     fn next_clock(&mut self) -> Result<Option<Record<'_>>, Unreadable> {
         let mut rest = &self.buffer[self.start + 1..self.end];
         let Some(&kind) = rest.split_off_first() else { return Ok(None) };
+        if kind >= SIZED {
+            return Ok(None);
+        }
         if kind != CLOCK {
             return Err(Unreadable::Malformed);
         }
@@ -151,6 +204,27 @@ impl Incoming {
     pub fn undecodable() -> Vec<u8> {
         vec![UNDECODABLE]
     }
+
+    /// The bytes that say that the message with this index is handled, ahead of earlier ones.
+    pub fn finished(index: u64) -> Vec<u8> {
+        sized_request(FINISHED, index, &[])
+    }
+
+    /// The bytes that say that the message with this index will not be handled.
+    pub fn rejected(index: u64, cause: &[u8]) -> Vec<u8> {
+        sized_request(REJECTED, index, cause)
+    }
+
+    /// The bytes that [stop](Self::stop) the link of a subscriber whose node stays.
+    pub fn drain() -> Vec<u8> {
+        vec![DRAIN, 0]
+    }
+}
+
+fn sized_request(kind: u8, number: u64, rest: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put_sized(&mut bytes, kind, number, rest);
+    bytes
 }
 
 fn request(kind: u8, number: u64) -> Vec<u8> {

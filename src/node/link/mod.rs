@@ -10,49 +10,61 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! # Records, from the publisher to the subscriber
-//!
-//! Numbers are *varints*: seven bits a byte, the lowest first, and the highest bit set in all bytes but the last.
-//!
-//! | bytes | content |
-//! |---|---|
-//! | 1 to 10 | how much the message's sequence number is above that of the message before; 0 in any other record |
-//! | 1 to 10 | the length of the message |
-//! | – | the message |
-//!
-//! The first message counts from the number at which the link has joined. The bytes 0, 1 and a varint are the clock:
-//! every message for the link up to this number came before. The publisher ends the link by a reset of the stream, with
-//! the reason as its code.
-//!
-//! # Requests, from the subscriber to the publisher
-//!
-//! | bytes | content |
-//! |---|---|
-//! | 1, varint | the subscriber has handled so many messages of the link |
-//! | 2, varint | it waits for the clock to reach this number |
-//! | 3 | it wants no more messages than those that were sent to it by now |
-//! | 4 | it cannot decode a message, and ends the link |
-//!
-//! When the subscriber ends its half of the stream, the link is over.
+//! `docs/wire.md` has the bytes.
 
 mod incoming;
 mod outgoing;
 
-pub use incoming::{Incoming, Record, Unreadable};
-pub use outgoing::{Outgoing, Request};
+pub use incoming::{Incoming, Note, Record, Unreadable};
+pub use outgoing::{Entry, Outgoing, Request};
 
 /// What has arrived is not of this format, or contradicts what came before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// The kind of record that is no message.
+/// The kinds of records that are no messages.
 const CLOCK: u8 = 1;
+const SKIPPED: u8 = 16;
+const CONFIRMED: u8 = 17;
+const NOT_UNDERSTOOD: u8 = 18;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
 const WANTED: u8 = 2;
 const STOP: u8 = 3;
 const UNDECODABLE: u8 = 4;
+const FINISHED: u8 = 16;
+const REJECTED: u8 = 17;
+const DRAIN: u8 = 18;
+
+/// From this kind on, a record or a request states its length. So a node can pass over one that it does not know.
+const SIZED: u8 = 16;
+/// The most that it may state.
+const SIZED_MAX: u64 = 4096;
+
+/// Appends a kind, a length, and a body that consists of a number and further bytes.
+fn put_sized(out: &mut impl Extend<u8>, kind: u8, number: u64, rest: &[u8]) {
+    let mut body = Vec::new();
+    put_varint(&mut body, number);
+    body.extend_from_slice(rest);
+    out.extend([kind]);
+    put_varint(out, body.len() as u64);
+    out.extend(body);
+}
+
+/// Takes a length and so many bytes. None if they are not there as a whole.
+fn take_sized<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
+    match take_varint(bytes)? {
+        Some(len @ ..=SIZED_MAX) => Ok(bytes.split_off(..len as usize)),
+        Some(_) => Err(Malformed),
+        None => Ok(None),
+    }
+}
+
+/// Takes the number with which a body begins.
+fn take_number(body: &mut &[u8]) -> Result<u64, Malformed> {
+    take_varint(body)?.ok_or(Malformed)
+}
 
 fn put_varint(out: &mut impl Extend<u8>, mut value: u64) {
     while value >= 0x80 {

@@ -4,7 +4,11 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
-use super::{ACKNOWLEDGED, CLOCK, Malformed, STOP, UNDECODABLE, WANTED, put_varint, take_varint};
+use super::{
+    ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, REJECTED, SIZED,
+    SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, put_varint, take_number, take_sized,
+    take_varint,
+};
 use crate::Seq;
 
 /// How much of the buffer is allocated at once.
@@ -27,18 +31,51 @@ pub struct Outgoing {
     to_write: VecDeque<Bytes>,
     acknowledged: u64,
     last_seq: u64,
+    /// The number of the last message that was flushed.
+    flushed_seq: u64,
+    /// The subscriber keeps its rejections until it is told that so many messages are acknowledged.
+    to_confirm: u64,
+    confirmed: u64,
+    /// The last kind of request that was unknown, until the subscriber is told.
+    not_understood: Option<u8>,
     /// The beginning of a request whose end has yet to arrive.
     partial: Vec<u8>,
 }
 
 #[derive(Debug)]
 struct Chunk {
+    /// The index of the first message in the link.
+    first: u64,
+    /// The number of the message before it.
+    after_seq: u64,
     messages: u64,
     bytes: Bytes,
 }
 
+impl Chunk {
+    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        let (mut rest, mut seq) = (&self.bytes[..], self.after_seq);
+        (self.first..self.first + self.messages).map(move |index| {
+            let (step, bytes) = take_message(&mut rest);
+            seq += step;
+            Entry { index, seq: Seq::new(seq), bytes }
+        })
+    }
+}
+
+/// A message that is kept.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry<'a> {
+    /// How many messages of the link came before it.
+    pub index: u64,
+    /// Its number.
+    pub seq: Seq,
+    /// Its bytes; none of them if it was skipped.
+    pub bytes: &'a [u8],
+}
+
 /// What the subscriber has asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     /// It has handled so many messages.
     Acknowledged(u64),
@@ -48,6 +85,14 @@ pub enum Request {
     Stop,
     /// It cannot decode a message.
     Undecodable,
+    /// It has handled the message with this index, ahead of earlier ones.
+    Finished(u64),
+    /// It will not handle the message with this index, for this cause.
+    Rejected(u64, Vec<u8>),
+    /// It wants no more messages than those that were sent to it by now, and its node stays.
+    Drain,
+    /// A request of a later version, of this kind. The link refuses it.
+    Unknown(u8),
 }
 
 impl Outgoing {
@@ -63,6 +108,10 @@ impl Outgoing {
             to_write: VecDeque::new(),
             acknowledged: 0,
             last_seq: joined_at.get(),
+            flushed_seq: joined_at.get(),
+            to_confirm: 0,
+            confirmed: 0,
+            not_understood: None,
             partial: Vec::new(),
         }
     }
@@ -99,6 +148,14 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Adds a note in the place of a message that cannot be sent. Returns its index.
+    pub fn push_skipped(&mut self, seq: Seq, cause: &[u8]) -> u64 {
+        self.buffer.extend_from_slice(&[0]);
+        put_sized(&mut self.buffer, SKIPPED, seq.get() - self.last_seq, cause);
+        (self.last_seq, self.buffered) = (seq.get(), self.buffered + 1);
+        self.sent + self.buffered - 1
+    }
+
     /// Moves a message to make room for its length.
     #[cold]
     fn insert_len(&mut self, body: usize, len: usize) {
@@ -114,10 +171,12 @@ impl Outgoing {
     pub fn flush(&mut self) {
         if self.buffered > 0 {
             let bytes = self.buffer.split().freeze();
-            self.sent += self.buffered;
             self.kept_bytes += bytes.len();
             self.to_write.push_back(bytes.clone());
-            self.kept.push_back(Chunk { messages: std::mem::take(&mut self.buffered), bytes });
+            let messages = std::mem::take(&mut self.buffered);
+            let after_seq = std::mem::replace(&mut self.flushed_seq, self.last_seq);
+            self.kept.push_back(Chunk { first: self.sent, after_seq, messages, bytes });
+            self.sent += messages;
         }
     }
 
@@ -131,7 +190,18 @@ impl Outgoing {
 
     /// Returns what the stream has to take next, in whole records.
     pub fn next_write(&mut self) -> Option<Bytes> {
-        self.to_write.pop_front()
+        // Answers are made when the stream takes them, so a subscriber that does not read piles none up.
+        let (kind, number) = if self.confirmed < self.to_confirm.min(self.acknowledged) {
+            self.confirmed = self.acknowledged;
+            (CONFIRMED, self.confirmed)
+        } else if let Some(kind) = self.not_understood.take() {
+            (NOT_UNDERSTOOD, kind.into())
+        } else {
+            return self.to_write.pop_front();
+        };
+        let mut note = vec![0];
+        put_sized(&mut note, kind, number, &[]);
+        Some(note.into())
     }
 
     /// Whether the stream has yet to take something.
@@ -161,7 +231,7 @@ impl Outgoing {
 
     /// Whether the subscriber has handled everything that was pushed.
     pub fn is_settled(&self) -> bool {
-        self.kept.is_empty() && self.buffered == 0
+        self.acknowledged == self.sent && self.buffered == 0
     }
 
     /// Goes on with another stream, for a subscriber that has received so many messages.
@@ -170,10 +240,11 @@ impl Outgoing {
         if !(self.acknowledged..=self.sent()).contains(&received) {
             return Err(Malformed);
         }
+        self.confirmed = 0;
         self.partial.clear();
         self.to_write.clear();
         let mut to_skip = received - self.released;
-        for Chunk { messages, bytes } in &self.kept {
+        for Chunk { messages, bytes, .. } in &self.kept {
             let skipped = to_skip.min(*messages);
             to_skip -= skipped;
             if skipped < *messages {
@@ -189,17 +260,35 @@ impl Outgoing {
 
     /// Handles bytes from the subscriber. Returns what they ask for.
     pub fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
+        let requests = self.read_requests(data)?;
+        requests.iter().try_for_each(|request| self.handle_request(request))?;
+        Ok(requests)
+    }
+
+    /// Returns the requests that these bytes complete. Each has yet to be [handled](Self::handle_request).
+    pub fn read_requests(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
         self.partial.extend_from_slice(data);
         let received = std::mem::take(&mut self.partial);
         let (mut rest, mut requests) = (&received[..], Vec::new());
         while let Some(request) = take_request(&mut rest)? {
-            if let Request::Acknowledged(messages) = request {
-                self.acknowledge(messages)?;
-            }
             requests.push(request);
         }
         self.partial = rest.to_vec();
         Ok(requests)
+    }
+
+    /// Checks a request, and does the link's part of it.
+    pub fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
+        match *request {
+            Request::Acknowledged(messages) => self.acknowledge(messages)?,
+            Request::Finished(index) | Request::Rejected(index, _) if index >= self.sent => {
+                return Err(Malformed);
+            }
+            Request::Rejected(index, _) => self.to_confirm = self.to_confirm.max(index + 1),
+            Request::Unknown(kind) => self.not_understood = Some(kind),
+            _ => {}
+        }
+        Ok(())
     }
 
     fn acknowledge(&mut self, messages: u64) -> Result<(), Malformed> {
@@ -217,29 +306,39 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Returns the messages that were flushed and are still kept, from an index on.
+    pub fn kept_from(&self, index: u64) -> impl Iterator<Item = Entry<'_>> {
+        let before = self.kept.partition_point(|chunk| chunk.first + chunk.messages <= index);
+        let entries = self.kept.range(before..).flat_map(Chunk::entries);
+        entries.skip_while(move |entry| entry.index < index)
+    }
+
     /// Ends the link. Passes the messages that the subscriber has not handled to `f`.
     pub fn end(mut self, mut f: impl FnMut(&[u8])) {
         self.flush();
-        let mut handled = self.acknowledged - self.released;
-        for Chunk { messages, bytes } in self.kept {
-            let mut rest = &bytes[..];
-            for _ in 0..messages {
-                let message = take_message(&mut rest);
-                if handled > 0 {
-                    handled -= 1;
-                } else {
-                    f(message);
-                }
-            }
-        }
+        self.kept_from(self.acknowledged).for_each(|entry| f(entry.bytes));
     }
 }
 
-/// Takes a message from the beginning of a chunk, which has only whole ones.
-fn take_message<'a>(chunk: &mut &'a [u8]) -> &'a [u8] {
-    let mut number = || take_varint(chunk).ok().flatten().unwrap_or_default();
-    let (_, len) = (number(), number());
-    chunk.split_off(..len as usize).unwrap_or_default()
+/// Takes a message from the beginning of a chunk, which has only whole ones. Returns the step of its number, too.
+fn take_message<'a>(chunk: &mut &'a [u8]) -> (u64, &'a [u8]) {
+    if let [0, SKIPPED, rest @ ..] = *chunk {
+        *chunk = rest;
+        let mut body = take_sized(chunk).ok().flatten().unwrap_or_default();
+        return (take_number(&mut body).unwrap_or_default(), &[]);
+    }
+    let step = take_number(chunk).unwrap_or_default();
+    let len = take_number(chunk).unwrap_or_default();
+    (step, chunk.split_off(..len as usize).unwrap_or_default())
+}
+
+fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
+    Ok(match kind {
+        FINISHED => Request::Finished(take_number(&mut body)?),
+        REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
+        DRAIN => Request::Drain,
+        _ => Request::Unknown(kind),
+    })
 }
 
 fn take_request(bytes: &mut &[u8]) -> Result<Option<Request>, Malformed> {
@@ -250,6 +349,7 @@ fn take_request(bytes: &mut &[u8]) -> Result<Option<Request>, Malformed> {
         WANTED => take_varint(&mut rest)?.map(|seq| Request::Wanted(Seq::new(seq))),
         STOP => Some(Request::Stop),
         UNDECODABLE => Some(Request::Undecodable),
+        SIZED.. => take_sized(&mut rest)?.map(|body| sized_request(kind, body)).transpose()?,
         _ => return Err(Malformed),
     };
     if request.is_some() {

@@ -1,9 +1,10 @@
 //! Statistics: what a node is connected to, and which subscriber is behind.
 //!
-//! `open_metrics` writes them for Prometheus.
+//! `open_metrics` writes them for Prometheus, and `wire` for other nodes.
 
 #[cfg(feature = "openmetrics")]
 mod open_metrics;
+mod wire;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,6 +25,12 @@ pub struct NodeStats {
     pub peers: Vec<PeerStats>,
     /// Its topics, by name.
     pub topics: Vec<TopicStats>,
+}
+
+impl NodeStats {
+    pub(super) fn topic(&self, name: &str) -> Option<&TopicStats> {
+        self.topics.iter().find(|topic| topic.name == name)
+    }
 }
 
 /// Another node, as this one sees it.
@@ -48,10 +55,13 @@ pub struct TopicStats {
     pub subscriptions: usize,
     /// How many messages of other nodes have arrived here, counted once for each subscription.
     pub received: u64,
-    /// How many messages were not handled when their subscription ended, or could not be sent.
+    /// How many messages were [undelivered](super::Topic::undelivered), counted once for each subscription.
     pub undelivered: u64,
     /// The subscribers on other nodes.
     pub subscribers: Vec<SubscriberStats>,
+    /// How many broadcasts of this node have found no subscriber.
+    #[serde(default)]
+    pub unheard: u64,
 }
 
 /// A subscriber on another node.
@@ -62,7 +72,7 @@ pub struct SubscriberStats {
     pub node: NodeId,
     /// How many messages this node has sent to it.
     pub sent: u64,
-    /// How many of these it has handled.
+    /// How many of these it has handled, or are undelivered.
     pub handled: u64,
     /// How many messages wait here until it has handled others.
     pub waiting: u64,

@@ -12,6 +12,7 @@ const TOPIC_METRICS: &[Metric<TopicStats>] = &[
     (gauge("topic_subscriptions", "Subscriptions of this node."), |it| it.subscriptions as u64),
     (counter("topic_received", "Messages of other nodes."), |it| it.received),
     (counter("topic_undelivered", "Messages that may not have been handled."), |it| it.undelivered),
+    (counter("topic_unheard", "Broadcasts that have found no subscriber."), |it| it.unheard),
 ];
 
 const SUBSCRIBER_METRICS: &[Metric<SubscriberStats>] = &[

@@ -11,38 +11,55 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `options` | the settings of a topic |
+//! | `loss`, `reports` | what the two ends are told of a message that does not arrive |
+//! | `audience`, `remote` | whether there is a subscriber; one on another node |
+//! | `frontier`, `receipts` | what a subscriber has got from one node, and has handled |
+//! | `subscription`, `local` | a subscriber on this node |
 //! | `state` | what the handles and the tasks share |
-//! | `remote` | a subscriber on another node |
-//! | `batches`, `publish` | the publisher's side of a link |
-//! | `arrivals`, `subscribe` | the subscriber's side |
+//! | `publish`, `subscribe` | the two sides of a link |
 //! | `subscribers` | subscribers come and go, on this node and on others |
+//! | `options`, `publisher` | the settings of a topic; a sender that needs a subscriber |
 
-mod arrivals;
-mod batches;
+mod audience;
+mod frontier;
+mod local;
+mod loss;
 mod options;
 mod publish;
+mod publisher;
+mod receipts;
 mod remote;
+mod reports;
 mod state;
 mod subscribe;
 mod subscribers;
+mod subscription;
 
+pub use frontier::ReachedError;
+pub use loss::{Gap, Undeliverable, Undelivered};
 pub use options::{TopicError, TopicOptions};
-pub use state::{Undeliverable, Undelivered};
+pub use publisher::Publisher;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use crate::node::codec::Message;
+use crate::node::connect::{Unreached, wait_for_all};
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
+use crate::node::registry::AnyTopic;
+use crate::node::stats::TopicStats;
 use crate::node::waiting::Waiting;
 use crate::{Address, Broadcaster, Group, Receiver, Seq};
+use frontier::Standing;
+use local::Reader;
 use remote::{Command, Remote};
 use state::TopicState;
-use subscribers::{share, subscribe};
+use subscribers::share;
+use subscription::Phase;
 
 /// A [`Group`] whose members may be on other nodes.
 ///
@@ -53,8 +70,9 @@ use subscribers::{share, subscribe};
 ///   selects, or whose turn is next.
 /// - [`subscribe`](Self::subscribe) receives what is sent on any node.
 ///
-/// Each subscriber gets the messages of one node exactly once, and in the order of their numbers there, for as long as
-/// the subscription lasts. The messages of two nodes have no order between them.
+/// A subscriber gets the messages of one node at most once, in the order of their numbers there. What a subscriber on
+/// another node does not handle is [undelivered](Self::undelivered), and what it does not get is a [`Gap`]. The
+/// messages of two nodes have no order between them.
 pub struct Topic<T: Message> {
     state: Arc<TopicState<T>>,
 }
@@ -82,30 +100,6 @@ pub struct Subscriber<T> {
     pub behind: u64,
 }
 
-/// Why it is not known whether a subscriber has everything of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ReachedError {
-    /// This receiver does not subscribe to the topic, or does not any more.
-    NoSubscription,
-    /// This run of the node is over, or was never known.
-    NoNode,
-    /// The subscription at the node has ended, and begun anew above this number. Messages between may be missing.
-    Interrupted,
-}
-
-impl fmt::Display for ReachedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NoSubscription => "the receiver does not subscribe to the topic",
-            Self::NoNode => "this run of the node is over, or was never known",
-            Self::Interrupted => "the subscription was interrupted, and messages may be missing",
-        })
-    }
-}
-
-impl std::error::Error for ReachedError {}
-
 impl<T: Message> Topic<T> {
     /// Returns the name.
     pub fn name(&self) -> &str {
@@ -118,6 +112,9 @@ impl<T: Message> Topic<T> {
     ///
     /// An outbox that adds it can send to all subscribers, to the one that a key selects, or to the next one. Equal
     /// keys reach the same subscriber from each node, as long as the nodes know the same subscribers.
+    ///
+    /// [`Group::remove`] ends a subscription as [`remove`](Self::remove) does. [`Group::leave`] ends that of another
+    /// node after what this node has sent to it.
     pub fn group(&self) -> &Group<T> {
         &self.state.group
     }
@@ -126,14 +123,22 @@ impl<T: Message> Topic<T> {
     ///
     /// A slow subscriber applies backpressure, on another node, too: [`subscribers`](Self::subscribers) tells which one
     /// it is, and [`remove`](Self::remove) removes it.
+    ///
+    /// A message that finds no subscriber is only [counted](TopicStats::unheard). The broadcaster closes when the node
+    /// has left.
     pub fn broadcaster(&self) -> Broadcaster<T> {
         self.state.group.broadcaster()
     }
 
+    /// Creates a publisher: a broadcaster that waits for a subscriber, or gives the message back.
+    pub fn publisher(&self) -> Publisher<T> {
+        Publisher::new(self.state.clone())
+    }
+
     /// Creates a receiver of everything that is sent to the topic from now on, on this node and all others.
     ///
-    /// The other nodes hear of it a little later. A publisher that must not be too early
-    /// [waits](Self::wait_for_subscribers).
+    /// The other nodes hear of it a little later. The subscriber can wait until it is
+    /// [attached](Self::attached), and a publisher [until it has them all](Self::wait_for_running_subscribers).
     ///
     /// The receiver stays open until this node leaves. A message is handled when the receiver is asked for the next
     /// one, or as the receiver, a [stage](Receiver::stage), says. What it has not handled when it is dropped is
@@ -145,13 +150,10 @@ impl<T: Message> Topic<T> {
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe(&self) -> Result<Receiver<T>, TopicError> {
         let (state, id) = (&self.state, fastrand::u64(..));
-        let share = share(&state.core.id, id);
-        let mut receiver = state.group.subscribe_as(state.name.clone(), share);
-        let (address, progress) = (receiver.address(), receiver.progress());
-        subscribe(state, id, (address.clone(), address), (progress, None), |_, _, message| {
-            message
-        })?;
-        Ok(receiver)
+        let (mut receiver, _) = state.group.admit(state.name.clone(), share(&state.core.id, id));
+        let member = (receiver.address(), None);
+        let is_added = state.add_local(id, &mut receiver, member, |_, _, message| message);
+        is_added.then_some(receiver).ok_or(TopicError::Left)
     }
 
     /// Creates a receiver of the topic's messages, each with its node, and its number there.
@@ -164,13 +166,16 @@ impl<T: Message> Topic<T> {
     pub fn subscribe_with_origin(&self) -> Result<Receiver<Received<T>>, TopicError> {
         let (state, id) = (&self.state, fastrand::u64(..));
         let mut receiver = state.new_receiver();
-        let (address, progress) = (receiver.address(), receiver.progress());
+        let address = receiver.address();
         let name = format!("{}, with origin", state.name);
-        let mut local = state.group.subscribe_as(name, share(&state.core.id, id));
+        let (mut local, _) = state.group.admit(name, share(&state.core.id, id));
         let mut sender = state.core.engine.sender(&address).map_err(|_| TopicError::Left)?;
         let node = state.core.id.clone();
         let wrap = |node: &NodeId, seq, message| Received { node: node.clone(), seq, message };
-        subscribe(state, id, (address, local.address()), (progress, Some(local.progress())), wrap)?;
+        let member = (local.address(), Some(Reader::of(&mut local)));
+        if !state.add_local(id, &mut receiver, member, wrap) {
+            return Err(TopicError::Left);
+        }
         // Ends with the subscription, which removes `local` from the group, or with the receiver.
         state.core.runtime.spawn(async move {
             while let Ok((seq, message)) = local.recv_async().await {
@@ -182,6 +187,7 @@ impl<T: Message> Topic<T> {
                     break;
                 }
             }
+            address.add_missed(local.missed());
         });
         Ok(receiver)
     }
@@ -189,13 +195,11 @@ impl<T: Message> Topic<T> {
     /// Returns the subscribers that this node knows, on all nodes.
     pub fn subscribers(&self) -> Vec<Subscriber<T>> {
         let remotes = self.state.remotes.lock().clone();
-        let stats = self.state.core.engine.stats();
         let members = self.state.group.members().into_iter().map(|address| {
-            let remote = remotes.iter().find(|remote| remote.address == address.id());
+            let remote = remotes.iter().find(|remote| remote.address == address);
             let node = remote.map_or(&self.state.core.id, |remote| &remote.peer.id).clone();
             let (sent, handled) = remote.map_or((0, 0), |remote| remote.counts());
-            let receiver = stats.receivers.iter().find(|receiver| receiver.id == address.id());
-            let behind = receiver.map_or(0, |receiver| receiver.depth) + (sent - handled);
+            let behind = address.unread() + (sent - handled);
             Subscriber { node, address, behind }
         });
         members.collect()
@@ -210,15 +214,90 @@ impl<T: Message> Topic<T> {
     ///
     /// Returns false if there is no such subscriber. On another node it takes a moment.
     pub fn remove(&self, subscriber: &Address<T>) -> bool {
-        let id = subscriber.id();
-        let remote = self.state.remotes.lock().iter().find(|it| it.address == id).cloned();
-        match remote {
-            Some(remote) => {
-                remote.tell(Command::End(Ended::Removed));
-                true
-            }
-            None => self.state.end_subscription(id, Ended::Removed),
-        }
+        self.state.remove(subscriber.id(), true)
+    }
+
+    /// Ends a subscription of this node in order. Returns whether the subscriber has handled all that was sent to it.
+    ///
+    /// The subscription takes nothing new. Its receiver gets what all nodes have sent to it by then, and closes.
+    /// `subscriber` is the receiver, or its address. The result is also false if that is no subscriber.
+    ///
+    /// ```
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let home = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new());
+    /// # let (boss, worker) = (start()?, start()?);
+    /// let jobs = worker.topic::<u32>("jobs")?;
+    /// let mut inbox = jobs.subscribe()?;
+    /// boss.topic::<u32>("jobs")?.publisher().send(7)?;
+    ///
+    /// let drained = jobs.drain(&inbox);
+    /// assert_eq!(inbox.messages().count(), 1); // until it closes
+    /// assert!(drained.wait());
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Deadlocks
+    ///
+    /// The result comes when the subscriber has read to the end. Do not wait for it on that thread before.
+    pub fn drain<U>(&self, subscriber: impl Into<Address<U>>) -> Waiting<bool> {
+        let (state, id) = (self.state.clone(), subscriber.into().id());
+        let Some(local) = state.local(id) else { return Waiting::new(async { false }) };
+        local.enter(Phase::Draining(Ended::Dropped));
+        local.leave_group(&state.group, Ended::Dropped);
+        state.count_subscribers();
+        Waiting::new(async move { local.drained().await })
+    }
+
+    /// Waits until a subscription of this node is attached at all known nodes, but no longer than `within`.
+    ///
+    /// The subscriber then gets what any of them sends, also if that node opens the topic only later. `subscriber` is
+    /// the receiver, or its address. A node that has just started first dials the addresses that it is to join.
+    ///
+    /// # Errors
+    ///
+    /// [`Unreached`] names the nodes that lack the subscription. A node that was killed counts until it is declared
+    /// dead.
+    pub fn attached<U>(
+        &self,
+        subscriber: impl Into<Address<U>>,
+        within: Duration,
+    ) -> Waiting<Result<(), Unreached>> {
+        let Some(local) = self.state.local(subscriber.into().id()) else {
+            return Waiting::new(async { Err(Unreached::Ended) });
+        };
+        let (subscription, name) = (local.subscription.clone(), self.state.name.clone());
+        let goes_on = move || local.subscription.is_open();
+        wait_for_all(&self.state.core, within, goes_on, move |peer, stats| {
+            // Such a node does not answer before it has the topic.
+            let is_mute = !peer.abilities.has_accounts() && stats.topic(&name).is_none();
+            let standing = subscription.origin(&peer.id).map(|it| it.frontier.standing());
+            is_mute || standing == Some(Standing::Attached)
+        })
+    }
+
+    /// Waits until this node has the subscribers of all known nodes, but no longer than `within`.
+    ///
+    /// There may be none. A node that has just started first dials the addresses that it is to join.
+    ///
+    /// # Errors
+    ///
+    /// [`Unreached`] names the nodes whose subscribers may be missing. A node that was killed counts until it is
+    /// declared dead.
+    pub fn wait_for_running_subscribers(&self, within: Duration) -> Waiting<Result<(), Unreached>> {
+        let state = self.state.clone();
+        wait_for_all(
+            &self.state.core,
+            within,
+            || true,
+            move |peer, stats| {
+                let remotes = state.remotes.lock().clone();
+                let is_of_peer =
+                    |it: &&Arc<Remote<T>>| Arc::ptr_eq(&it.peer, peer) && it.is_member();
+                let running = stats.topic(&state.name).map_or(0, |topic| topic.subscriptions);
+                remotes.iter().filter(is_of_peer).count() == running
+            },
+        )
     }
 
     /// Waits until there are so many subscribers, on all nodes together.
@@ -239,11 +318,14 @@ impl<T: Message> Topic<T> {
 
     /// Waits until everything that was sent on this node before the call is handled by all subscribers on other nodes,
     /// or undelivered.
+    ///
+    /// [`stats`](Self::stats) and the receivers of [`undelivered`](Self::undelivered) then tell which of the two.
     pub fn flush(&self) -> Waiting<()> {
+        self.state.group.assign_sent();
         let remotes = self.state.remotes.lock().clone();
-        let wait_for = |remote: &Arc<Remote>| {
+        let wait_for = |remote: &Arc<Remote<T>>| {
             let (done, wait) = oneshot::channel();
-            remote.tell(Command::Settle(done));
+            remote.tell(Command::Flush(remote.address.backlog(), done));
             wait
         };
         let waits: Vec<_> = remotes.iter().map(wait_for).collect();
@@ -257,13 +339,18 @@ impl<T: Message> Topic<T> {
 
     /// Creates a receiver of the messages that a subscriber on another node may not have handled.
     ///
-    /// Such a message was sent, and then the subscription has ended; or it is too large, or cannot be serialized.
+    /// [`Undeliverable`] lists the reasons.
     ///
-    /// Create the receiver before the messages are sent: it has what is undelivered from then on. It holds 65,536
-    /// messages. The end of a subscription waits for a receiver that is full, until this node has left; then the others
-    /// are only counted, by [`TopicStats::undelivered`](crate::node::TopicStats::undelivered).
+    /// Create the receiver before the messages are sent: it has what is undelivered from then on. It applies no
+    /// backpressure. While it has a million unread messages, it only counts further ones, as
+    /// [missed](Receiver::missed). It closes when this node has left.
     pub fn undelivered(&self) -> Receiver<Undelivered<T>> {
-        self.state.undelivered.subscribe()
+        self.state.undelivered.subscribe(&self.state.core.engine)
+    }
+
+    /// Returns the counts of this topic on this node.
+    pub fn stats(&self) -> TopicStats {
+        self.state.stats()
     }
 
     /// Waits until a subscriber has everything that another node had numbered for it up to `seq`.
@@ -286,28 +373,18 @@ impl<T: Message> Topic<T> {
     ) -> Waiting<Result<Seq, ReachedError>> {
         let (address, node, state) = (subscriber.into().id(), node.clone(), self.state.clone());
         Waiting::new(async move {
-            let subscriptions = state.subscriptions.lock().clone();
-            let subscription = subscriptions.iter().find(|it| it.ids().contains(&address));
-            let subscription = subscription.ok_or(ReachedError::NoSubscription)?;
+            let local = state.local(address).ok_or(ReachedError::NoSubscription)?;
             if node == state.core.id {
                 let clock = state.core.engine.clock();
                 clock.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
-                if let Some(forwarded) = subscription.forwarded() {
-                    forwarded.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
+                if let Some(Reader { progress, .. }) = &local.forwarder {
+                    progress.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
                 }
-                return Ok(clock.now());
+                let is_member = local.listener.lock().is_some();
+                return is_member.then(|| clock.now()).ok_or(ReachedError::NoSubscription);
             }
-            let frontier = subscription.frontier(&node).ok_or(ReachedError::NoNode)?;
-            drop(subscriptions);
-            let _waiter = frontier.wait_for(seq);
-            let mut reached = frontier.reached.subscribe();
-            let found = reached.wait_for(|it| it.remote >= seq || it.is_over).await;
-            let found = found.map(|found| *found).map_err(|_| ReachedError::NoNode)?;
-            match found {
-                it if it.interrupted_until >= Some(seq) => Err(ReachedError::Interrupted),
-                it if it.remote >= seq => Ok(it.local),
-                _ => Err(ReachedError::NoNode),
-            }
+            let origin = local.subscription.origin(&node).ok_or(ReachedError::NoNode)?;
+            origin.frontier.reached(seq).await
         })
     }
 }

@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Topic;
+use super::audience::Audience;
+use super::reports::Reports;
 use super::state::TopicState;
-use crate::node::codec::Message;
+use crate::node::codec::{Codec, Encoding, Message};
 use crate::node::core::Core;
-use crate::node::event::Feed;
 use crate::node::identity::is_name;
 
 /// The longest name of a schema, in bytes.
@@ -51,6 +52,8 @@ impl<'a> TopicOptions<'a> {
     }
 
     /// Sets how many bytes a message for another node may have: 1 MiB by default. Larger ones are undelivered.
+    ///
+    /// The lower limit of the two nodes counts.
     pub fn message_max(mut self, bytes: usize) -> Self {
         self.message_max = bytes;
         self
@@ -68,12 +71,30 @@ impl<'a> TopicOptions<'a> {
     ///
     /// If the name or the capacity is not valid, the topic has another type on this node, or the node has left.
     pub fn open<T: Message>(self, name: &str) -> Result<Topic<T>, TopicError> {
+        self.open_encoded(name, Encoding::automatic())
+    }
+
+    /// Returns the topic of this name, with these settings and this [`Codec`] if it is new.
+    ///
+    /// # Errors
+    ///
+    /// If a name or the capacity is not valid, the topic has another type on this node, or the node has left.
+    pub fn open_with<T: Message>(
+        self,
+        name: &str,
+        codec: impl Codec<T>,
+    ) -> Result<Topic<T>, TopicError> {
+        self.open_encoded(name, Encoding::named(codec).ok_or(TopicError::Name)?)
+    }
+
+    fn open_encoded<T: Message>(
+        self,
+        name: &str,
+        encoding: Encoding<T>,
+    ) -> Result<Topic<T>, TopicError> {
         let Self { core, schema, message_max, capacity } = self;
         if !is_name(name) || schema.as_ref().is_some_and(|schema| schema.len() > SCHEMA_MAX) {
             return Err(TopicError::Name);
-        }
-        if core.has_ended() {
-            return Err(TopicError::Left);
         }
         let options = core.engine.options().name(name);
         let options = match capacity {
@@ -82,23 +103,33 @@ impl<'a> TopicOptions<'a> {
         };
         let group = options.group().map_err(|_| TopicError::Size)?;
         let topic = core.topics.get_or_add(name, || {
-            let source = Mutex::new(Some(group.broadcaster()));
-            Arc::new(TopicState::<T> {
-                core: core.clone(),
-                name: name.to_owned(),
-                schema,
-                message_max,
-                capacity,
-                group,
-                source,
-                remotes: Mutex::default(),
-                subscriptions: Mutex::default(),
-                undelivered: Feed::new(&core.engine),
-                undelivered_count: AtomicU64::new(0),
-                received: AtomicU64::new(0),
-                subscribers: watch::Sender::new(0),
+            Arc::<TopicState<T>>::new_cyclic(|topic| {
+                let topic = topic.clone();
+                group.set_owner(move |member, at_once| {
+                    topic.upgrade().is_some_and(|topic| topic.remove(member, at_once))
+                });
+                let source = Mutex::new(Some(group.broadcaster()));
+                TopicState {
+                    core: core.clone(),
+                    name: name.to_owned(),
+                    schema,
+                    encoding,
+                    message_max,
+                    capacity,
+                    group,
+                    source,
+                    remotes: Mutex::default(),
+                    past_links: Mutex::default(),
+                    locals: Mutex::default(),
+                    audience: Audience::default(),
+                    undelivered: Reports::new(),
+                    undelivered_count: AtomicU64::new(0),
+                    received: AtomicU64::new(0),
+                    subscribers: watch::Sender::new(0),
+                }
             })
         });
+        let topic = topic.ok_or(TopicError::Left)?;
         let state = topic.as_any().downcast().map_err(|_| TopicError::OtherType)?;
         Ok(Topic { state })
     }
@@ -114,7 +145,7 @@ impl fmt::Debug for TopicOptions<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TopicError {
-    /// The name is empty, longer than 40 bytes, or has control characters. Or the schema's name is too long.
+    /// The name is empty, longer than 40 bytes, or has control characters. Or a schema's or codec's name is invalid.
     Name,
     /// The node has a topic of this name, with another type.
     OtherType,

@@ -1,68 +1,96 @@
 //! `Remote`: what a topic knows of a subscriber on another node.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::{mpsc, oneshot};
 
+use super::audience::Listener;
+use crate::Address;
+use crate::engine::Backlog;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
+use crate::node::wire::{LinkEnd, Subscribe};
 
-#[derive(Debug)]
-pub(super) struct Remote {
+pub(super) struct Remote<T> {
     pub(super) peer: Arc<Peer>,
     pub(super) subscription: u64,
     pub(super) link: u64,
-    /// The id of the receiver that stands for it in the group.
-    pub(super) address: u64,
+    /// The receiver that stands for it in the group.
+    pub(super) address: Address<T>,
+    /// How its link has ended.
+    pub(super) end: OnceLock<LinkEnd>,
+    /// None when it leaves the group.
+    listener: Mutex<Option<Listener>>,
     /// To the task of the link.
-    commands: mpsc::UnboundedSender<Command>,
+    commands: mpsc::UnboundedSender<Command<T>>,
     sent: AtomicU64,
-    handled: AtomicU64,
+    settled: AtomicU64,
 }
 
 /// What the task of a link is told to do.
-#[derive(Debug)]
-pub(super) enum Command {
+pub(super) enum Command<T> {
     /// Go on over this connection, for a subscriber that has received so many messages.
     Attach { received: u64, send: SendStream, recv: RecvStream },
-    /// Tell when everything that was sent before is handled, or undelivered.
-    Settle(oneshot::Sender<()>),
+    /// Tell when these messages are handled or undelivered, and those before them.
+    Flush(Backlog<T>, oneshot::Sender<()>),
     /// End in order.
-    Leave,
+    Stop(Ended),
     /// End at once.
     End(Ended),
 }
 
-impl Remote {
+impl<T> Remote<T> {
     pub(super) fn new(
         peer: Arc<Peer>,
-        subscription: u64,
-        link: u64,
-        address: u64,
-    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command>) {
+        request: &Subscribe,
+        address: Address<T>,
+        listener: Listener,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command<T>>) {
         let (commands, receiver) = mpsc::unbounded_channel();
-        let (sent, handled) = (AtomicU64::new(0), AtomicU64::new(0));
-        (Arc::new(Self { peer, subscription, link, address, commands, sent, handled }), receiver)
+        let remote = Self {
+            peer,
+            subscription: request.subscription,
+            link: request.link,
+            address,
+            end: OnceLock::new(),
+            listener: Mutex::new(Some(listener)),
+            commands,
+            sent: AtomicU64::new(0),
+            settled: AtomicU64::new(0),
+        };
+        (Arc::new(remote), receiver)
     }
 
-    pub(super) fn tell(&self, command: Command) {
+    pub(super) fn tell(&self, command: Command<T>) {
         // An error means that the link has ended.
         drop(self.commands.send(command));
     }
 
-    /// So many messages were sent, and so many of these are handled.
-    pub(super) fn count(&self, sent: u64, handled: u64) {
-        // Relaxed, here and below: counts.
-        self.sent.store(sent, Relaxed);
-        self.handled.store(handled, Relaxed);
+    /// Whether it gets what is sent now.
+    pub(super) fn is_member(&self) -> bool {
+        self.listener.lock().is_some()
     }
 
-    /// How many messages were sent, and how many of these are handled.
+    /// Returns when no publisher relies on this subscriber any more.
+    pub(super) fn stop_listening(&self) {
+        // Dropped under the lock, so that a second caller waits, too.
+        *self.listener.lock() = None;
+    }
+
+    /// So many messages were sent, and so many of these are handled or reported.
+    pub(super) fn count(&self, sent: u64, settled: u64) {
+        // Relaxed, here and below: counts.
+        self.sent.store(sent, Relaxed);
+        self.settled.store(settled, Relaxed);
+    }
+
+    /// How many messages were sent, and how many of these are handled or reported.
     pub(super) fn counts(&self) -> (u64, u64) {
         // The second one first, so that it is not the larger one.
-        let handled = self.handled.load(Relaxed);
-        (self.sent.load(Relaxed), handled)
+        let settled = self.settled.load(Relaxed);
+        (self.sent.load(Relaxed).max(settled), settled)
     }
 }

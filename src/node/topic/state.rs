@@ -1,42 +1,58 @@
 //! What the handles of a topic share with the tasks of its links.
 
-use std::fmt;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::remote::Remote;
-use crate::node::codec::Message;
+use super::audience::Audience;
+use super::local::Local;
+use super::loss::Undelivered;
+use super::remote::{Command, Remote};
+use super::reports::Reports;
+use super::subscription::Phase;
+use crate::node::codec::{Encoding, Message, Mismatch};
 use crate::node::core::Core;
-use crate::node::event::Feed;
-use crate::node::identity::NodeId;
-use crate::node::peers::Peer;
-use crate::node::reason::Ended;
-use crate::{Broadcaster, Group, Progress, Receiver, Seq};
+use crate::node::event::Event;
+use crate::node::peers::remember;
+use crate::node::reason::{Ended, Refusal};
+use crate::node::wire::LinkEnd;
+use crate::{Broadcaster, Group, Receiver};
 
 pub(super) struct TopicState<T: Message> {
     pub(super) core: Arc<Core>,
     pub(super) name: String,
     /// What both ends of a subscription call the messages' type, if they do.
     pub(super) schema: Option<String>,
+    pub(super) encoding: Encoding<T>,
     pub(super) message_max: usize,
     /// How many messages the lanes to a subscriber hold.
     pub(super) capacity: Option<usize>,
     pub(super) group: Group<T>,
-    /// Keeps the subscribers open while the node runs, also if there is no other source.
+    /// Keeps the members open while the node runs, also if there is no other source.
     pub(super) source: Mutex<Option<Broadcaster<T>>>,
     /// Subscribers on other nodes.
-    pub(super) remotes: Mutex<Vec<Arc<Remote>>>,
-    /// Subscriptions of this node.
-    pub(super) subscriptions: Mutex<Vec<Arc<dyn AnySubscription>>>,
-    pub(super) undelivered: Feed<Undelivered<T>>,
+    pub(super) remotes: Mutex<Vec<Arc<Remote<T>>>>,
+    /// Their last links that have ended. A subscriber without a connection asks later.
+    pub(super) past_links: Mutex<VecDeque<PastLink>>,
+    /// Subscribers on this node.
+    pub(super) locals: Mutex<Vec<Arc<Local<T>>>>,
+    pub(super) audience: Audience,
+    pub(super) undelivered: Reports<Undelivered<T>>,
     pub(super) undelivered_count: AtomicU64,
     /// How many messages of other nodes have arrived, counted once for each subscription.
     pub(super) received: AtomicU64,
-    /// How many subscribers there are, everywhere.
+    /// How many members the group has.
     pub(super) subscribers: watch::Sender<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PastLink {
+    pub(super) subscription: u64,
+    pub(super) link: u64,
+    pub(super) end: LinkEnd,
 }
 
 impl<T: Message> TopicState<T> {
@@ -50,167 +66,74 @@ impl<T: Message> TopicState<T> {
         options.receiver().expect("the size was checked when the topic was made")
     }
 
-    pub(super) fn count_undelivered(&self, messages: u64) {
+    pub(super) fn other_codec(&self, Mismatch { publisher, subscriber }: Mismatch) -> Refusal {
+        Refusal::OtherCodec { topic: self.name.clone(), expected: publisher, found: subscriber }
+    }
+
+    pub(super) fn count_received(&self, messages: u64) {
         // Relaxed: a count.
-        self.undelivered_count.fetch_add(messages, Relaxed);
+        self.received.fetch_add(messages, Relaxed);
     }
 
-    /// Counts a message that could not be sent, and passes it to the receivers of `undelivered` that are not full.
-    pub(super) fn refuse(&self, message: T, node: &NodeId, reason: Undeliverable) {
-        self.count_undelivered(1);
-        self.undelivered.send(&Undelivered { message, node: node.clone(), reason });
-    }
-
-    /// Counts the messages that are left at the end of a link, and passes them on. Waits for full receivers.
-    pub(super) async fn report(&self, messages: Vec<T>, node: &NodeId, reason: Ended) {
-        self.count_undelivered(messages.len() as u64);
-        let mut has_ended = self.core.ended.subscribe();
-        for message in messages {
-            let reason = Undeliverable::Ended(reason);
-            let undelivered = Undelivered { message, node: node.clone(), reason };
-            tokio::select! {
-                () = self.undelivered.send_async(&undelivered) => {}
-                _ = has_ended.wait_for(|has_ended| *has_ended) => return,
-            }
+    /// Counts undelivered messages, and passes them on.
+    pub(super) fn report(&self, messages: Vec<Option<Undelivered<T>>>) {
+        if !messages.is_empty() {
+            self.core.topics.note_loss();
+            // Relaxed: a count.
+            self.undelivered_count.fetch_add(messages.len() as u64, Relaxed);
+            self.undelivered.send(messages);
         }
     }
 
     /// The members of the group may have changed.
     pub(super) fn count_subscribers(&self) {
-        self.subscribers.send_replace(self.group.len());
+        // Counted under the lock, so that the last change wins.
+        self.subscribers.send_modify(|count| *count = self.group.len());
     }
 
-    /// A link has ended.
-    pub(super) fn forget(&self, remote: &Arc<Remote>) {
-        self.remotes.lock().retain(|known| !Arc::ptr_eq(known, remote));
+    /// Takes a subscriber of another node out of the group. Its account gets what was sent before.
+    pub(super) fn dismiss(&self, remote: &Remote<T>) {
+        remote.stop_listening();
+        self.group.dismiss(&remote.address);
         self.count_subscribers();
+    }
+
+    /// A link has ended, and has reported so many messages.
+    pub(super) fn forget(&self, remote: &Arc<Remote<T>>, end: LinkEnd, undelivered: u64) {
+        remote.end.get_or_init(|| end);
+        let past = PastLink { subscription: remote.subscription, link: remote.link, end };
+        // In this order: a subscriber that asks again finds the link in one of the lists.
+        remember(&mut self.past_links.lock(), past);
+        self.remotes.lock().retain(|known| !Arc::ptr_eq(known, remote));
+        let (node, topic) = (remote.peer.id.clone(), self.name.clone());
+        self.core.tell(&Event::Unsubscribed { node, topic, reason: end.reason, undelivered });
+    }
+
+    /// Removes the subscriber with this receiver, `at_once` or after what was sent to it. False if there is none.
+    pub(super) fn remove(&self, receiver: u64, at_once: bool) -> bool {
+        let remote = self.remotes.lock().iter().find(|it| it.address.id() == receiver).cloned();
+        let Some(remote) = remote else {
+            // A subscriber of this node that only leaves the group goes on with the other nodes.
+            return at_once && self.end_subscription(receiver, Ended::Removed);
+        };
+        // First the command: the task must not take its closed receiver for the end of the node.
+        remote.tell(if at_once { Command::End } else { Command::Stop }(Ended::Removed));
+        self.dismiss(&remote);
+        true
+    }
+
+    /// Finds the subscriber of this node with this receiver.
+    pub(super) fn local(&self, receiver: u64) -> Option<Arc<Local<T>>> {
+        self.locals.lock().iter().find(|local| local.has_id(receiver)).cloned()
     }
 
     /// Ends a subscription of this node, with all its links. Returns false if there is none.
     pub(super) fn end_subscription(&self, receiver: u64, reason: Ended) -> bool {
-        let mut subscriptions = self.subscriptions.lock();
-        let found = subscriptions.iter().position(|it| it.ids().contains(&receiver));
-        let ended = found.map(|index| subscriptions.swap_remove(index));
-        drop(subscriptions);
-        ended.as_ref().inspect(|subscription| subscription.end(reason));
+        let found = self.locals.lock().extract_if(.., |local| local.has_id(receiver)).next();
+        let Some(local) = found else { return false };
+        local.enter(Phase::Ended(reason));
+        local.leave_group(&self.group, reason);
         self.count_subscribers();
-        ended.is_some()
-    }
-}
-
-/// A subscription of this node, of any type.
-pub(super) trait AnySubscription: Send + Sync {
-    /// Names it among those of this node.
-    fn id(&self) -> u64;
-
-    /// The ids of its receiver, and of the member of the topic's group: usually the same one.
-    fn ids(&self) -> [u64; 2];
-
-    /// How far the messages of this node are forwarded, if the receiver is not the member itself.
-    fn forwarded(&self) -> Option<Progress>;
-
-    /// Subscribes at another node, once.
-    fn follow(self: Arc<Self>, peer: &Arc<Peer>);
-
-    /// How far it has come with the messages of another node.
-    fn frontier(&self, node: &NodeId) -> Option<Arc<Frontier>>;
-
-    /// Ends it on all nodes.
-    fn end(&self, reason: Ended);
-}
-
-/// How far a subscription has come with the messages of one node.
-#[derive(Debug, Default)]
-pub(super) struct Frontier {
-    pub(super) reached: watch::Sender<Reached>,
-    /// The highest number that is awaited, or 0.
-    pub(super) wanted: watch::Sender<Seq>,
-    /// All numbers that are awaited.
-    waiters: Mutex<Vec<Seq>>,
-}
-
-/// A caller waits for a number of a frontier, until this is dropped.
-pub(super) struct Waiter {
-    frontier: Arc<Frontier>,
-    seq: Seq,
-}
-
-impl Frontier {
-    pub(super) fn wait_for(self: &Arc<Self>, seq: Seq) -> Waiter {
-        self.waiters.lock().push(seq);
-        self.update_wanted();
-        Waiter { frontier: self.clone(), seq }
-    }
-
-    fn update_wanted(&self) {
-        let waiters = self.waiters.lock();
-        let highest = waiters.iter().copied().max().unwrap_or_default();
-        // Under the lock, so that the last change wins.
-        self.wanted.send_if_modified(|wanted| std::mem::replace(wanted, highest) != highest);
-    }
-
-    /// Whether a caller waits, and this number is news.
-    pub(super) fn is_awaited(&self, clock: Seq) -> bool {
-        *self.wanted.borrow() > Seq::ZERO && clock > self.reached.borrow().remote
-    }
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        let mut waiters = self.frontier.waiters.lock();
-        if let Some(index) = waiters.iter().position(|seq| *seq == self.seq) {
-            waiters.swap_remove(index);
-        }
-        drop(waiters);
-        self.frontier.update_wanted();
-    }
-}
-
-/// Everything that the node had for the subscription up to `remote` has a number up to `local` here.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Reached {
-    pub(super) remote: Seq,
-    pub(super) local: Seq,
-    /// The link before this one has ended early. Messages up to this number may be missing.
-    pub(super) interrupted_until: Option<Seq>,
-    /// Nothing more comes.
-    pub(super) is_over: bool,
-}
-
-/// A message that a subscriber on another node may not have handled. [`Topic::undelivered`](super::Topic::undelivered)
-/// yields them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Undelivered<T> {
-    /// The message.
-    pub message: T,
-    /// The subscriber's node.
-    pub node: NodeId,
-    /// Why.
-    pub reason: Undeliverable,
-}
-
-/// Why a message is undelivered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Undeliverable {
-    /// The subscription has ended before the subscriber had handled the message. It may have received it.
-    Ended(Ended),
-    /// The message has more bytes than the topic allows.
-    TooLarge {
-        /// How many.
-        len: usize,
-    },
-    /// The message cannot be serialized.
-    NotEncodable(String),
-}
-
-impl fmt::Display for Undeliverable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Ended(reason) => reason.fmt(f),
-            Self::TooLarge { len } => write!(f, "the message is too large: {len} bytes"),
-            Self::NotEncodable(error) => write!(f, "the message cannot be serialized: {error}"),
-        }
+        true
     }
 }

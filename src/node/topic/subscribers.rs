@@ -3,53 +3,24 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::arrivals::Wrap;
-use super::options::TopicError;
-use super::publish::Publishing;
+use parking_lot::Mutex;
+
+use super::local::{Follow, Local, Reader};
+use super::publish::{Account, Publishing};
 use super::remote::{Command, Remote};
-use super::state::{AnySubscription, TopicState};
-use super::subscribe::Subscription;
-use crate::node::codec::Message;
+use super::state::TopicState;
+use super::subscribe::{Destination, follow};
+use super::subscription::{Phase, Subscription};
+use crate::node::codec::{Format, Message};
 use crate::node::event::Event;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
-use crate::node::registry::{AnyTopic, Arrived};
+use crate::node::registry::{AnyTopic, Arrived, Stage};
 use crate::node::stats::{SubscriberStats, TopicStats};
-use crate::node::wire::Subscribed;
-use crate::{Address, Progress, Seq};
-
-/// Adds a subscription of this node: to its own group, and at all other nodes.
-pub(super) fn subscribe<T: Message, U: Send + 'static>(
-    topic: &Arc<TopicState<T>>,
-    id: u64,
-    (address, member): (Address<U>, Address<T>),
-    (progress, forwarded): (Progress, Option<Progress>),
-    wrap: Wrap<T, U>,
-) -> Result<(), TopicError> {
-    let core = &topic.core;
-    let (receiver, dropped) = (address.id(), progress.reached(Seq::MAX));
-    let subscription = Subscription::new(topic, id, (address, member), (progress, forwarded), wrap);
-    // Under the lock, so that the end of the node finds it.
-    let mut subscriptions = topic.subscriptions.lock();
-    if topic.source.lock().is_none() {
-        return Err(TopicError::Left);
-    }
-    subscriptions.push(subscription.clone());
-    drop(subscriptions);
-    topic.count_subscribers();
-    // A node that comes now finds the subscription, or is found here.
-    for peer in core.peers.all() {
-        subscription.clone().follow(&peer);
-    }
-    let topic = topic.clone();
-    core.runtime.spawn(async move {
-        // A dropped receiver counts as infinitely far. An error says the same of a stage, and of a closed engine.
-        dropped.await.ok();
-        topic.end_subscription(receiver, Ended::Dropped);
-    });
-    Ok(())
-}
+use crate::node::waiting::Waiting;
+use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, encode_frame};
+use crate::{Address, Progress, Receiver, Seq, Ticket};
 
 /// The id of a subscription in the group of each node, which decides over its share of the keys.
 pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
@@ -61,70 +32,192 @@ pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
     })
 }
 
-impl<T: Message> AnyTopic for TopicState<T> {
-    fn serve(self: Arc<Self>, arrived: Arrived) {
-        let Arrived { peer, request, send, recv, place } = arrived;
+impl<T: Message> TopicState<T> {
+    /// Adds a subscription of this node, whose `member` has joined the group. False if the node leaves.
+    pub(super) fn add_local<U: Send + 'static>(
+        self: &Arc<Self>,
+        id: u64,
+        receiver: &mut Receiver<U>,
+        (member, forwarder): (Address<T>, Option<Reader>),
+        wrap: fn(&NodeId, Seq, T) -> U,
+    ) -> bool {
+        let subscription = Arc::new(Subscription::new(id, receiver.progress()));
+        let observer = subscription.clone();
+        receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome));
+        let (address, member_id) = (receiver.address(), member.id());
+        // A closed engine has no sender, and the receiver gets nothing.
+        let follow = self.core.engine.sender(&address).ok().map(|source| {
+            let (topic, subscription) = (self.clone(), subscription.clone());
+            let to = Arc::new(Destination { topic, subscription, address, wrap, source });
+            Arc::new(move |peer: &Arc<Peer>| follow(&to, peer)) as Follow
+        });
+        let dropped = subscription.progress.reached(Seq::MAX);
+
+        // Under the lock, so that the end of the node finds it.
+        let mut locals = self.locals.lock();
+        if self.core.topics.stage() != Stage::Running {
+            return false;
+        }
+        let local = Arc::new(Local {
+            subscription,
+            member,
+            forwarder,
+            receiver: Reader::of(receiver),
+            follow: Mutex::new(follow),
+            listener: Mutex::new(Some(self.audience.add())),
+        });
+        locals.push(local.clone());
+        drop(locals);
+        self.count_subscribers();
+
+        // A node that comes now finds the subscription, or is found here.
+        self.core.peers.all().iter().for_each(|peer| local.meet(peer));
+        let topic = self.clone();
+        self.core.spawn(async move {
+            // A dropped receiver counts as infinitely far. An error says the same of a stage, and of a closed engine.
+            dropped.await.ok();
+            topic.end_subscription(member_id, Ended::Dropped);
+        });
+        true
+    }
+
+    /// Finds the format for a subscriber of another node.
+    fn agree(&self, Arrived { request, terms, .. }: &Arrived) -> Result<Format<T>, Refusal> {
         if let (Some(expected), Some(found)) = (&self.schema, &request.schema)
             && expected != found
         {
             let (topic, expected, found) = (self.name.clone(), expected.clone(), found.clone());
-            let reason = Refusal::OtherSchema { topic, expected, found };
-            return self.core.refuse(&peer, send, Subscribed::Refused(reason));
+            return Err(Refusal::OtherSchema { topic, expected, found });
         }
-        if peer.is_removed(request.subscription) {
-            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Removed));
+        let format = self.encoding.sending(terms.as_ref().map(|terms| &terms.offer));
+        format.map_err(|mismatch| self.other_codec(mismatch))
+    }
+
+    /// Why the link that is asked for cannot begin. It is not running.
+    fn find_end(&self, request: &Subscribe) -> Option<LinkEnd> {
+        let past_links = self.past_links.lock();
+        for past in past_links.iter().filter(|past| past.subscription == request.subscription) {
+            if past.link == request.link {
+                return Some(past.end);
+            }
+            if past.end.reason == Ended::Removed {
+                return Some(LinkEnd::uncounted(Ended::Removed));
+            }
         }
+        if request.received > 0 {
+            return Some(LinkEnd::uncounted(Ended::Down));
+        }
+        let has_left = self.source.lock().is_none() || self.core.engine.is_closed();
+        has_left.then(|| LinkEnd::uncounted(Ended::Left))
+    }
+
+    /// Ends the links that a subscription has given up. Returns whether any of its earlier links had a message.
+    fn end_earlier(&self, remotes: &[Arc<Remote<T>>], subscription: u64) -> bool {
+        let mut had_message = false;
+        for earlier in remotes.iter().filter(|it| it.subscription == subscription) {
+            earlier.tell(Command::End(Ended::Down));
+            self.dismiss(earlier);
+            had_message |= earlier.address.assign_sent() > Seq::ZERO;
+        }
+        let past_links = self.past_links.lock();
+        let mut earlier = past_links.iter().filter(|past| past.subscription == subscription);
+        had_message || earlier.any(|past| past.end.messages != Some(0))
+    }
+}
+
+impl<T: Message> AnyTopic for TopicState<T> {
+    fn serve(self: Arc<Self>, arrived: Arrived) {
+        let format = self.agree(&arrived);
+        let Arrived { peer, request, terms, send, recv, place } = arrived;
+        let format = match format {
+            Ok(format) => format,
+            Err(reason) => return self.core.refuse(&peer, send, reason),
+        };
+
         let received = request.received;
         let mut remotes = self.remotes.lock();
-        let is_of_peer = |it: &&Arc<Remote>| Arc::ptr_eq(&it.peer, &peer);
-        if let Some(known) = remotes.iter().filter(is_of_peer).find(|it| it.link == request.link) {
+        // The link of an earlier peer is about to end. It drops the stream, and the subscriber asks again.
+        let is_it = |it: &&Arc<Remote<T>>| it.peer.id == peer.id && it.link == request.link;
+        if let Some(known) = remotes.iter().find(is_it) {
             return known.tell(Command::Attach { received, send, recv });
         }
-        if self.source.lock().is_none() || self.core.engine.is_closed() {
-            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Left));
-        }
-        if received > 0 {
-            return self.core.refuse(&peer, send, Subscribed::Ended(Ended::Down));
+        if let Some(end) = self.find_end(&request) {
+            return self.core.tell_end(&peer, send, end);
         }
         let Some(place) = place else {
             let reason = Refusal::TooManySubscriptions { max: self.core.limits.subscriptions };
-            return self.core.refuse(&peer, send, Subscribed::Refused(reason));
+            return self.core.refuse(&peer, send, reason);
         };
-        // The subscriber has given up an earlier link.
-        let earlier = remotes.iter().filter(is_of_peer);
-        for earlier in earlier.filter(|it| it.subscription == request.subscription) {
-            earlier.tell(Command::End(Ended::Down));
-        }
-        let share = share(&peer.id, request.subscription);
-        let receiver = self.group.subscribe_as(format!("{} at {}", self.name, peer.id), share);
-        let (subscription, link, address) =
-            (request.subscription, request.link, receiver.address().id());
-        let (remote, commands) = Remote::new(peer.clone(), subscription, link, address);
+
+        let had_message = self.end_earlier(&remotes, request.subscription);
+        let name = format!("{} at {}", self.name, peer.id);
+        let (receiver, joined_at) = self.group.admit(name, share(&peer.id, request.subscription));
+        let last = if had_message { joined_at } else { self.group.last_broadcast().min(joined_at) };
+        let (remote, commands) =
+            Remote::new(peer.clone(), &request, receiver.address(), self.audience.add());
         remote.tell(Command::Attach { received, send, recv });
         remotes.push(remote.clone());
         drop(remotes);
+        let allowed = terms.and_then(|terms| usize::try_from(terms.message_max).ok());
+        let message_max = self.message_max.min(allowed.unwrap_or(usize::MAX));
+        let account =
+            Account::new(self.clone(), remote.clone(), (receiver, joined_at), format, message_max);
+
         self.count_subscribers();
-        let (node, topic) = (peer.id.clone(), self.name.clone());
-        self.core.events.send(&Event::Subscribed { node, topic });
-        let publishing = Publishing::new(self.clone(), remote, receiver, commands, place);
+        self.core.tell(&Event::Subscribed { node: peer.id.clone(), topic: self.name.clone() });
+        let terms = PublisherTerms { sent_before: last, offer: self.encoding.offer() };
+        let answer = encode_frame(&(Subscribed::Accepted { joined_at }, terms));
+        let answer = answer.expect("an offer fits into a frame").into();
+        let publishing = Publishing::new(self.clone(), remote, account, answer, commands, place);
         self.core.spawn_link(publishing.run());
     }
 
     fn meet(&self, peer: &Arc<Peer>) {
-        let subscriptions = self.subscriptions.lock().clone();
-        subscriptions.into_iter().for_each(|subscription| subscription.follow(peer));
+        let locals = self.locals.lock().clone();
+        locals.iter().for_each(|local| local.meet(peer));
     }
 
     fn has_subscription(&self, id: u64) -> bool {
-        self.subscriptions.lock().iter().any(|subscription| subscription.id() == id)
+        self.locals.lock().iter().any(|local| local.subscription.id == id)
     }
 
-    fn leave(&self) {
-        let subscriptions = std::mem::take(&mut *self.subscriptions.lock());
-        // Without the source, there are no further ones.
-        drop(self.source.lock().take());
-        subscriptions.iter().for_each(|subscription| subscription.end(Ended::Left));
-        self.remotes.lock().iter().for_each(|remote| remote.tell(Command::Leave));
+    fn drain(&self) -> Waiting<bool> {
+        let mut locals = self.locals.lock().clone();
+        // A receiver that was dropped before has ended its subscription itself.
+        locals.retain(|local| !local.receiver.has_left());
+        locals.iter().for_each(|local| local.enter(Phase::Draining(Ended::Left)));
+        Waiting::new(async move {
+            let mut is_whole = true;
+            for local in locals {
+                is_whole &= local.subscription.links_ended().await;
+            }
+            is_whole
+        })
+    }
+
+    fn given(&self) -> Vec<(Progress, Seq)> {
+        let locals = self.locals.lock().clone();
+        let readers = locals.iter().flat_map(|local| local.readers());
+        readers.map(|reader| (reader.progress.clone(), reader.given())).collect()
+    }
+
+    fn close(&self) -> Ticket {
+        // Without the source, there are no further links.
+        let source = self.source.lock().take();
+        let closed = self.group.close();
+        drop(source);
+        self.audience.close();
+        let locals = self.locals.lock().clone();
+        for local in locals {
+            let reason = if local.receiver.has_left() { Ended::Dropped } else { Ended::Left };
+            self.end_subscription(local.member.id(), reason);
+        }
+        closed
+    }
+
+    fn end_links(&self, at_once: bool) {
+        let command = if at_once { Command::End } else { Command::Stop };
+        self.remotes.lock().iter().for_each(|remote| remote.tell(command(Ended::Left)));
     }
 
     fn end(&self) {
@@ -132,21 +225,22 @@ impl<T: Message> AnyTopic for TopicState<T> {
     }
 
     fn stats(&self) -> TopicStats {
+        self.group.assign_sent();
         let remotes = self.remotes.lock().clone();
-        let receivers = self.core.engine.stats().receivers;
         let subscribers = remotes.iter().map(|remote| {
             let (sent, handled) = remote.counts();
-            let receiver = receivers.iter().find(|receiver| receiver.id == remote.address);
-            let waiting = receiver.map_or(0, |receiver| receiver.depth);
+            let waiting = remote.address.unread();
             SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting }
         });
+        let is_open = |it: &&Arc<Local<T>>| it.subscription.is_open();
         TopicStats {
             name: self.name.clone(),
-            subscriptions: self.subscriptions.lock().len(),
+            subscriptions: self.locals.lock().iter().filter(is_open).count(),
             // Relaxed, both: counts.
             received: self.received.load(Relaxed),
             undelivered: self.undelivered_count.load(Relaxed),
             subscribers: subscribers.collect(),
+            unheard: self.group.unheard(),
         }
     }
 

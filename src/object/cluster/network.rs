@@ -18,7 +18,9 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::site::{Site, Transmit};
 use super::transfer::LARGE_MAX;
 use super::wire::{HomeOffer, Violation};
-use crate::node::{Core, Event, LAYER, Layer, Node, NodeId, Peer, Refusal, Waiting};
+use crate::node::{
+    Core, Event, LAYER, Layer, Node, NodeId, Peer, Refusal, UNKNOWN_STREAM, Waiting,
+};
 use crate::object::shared::Shared;
 use crate::object::state::DataBytes;
 use crate::object::table::{ExchangeSnapshot, Table};
@@ -244,6 +246,10 @@ impl Network {
         recv.read_exact(&mut kind).await.ok()?;
         if kind == [LINK] {
             return neighbour.links.try_send((send, recv)).ok();
+        }
+        if kind != [SNAPSHOT] && kind != [LARGE] {
+            recv.stop(UNKNOWN_STREAM).ok();
+            return send.reset(UNKNOWN_STREAM).ok();
         }
         let _place = neighbour.requests.acquire().await;
         if kind == [SNAPSHOT] {

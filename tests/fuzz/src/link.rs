@@ -38,7 +38,11 @@ fn read(bytes: &[u8], piece: usize) -> (Vec<String>, bool) {
                         assert!(!matches!(record, Record::Message(_, m) if m.len() > MESSAGE_MAX));
                         records.push(format!("{record:?}"));
                     }
-                    Ok(None) => break,
+                    Ok(None) => match incoming.next_note() {
+                        Ok(Some(note)) => records.push(format!("{note:?}")),
+                        Ok(None) => break,
+                        Err(Malformed) => return (records, true),
+                    },
                     Err(Unreadable::Malformed | Unreadable::TooLong) => return (records, true),
                 }
             }

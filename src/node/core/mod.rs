@@ -1,4 +1,8 @@
-//! What all parts of a node share.
+//! What all parts of a node share. `leave` ends them.
+
+mod leave;
+
+pub(super) use leave::{abort, leave};
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -12,13 +16,16 @@ use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
 use super::peers::{Peer, Peers};
+use super::reason::Refusal;
 use super::registry::Registry;
 use super::stats::{NodeStats, PeerStats, TopicStats};
-use super::wire::{Close, Subscribed, write_frame};
+use super::wire::{LinkEnd, Subscribed, write_frame};
 use crate::Engine;
 
 /// How long the end of a node may take, besides what its user allows.
 pub(super) const GRACE: Duration = Duration::from_secs(1);
+/// How long one end of a link waits for the last word of the other one.
+pub(super) const GOODBYE: Duration = Duration::from_millis(500);
 
 /// The limits of a node.
 #[derive(Clone, Copy, Debug)]
@@ -78,42 +85,38 @@ impl Core {
         self.events.send(event);
     }
 
-    /// Answers a subscriber that gets no messages. A refusal is an event at this node, too.
-    pub(super) fn refuse(&self, peer: &Peer, mut stream: SendStream, answer: Subscribed) {
-        if let Subscribed::Refused(reason) = &answer {
-            let (address, reason) = (peer.address, reason.clone());
-            self.tell(&Event::Refused { address, has_asked: false, reason });
+    /// Refuses a subscriber. That is an event at this node, too.
+    pub(super) fn refuse(&self, peer: &Peer, stream: SendStream, reason: Refusal) {
+        let address = peer.address;
+        self.tell(&Event::Refused { address, has_asked: false, reason: reason.clone() });
+        let reason = match reason {
+            // Such a node knows no codecs, and would ask again without end.
+            Refusal::OtherCodec { topic, expected, found } if !peer.abilities.has_accounts() => {
+                Refusal::OtherSchema { topic, expected, found }
+            }
+            reason => reason,
+        };
+        self.answer(stream, Subscribed::Refused(reason));
+    }
+
+    /// Tells a subscriber that its link has ended.
+    pub(super) fn tell_end(&self, peer: &Peer, mut stream: SendStream, end: LinkEnd) {
+        match peer.abilities.has_accounts() {
+            true => drop(stream.reset(end.code(peer.abilities))),
+            false => self.answer(stream, Subscribed::Ended(end.reason)),
         }
+    }
+
+    fn answer(&self, mut stream: SendStream, answer: Subscribed) {
         self.spawn(async move {
             drop(write_frame(&mut stream, &answer).await);
             stream.finish().ok();
         });
     }
 
-    /// Waits until no link is left. Returns false if time is up.
-    pub(super) async fn links_ended(&self, within: Duration) -> bool {
-        let mut links = self.links.subscribe();
-        tokio::time::timeout(within, links.wait_for(|links| *links == 0)).await.is_ok()
-    }
-
-    /// Ends all connections and tasks.
-    pub(super) async fn end(&self) {
-        for topic in self.topics.all() {
-            topic.leave();
-        }
-        self.topics.end_layer();
-        self.peers.end_all();
-        // The links report what is undelivered.
-        self.links_ended(GRACE).await;
-        let topics = self.topics.all();
-        self.last_stats.set(topics.iter().map(|topic| topic.stats()).collect()).ok();
-        topics.iter().for_each(|topic| topic.end());
-        self.topics.clear();
-        self.events.end();
-        self.endpoint.close(Close::Left.into(), b"the node has left");
-        // The last packets have to go out. The node does not wait for the answers.
-        drop(tokio::time::timeout(GRACE / 20, self.endpoint.wait_idle()).await);
-        self.ended.send_replace(true);
+    /// Waits until no link is left.
+    async fn links_ended(&self) {
+        drop(self.links.subscribe().wait_for(|links| *links == 0).await);
     }
 
     pub(super) fn stats(&self) -> NodeStats {
@@ -129,10 +132,6 @@ impl Core {
             peers: self.peers.all().into_iter().map(peer).collect(),
             topics: self.last_stats.get().cloned().unwrap_or_else(topics),
         }
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        *self.ended.borrow()
     }
 }
 

@@ -1,0 +1,118 @@
+//! Asks all nodes, again and again, until something holds for each of them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::serve::ask_for_stats;
+use crate::node::core::Core;
+use crate::node::identity::NodeId;
+use crate::node::peers::Peer;
+use crate::node::stats::NodeStats;
+use crate::node::waiting::Waiting;
+
+/// The pauses between two rounds.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Why a wait for all nodes has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unreached {
+    /// The time is up. These nodes do not answer, or a subscription between them and this node is refused.
+    Nodes(Vec<NodeId>),
+    /// The time is up, and an address to [join](crate::node::Builder::join) is still being dialled.
+    Joining,
+    /// This node has left, or the receiver does not subscribe to the topic.
+    Ended,
+}
+
+impl fmt::Display for Unreached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Nodes(nodes) => {
+                let names: Vec<_> = nodes.iter().map(NodeId::name).collect();
+                write!(f, "not reached in time: {}", names.join(", "))
+            }
+            Self::Joining => f.write_str("an address to join has not answered in time"),
+            Self::Ended => f.write_str("the node has left, or the subscription has ended"),
+        }
+    }
+}
+
+impl std::error::Error for Unreached {}
+
+/// Waits until `holds` says yes for each node that this node knows, or that one of those is connected to. The wait
+/// fails when `goes_on` says no.
+pub(in crate::node) fn wait_for_all(
+    core: &Arc<Core>,
+    within: Duration,
+    goes_on: impl Fn() -> bool + Send + Sync + 'static,
+    holds: impl Fn(&Arc<Peer>, &NodeStats) -> bool + Send + Sync + 'static,
+) -> Waiting<Result<(), Unreached>> {
+    let (mut done, result) = tokio::sync::oneshot::channel();
+    let node = core.clone();
+    core.spawn(async move {
+        let mut missing = BTreeSet::new();
+        let asking = async {
+            node.joining.closed().await;
+            let mut pause = PAUSE_MIN;
+            while goes_on() {
+                if ask_all(&node, &holds, &mut missing).await {
+                    return Ok(());
+                }
+                sleep(pause).await;
+                pause = (2 * pause).min(PAUSE_MAX);
+            }
+            Err(Unreached::Ended)
+        };
+        let found = tokio::select! {
+            found = timeout(within, asking) => found,
+            () = done.closed() => return,
+        };
+        let late = |_| match missing.is_empty() {
+            true => Unreached::Joining,
+            false => Unreached::Nodes(missing.into_iter().collect()),
+        };
+        done.send(found.map_err(late).flatten()).ok();
+    });
+    Waiting::new(async move { result.await.unwrap_or(Err(Unreached::Ended)) })
+}
+
+/// One round. Returns whether it holds for all. `missing` has the nodes to blame if the time is up meanwhile.
+async fn ask_all(
+    core: &Core,
+    holds: &impl Fn(&Arc<Peer>, &NodeStats) -> bool,
+    missing: &mut BTreeSet<NodeId>,
+) -> bool {
+    let mut known = BTreeSet::from_iter(core.gossip.members());
+    let mut answers = JoinSet::new();
+    for peer in core.peers.all() {
+        known.insert(peer.id.clone());
+        answers.spawn(async move { Some((ask_for_stats(peer.connection()?).await?, peer)) });
+    }
+    if missing.is_empty() {
+        missing.clone_from(&known);
+    }
+
+    let mut reached = BTreeSet::new();
+    while let Some(answer) = answers.join_next().await {
+        let Ok(Some((stats, peer))) = answer else { continue };
+        if holds(&peer, &stats) {
+            reached.insert(peer.id.clone());
+            missing.remove(&peer.id);
+        }
+        known.extend(stats.peers.into_iter().map(|other| other.id));
+        if missing.is_empty() {
+            *missing = &known - &reached;
+            missing.remove(&core.id);
+        }
+    }
+    known.retain(|node| node.name != core.id.name && !core.peers.is_past(node));
+    *missing = &known - &reached;
+    missing.is_empty()
+}

@@ -1,0 +1,150 @@
+//! The end of a node, in order or at once.
+//!
+//! | step | in order | at once |
+//! |---|---|---|
+//! | 1 | the subscriptions take nothing new, and finish what they have | |
+//! | 2 | the topics refuse further messages | the same |
+//! | 3 | the other nodes handle what was sent, and get the last states of objects | |
+//! | 4 | the links that are left report what is open, to both ends | the same |
+//! | 5 | the members are told | |
+//! | 6 | the connections close | the same |
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{Core, GOODBYE, GRACE};
+use crate::node::registry::Stage;
+use crate::node::waiting::now;
+use crate::node::wire::Close;
+use crate::{Progress, Seq};
+
+/// The time for step 3 if step 1 has taken all that there was.
+const LAST_DELIVERY: Duration = Duration::from_millis(200);
+/// How long subscribers that stand still are awaited for messages of their own node. They keep those after the end.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Begins to leave in order. The future does the rest, and returns whether nothing was lost.
+pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<Output = bool> {
+    let topics = core.topics.enter(Stage::Draining);
+    let drains: Vec<_> = topics.iter().map(|topic| topic.drain()).collect();
+    let mut published: Vec<_> = topics.into_iter().map(|topic| (topic.stats(), topic)).collect();
+    published.retain(|(stats, _)| !stats.subscribers.is_empty());
+
+    async move {
+        let began = now();
+        let rest = || within.saturating_sub(now() - began);
+        let mut drained = core.runtime.spawn(async {
+            let mut is_whole = true;
+            for drain in drains {
+                is_whole &= drain.await;
+            }
+            is_whole
+        });
+        let in_time = timeout(within, &mut drained).await;
+        if in_time.is_ok() && !published.is_empty() {
+            timeout(rest(), finish_local_work(&core)).await.ok();
+        }
+
+        let mut is_whole = deliver(&core, rest().max(LAST_DELIVERY)).await;
+        end_links(&core).await;
+        core.gossip.leave().await;
+        end_peers(&core).await;
+
+        // All links have ended, so the drains know their results.
+        let drained = match in_time {
+            Err(_) => timeout(GOODBYE, drained).await,
+            in_time => in_time,
+        };
+        is_whole &= matches!(drained, Ok(Ok(true)));
+        // The last answers may have lost their subscribers meanwhile.
+        is_whole &= published.iter().all(|(before, topic)| topic.stats().unheard == before.unheard);
+        if !is_whole {
+            core.topics.note_loss();
+        }
+        shut_down(&core).await;
+        !core.topics.has_lost()
+    }
+}
+
+/// Ends a node at once. The topics refuse further messages when this returns; the future does the rest.
+pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
+    core.topics.enter(Stage::Closed).iter().for_each(|topic| drop(topic.close()));
+    async move {
+        end_links(&core).await;
+        end_peers(&core).await;
+        shut_down(&core).await;
+    }
+}
+
+/// Waits while subscribers work on messages of this node: that work may send to other nodes.
+async fn finish_local_work(core: &Core) {
+    let find = || core.topics.all().iter().flat_map(|topic| topic.given()).collect::<Vec<_>>();
+    let reached = |given: &[(Progress, Seq)]| -> Vec<Seq> {
+        given.iter().map(|(progress, seq)| progress.now().min(*seq)).collect()
+    };
+    // A message passes each subscriber at most once, unless it runs in a circle.
+    let mut given = find();
+    for _ in 0..given.len() {
+        loop {
+            let before = reached(&given);
+            let handled = async {
+                for (progress, seq) in &given {
+                    progress.reached(*seq).await.ok();
+                }
+            };
+            match timeout(PATIENCE, handled).await {
+                Ok(()) => break,
+                Err(_) if reached(&given) == before => return,
+                Err(_) => {}
+            }
+        }
+        let before = std::mem::replace(&mut given, find());
+        if before.iter().map(|(_, seq)| seq).eq(given.iter().map(|(_, seq)| seq)) {
+            return;
+        }
+    }
+}
+
+/// Steps 2 and 3. Returns false if a state of an object is lost. The topics keep their own accounts.
+async fn deliver(core: &Core, within: Duration) -> bool {
+    let topics = core.topics.enter(Stage::Closed);
+    let closed: Vec<_> = topics.iter().map(|topic| topic.close()).collect();
+    let layer = core.topics.layer().inspect(|layer| layer.leave());
+    let delivered = async {
+        for (topic, closed) in topics.iter().zip(closed) {
+            closed.await.ok();
+            topic.end_links(false);
+        }
+        core.links_ended().await;
+    };
+    let is_in_time = timeout(within, delivered).await.is_ok();
+    layer.is_none_or(|layer| is_in_time && layer.has_delivered())
+}
+
+async fn end_links(core: &Core) {
+    core.topics.all().iter().for_each(|topic| topic.end_links(true));
+    core.topics.end_layer();
+    timeout(GOODBYE, core.links_ended()).await.ok();
+}
+
+/// Ends the links whose other ends do not answer.
+async fn end_peers(core: &Core) {
+    core.peers.end_all();
+    if timeout(GRACE, core.links_ended()).await.is_err() {
+        core.topics.note_loss();
+    }
+}
+
+async fn shut_down(core: &Core) {
+    let topics = core.topics.all();
+    core.last_stats.set(topics.iter().map(|topic| topic.stats()).collect()).ok();
+    topics.iter().for_each(|topic| topic.end());
+    core.topics.clear();
+    core.events.end();
+    core.endpoint.close(Close::Left.into(), b"the node has left");
+    // The last packets have to go out. The node does not wait for the answers.
+    timeout(GRACE / 20, core.endpoint.wait_idle()).await.ok();
+    core.ended.send_replace(true);
+}

@@ -1,0 +1,88 @@
+//! Statistics on the wire. The public types can gain fields; these cannot, and additions follow behind them.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{NodeStats, PeerStats, SubscriberStats, TopicStats};
+use crate::node::identity::NodeId;
+
+#[derive(Serialize, Deserialize)]
+struct Status {
+    id: NodeId,
+    address: SocketAddr,
+    peers: Vec<PeerStatus>,
+    topics: Vec<TopicStatus>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct PeerStatus {
+    id: NodeId,
+    address: SocketAddr,
+    round_trip: Option<Duration>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TopicStatus {
+    name: String,
+    subscriptions: usize,
+    received: u64,
+    undelivered: u64,
+    subscribers: Vec<SubscriberStatus>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SubscriberStatus {
+    node: NodeId,
+    sent: u64,
+    handled: u64,
+    waiting: u64,
+}
+
+impl NodeStats {
+    pub(in crate::node) fn into_wire(self) -> Vec<u8> {
+        let unheard: Vec<u64> = self.topics.iter().map(|topic| topic.unheard).collect();
+        let peer = |PeerStats { id, address, round_trip }| PeerStatus { id, address, round_trip };
+        let subscriber = |SubscriberStats { node, sent, handled, waiting }| SubscriberStatus {
+            node,
+            sent,
+            handled,
+            waiting,
+        };
+        let topic = |it: TopicStats| TopicStatus {
+            name: it.name,
+            subscriptions: it.subscriptions,
+            received: it.received,
+            undelivered: it.undelivered,
+            subscribers: it.subscribers.into_iter().map(subscriber).collect(),
+        };
+        let peers = self.peers.into_iter().map(peer).collect();
+        let topics = self.topics.into_iter().map(topic).collect();
+        let status = Status { id: self.id, address: self.address, peers, topics };
+        postcard::to_stdvec(&(status, unheard)).expect("postcard encodes numbers, texts and lists")
+    }
+
+    pub(in crate::node) fn from_wire(bytes: &[u8]) -> Option<Self> {
+        let (status, rest): (Status, _) = postcard::take_from_bytes(bytes).ok()?;
+        let mut unheard = postcard::from_bytes::<Vec<u64>>(rest).unwrap_or_default().into_iter();
+        let peer = |PeerStatus { id, address, round_trip }| PeerStats { id, address, round_trip };
+        let subscriber = |SubscriberStatus { node, sent, handled, waiting }| SubscriberStats {
+            node,
+            sent,
+            handled,
+            waiting,
+        };
+        let topic = |it: TopicStatus| TopicStats {
+            name: it.name,
+            subscriptions: it.subscriptions,
+            received: it.received,
+            undelivered: it.undelivered,
+            subscribers: it.subscribers.into_iter().map(subscriber).collect(),
+            unheard: unheard.next().unwrap_or(0),
+        };
+        let peers = status.peers.into_iter().map(peer).collect();
+        let topics = status.topics.into_iter().map(topic).collect();
+        Some(Self { id: status.id, address: status.address, peers, topics })
+    }
+}

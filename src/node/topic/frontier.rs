@@ -1,0 +1,146 @@
+//! `Frontier`: how far a subscription has come with the messages of one node, over all of their links.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::Seq;
+
+/// So many gaps are told apart. Beyond that, the oldest two become one.
+const GAPS_MAX: usize = 256;
+
+/// Why it is not known whether a subscriber has everything of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReachedError {
+    /// This receiver does not subscribe to the topic, or does not any more.
+    NoSubscription,
+    /// This run of the node is over, or was never known.
+    NoNode,
+    /// The number lies in a [`Gap`](super::Gap), or among broadcasts from before the subscription began at the node.
+    Interrupted,
+}
+
+impl fmt::Display for ReachedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoSubscription => "the receiver does not subscribe to the topic",
+            Self::NoNode => "this run of the node is over, or was never known",
+            Self::Interrupted => "the subscription was interrupted, and messages may be missing",
+        })
+    }
+}
+
+impl std::error::Error for ReachedError {}
+
+#[derive(Debug, Default)]
+pub(super) struct Frontier {
+    reached: watch::Sender<Reached>,
+    /// The highest number that is awaited, or 0.
+    pub(super) wanted: watch::Sender<Seq>,
+    /// All numbers that are awaited.
+    waiters: Mutex<Vec<Seq>>,
+}
+
+/// Everything that the node had for the subscription up to `remote` has a number up to `local` here, or is in a gap.
+#[derive(Debug, Default)]
+struct Reached {
+    remote: Seq,
+    local: Seq,
+    gaps: VecDeque<RangeInclusive<Seq>>,
+    standing: Standing,
+}
+
+/// What the other node knows of the subscription.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// The node has yet to answer.
+    #[default]
+    Asking,
+    /// The subscription gets what is sent there.
+    Attached,
+    /// Nothing more comes.
+    Over,
+}
+
+impl Frontier {
+    pub(super) fn standing(&self) -> Standing {
+        self.reached.borrow().standing
+    }
+
+    pub(super) fn set_standing(&self, standing: Standing) {
+        self.reached.send_modify(|reached| reached.standing = standing);
+    }
+
+    /// The other node's number, as of the last [`advance`](Self::advance).
+    pub(super) fn remote(&self) -> Seq {
+        self.reached.borrow().remote
+    }
+
+    pub(super) fn advance(&self, remote: Seq, local: Seq) {
+        self.reached.send_modify(|reached| {
+            reached.remote = reached.remote.max(remote);
+            reached.local = reached.local.max(local);
+        });
+    }
+
+    /// Messages with these numbers of the other node may be missing.
+    pub(super) fn add_gap(&self, gap: RangeInclusive<Seq>) {
+        self.reached.send_modify(|Reached { gaps, .. }| {
+            gaps.push_back(gap);
+            if gaps.len() > GAPS_MAX
+                && let Some(oldest) = gaps.pop_front()
+            {
+                gaps[0] = *oldest.start()..=*gaps[0].end();
+            }
+        });
+    }
+
+    /// Waits until everything up to `seq` has come. Returns a number of this node that covers it.
+    pub(super) async fn reached(&self, seq: Seq) -> Result<Seq, ReachedError> {
+        let _waiter = Waiter::new(self, seq);
+        let mut reached = self.reached.subscribe();
+        let found = reached.wait_for(|it| it.remote >= seq || it.standing == Standing::Over).await;
+        match found.as_deref() {
+            Ok(it) if it.gaps.iter().any(|gap| gap.contains(&seq)) => {
+                Err(ReachedError::Interrupted)
+            }
+            Ok(it) if it.remote >= seq => Ok(it.local),
+            _ => Err(ReachedError::NoNode),
+        }
+    }
+
+    fn change_waiters(&self, change: impl FnOnce(&mut Vec<Seq>)) {
+        let mut waiters = self.waiters.lock();
+        change(&mut waiters);
+        let highest = waiters.iter().copied().max().unwrap_or_default();
+        // Under the lock, so that the last change wins.
+        self.wanted.send_if_modified(|wanted| std::mem::replace(wanted, highest) != highest);
+    }
+}
+
+/// A caller waits for a number of a frontier, until this is dropped.
+struct Waiter<'a> {
+    frontier: &'a Frontier,
+    seq: Seq,
+}
+
+impl<'a> Waiter<'a> {
+    fn new(frontier: &'a Frontier, seq: Seq) -> Self {
+        frontier.change_waiters(|waiters| waiters.push(seq));
+        Self { frontier, seq }
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.frontier.change_waiters(|waiters| {
+            if let Some(index) = waiters.iter().position(|seq| *seq == self.seq) {
+                waiters.swap_remove(index);
+            }
+        });
+    }
+}

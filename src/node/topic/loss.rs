@@ -1,0 +1,153 @@
+//! A message that does not arrive, as the two ends are told of it: `Undelivered` and `Gap`.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Seq;
+use crate::node::identity::NodeId;
+use crate::node::reason::Ended;
+
+/// How many bytes of an error's text the other node is told.
+const TEXT_MAX: usize = 300;
+
+/// A message that a subscriber on another node may not have handled. [`Topic::undelivered`](super::Topic::undelivered)
+/// yields them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Undelivered<T> {
+    /// The message.
+    pub message: T,
+    /// The subscriber's node.
+    pub node: NodeId,
+    /// Why.
+    pub reason: Undeliverable,
+    /// The message's sequence number on this node. A broadcast has the same one in its report for each subscriber.
+    ///
+    /// None for a message to one subscriber whose subscription has ended before the message had a number.
+    pub seq: Option<Seq>,
+}
+
+/// Why a message is undelivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Undeliverable {
+    /// The subscription has ended before the subscriber had handled the message. It may have received it.
+    Ended(Ended),
+    /// The message has more bytes than the topic allows, on one of the two nodes.
+    TooLarge {
+        /// How many.
+        len: usize,
+    },
+    /// The message cannot be serialized.
+    NotEncodable(String),
+    /// The subscriber's node cannot deserialize the message.
+    NotDecodable(String),
+    /// The subscriber's [`Kept`](crate::supervise::Kept) has set the message aside, because its handlers have failed.
+    SetAside,
+}
+
+impl fmt::Display for Undeliverable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ended(reason) => reason.fmt(f),
+            Self::TooLarge { len } => write!(f, "the message is too large: {len} bytes"),
+            Self::NotEncodable(error) => write!(f, "the message cannot be serialized: {error}"),
+            Self::NotDecodable(error) => write!(f, "the message cannot be deserialized: {error}"),
+            Self::SetAside => f.write_str("the subscriber has set the message aside"),
+        }
+    }
+}
+
+/// An [`Undeliverable`] on the wire. New variants come last.
+#[derive(Serialize, Deserialize)]
+enum Cause<'a> {
+    Ended(Ended),
+    TooLarge(usize),
+    NotEncodable(&'a str),
+    NotDecodable(&'a str),
+    SetAside,
+}
+
+impl Undeliverable {
+    pub(super) fn to_wire(&self) -> Vec<u8> {
+        fn shorten(text: &str) -> &str {
+            &text[..text.floor_char_boundary(TEXT_MAX)]
+        }
+        let cause = match self {
+            Self::Ended(reason) => Cause::Ended(*reason),
+            Self::TooLarge { len } => Cause::TooLarge(*len),
+            Self::NotEncodable(error) => Cause::NotEncodable(shorten(error)),
+            Self::NotDecodable(error) => Cause::NotDecodable(shorten(error)),
+            Self::SetAside => Cause::SetAside,
+        };
+        postcard::to_stdvec(&cause).expect("postcard encodes numbers and texts")
+    }
+
+    pub(super) fn from_wire(bytes: &[u8]) -> Self {
+        match postcard::from_bytes(bytes) {
+            Ok(Cause::Ended(reason)) => Self::Ended(reason),
+            Ok(Cause::TooLarge(len)) => Self::TooLarge { len },
+            Ok(Cause::NotEncodable(error)) => Self::NotEncodable(error.to_owned()),
+            Ok(Cause::NotDecodable(error)) => Self::NotDecodable(error.to_owned()),
+            Ok(Cause::SetAside) => Self::SetAside,
+            Err(_) => Self::NotDecodable("the other node names an unknown cause".to_owned()),
+        }
+    }
+}
+
+/// Messages of another node that a subscriber does not get: the value of a [`Notice`](crate::Notice) in their place.
+///
+/// [`recv_event`](crate::Receiver::recv_event) returns the notice. The calls that receive only messages pass over it.
+/// [`Receiver::missed`](crate::Receiver::missed) counts the gap in both cases.
+///
+/// ```
+/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// use mainspring::{Event, node::Gap};
+/// # let home = tempfile::tempdir()?;
+/// # let start = || mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new());
+/// # let (here, there) = (start()?, start()?);
+/// let mut notes = there.topic_options().message_max(10).open::<String>("notes")?.subscribe()?;
+/// here.topic("notes")?.publisher().send("longer than the subscriber allows".to_owned())?;
+/// loop {
+///     if let Event::Notice(_, notice) = notes.recv_event()?
+///         && let Some(gap) = notice.get::<Gap>()
+///     {
+///         assert_eq!((&gap.node, gap.count), (here.id(), Some(1)));
+///         break;
+///     }
+/// }
+/// assert_eq!(notes.missed(), 1);
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The publisher's node.
+    pub node: NodeId,
+    /// How many messages are missing, if that is known. If it is not, there may be none.
+    pub count: Option<u64>,
+    /// Why.
+    pub reason: Undeliverable,
+    /// The node has gone before any message of it had come, so it may be no publisher at all.
+    /// [`missed`](crate::Receiver::missed) does not count such a gap.
+    pub was_silent: bool,
+}
+
+impl Gap {
+    /// What the gap adds to the receiver's count.
+    pub(super) fn missed(&self) -> u64 {
+        self.count.unwrap_or_else(|| u64::from(!self.was_silent))
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, count, reason, .. } = self;
+        match count {
+            Some(1) => write!(f, "1 message from {node} is missing: {reason}"),
+            Some(count) => write!(f, "{count} messages from {node} are missing: {reason}"),
+            None => write!(f, "messages from {node} may be missing: {reason}"),
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! The publisher's side of a link: takes messages out of the topic's group, and sends them to a subscriber of another
+//! node.
+//!
+//! One task owns a link over all connections. It takes what its receiver has, up to some 32 KiB, and writes that as one
+//! chunk; meanwhile the next batch gathers. What the subscriber has not handled is kept, and sent again over the next
+//! connection.
+//!
+//! The link ends in one of two ways. *In order*, if a node leaves or the subscription drains: the subscriber still gets
+//! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
+//! undelivered. `account` owns the messages in both cases.
+
+mod account;
+
+pub(super) use account::Account;
+
+use std::ops::ControlFlow;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quinn::{RecvStream, SendStream};
+use tokio::sync::mpsc;
+
+use super::remote::{Command, Remote};
+use super::state::TopicState;
+use crate::RecvError;
+use crate::node::codec::Message;
+use crate::node::core::GOODBYE;
+use crate::node::link::Request;
+use crate::node::peers::Place;
+use crate::node::reason::Ended;
+use crate::node::wire::{Question, ask_for_subscription, skip_to_end};
+
+/// How long a subscriber may be without a stream while its node is connected.
+const DETACHED_MAX: Duration = Duration::from_secs(10);
+
+/// Serves one subscriber, until the link ends.
+pub(super) struct Publishing<T: Message> {
+    topic: Arc<TopicState<T>>,
+    remote: Arc<Remote<T>>,
+    /// Dropped before `commands`, so that a flush in there ends after the report.
+    account: Account<T>,
+    /// What the subscriber is told on each new stream.
+    answer: Bytes,
+    commands: mpsc::UnboundedReceiver<Command<T>>,
+    /// The link ends for this reason when the subscriber has handled everything.
+    stopping: Option<Ended>,
+    /// The reason if the subscriber ends its half of the stream.
+    subscribers_reason: Ended,
+    /// The place of the subscription, with or without a connection.
+    place: Place,
+}
+
+/// The streams of the present connection, if there is one.
+#[derive(Default)]
+struct Streams {
+    send: Option<SendStream>,
+    recv: Option<RecvStream>,
+    /// What the stream is taking.
+    writing: [Bytes; 1],
+}
+
+/// What happens next.
+enum Step<T> {
+    Command(Option<Command<T>>),
+    Over(Ended),
+    Taken(Result<(), RecvError>),
+    /// So many bytes have arrived; none if the stream has broken.
+    Read(Option<usize>),
+    /// False if the stream has broken.
+    Written(bool),
+}
+
+impl<T: Message> Publishing<T> {
+    pub(super) fn new(
+        topic: Arc<TopicState<T>>,
+        remote: Arc<Remote<T>>,
+        account: Account<T>,
+        answer: Bytes,
+        commands: mpsc::UnboundedReceiver<Command<T>>,
+        place: Place,
+    ) -> Self {
+        let subscribers_reason = Ended::Dropped;
+        Self { topic, remote, account, answer, commands, stopping: None, subscribers_reason, place }
+    }
+
+    pub(super) async fn run(mut self) {
+        let peer = self.remote.peer.clone();
+        let mut over = pin!(peer.over());
+        let (mut streams, mut requests) = (Streams::default(), [0; 1024]);
+        let reason = loop {
+            let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
+                Step::Command(Some(command)) => self.follow(command, &mut streams),
+                // The topic forgets the link only after its end.
+                Step::Command(None) => ControlFlow::Break(Ended::Left),
+                Step::Over(reason) => ControlFlow::Break(reason),
+                Step::Taken(taken) => {
+                    // The last source has ended: the node has left, or the engine is closed.
+                    if taken.is_err() && self.remote.is_member() {
+                        self.stop(Ended::Left);
+                    }
+                    ControlFlow::Continue(())
+                }
+                Step::Read(Some(0)) => ControlFlow::Break(self.subscribers_reason),
+                Step::Read(Some(len)) => self.hear(&requests[..len]),
+                Step::Written(true) => ControlFlow::Continue(()),
+                Step::Written(false) => {
+                    // The subscriber may still say how far it has come.
+                    (streams.send, streams.writing) = (None, [Bytes::new()]);
+                    ControlFlow::Continue(())
+                }
+                Step::Read(None) => {
+                    streams = Streams::default(); // until the subscriber connects again
+                    ControlFlow::Continue(())
+                }
+            };
+            self.account.update();
+            let is_done = |_: &Ended| self.account.is_empty();
+            if let Some(reason) = flow.break_value().or_else(|| self.stopping.filter(is_done)) {
+                break reason;
+            }
+        };
+        self.end(reason, streams).await;
+    }
+
+    async fn next_step(
+        &mut self,
+        streams: &mut Streams,
+        requests: &mut [u8],
+        over: Pin<&mut impl Future<Output = Ended>>,
+    ) -> Step<T> {
+        let Streams { send, recv, writing, .. } = streams;
+        if writing[0].is_empty() && send.is_some() {
+            writing[0] = self.account.next_write().unwrap_or_default();
+        }
+        let (can_take, is_writing) = (self.account.can_take(), !writing[0].is_empty());
+        tokio::select! {
+            biased;
+            command = self.commands.recv() => Step::Command(command),
+            read = read_some(recv.as_mut(), requests), if recv.is_some() => Step::Read(read),
+            // After the last acknowledgements of a node that has gone.
+            reason = over => Step::Over(reason),
+            written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
+            taken = self.account.take(), if can_take => Step::Taken(taken),
+            () = gone(&self.topic.name, &self.remote), if recv.is_none() => Step::Over(Ended::Dropped),
+        }
+    }
+
+    fn follow(&mut self, command: Command<T>, streams: &mut Streams) -> ControlFlow<Ended> {
+        match command {
+            Command::Attach { received, send, recv } => {
+                if self.account.resume(received).is_err() {
+                    // It contradicts itself. It asks again, and has to begin anew.
+                    return ControlFlow::Break(Ended::Down);
+                }
+                let writing = [self.answer.clone()];
+                *streams = Streams { send: Some(send), recv: Some(recv), writing };
+            }
+            Command::Flush(backlog, done) => self.account.add_flush(backlog, done),
+            Command::Stop(reason) => self.stop(reason),
+            Command::End(reason) => return ControlFlow::Break(reason),
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Takes no more messages than those that were sent by now.
+    fn stop(&mut self, reason: Ended) {
+        if self.stopping.is_none() {
+            self.stopping = Some(reason);
+            self.topic.dismiss(&self.remote);
+        }
+    }
+
+    /// Follows the requests of the subscriber.
+    fn hear(&mut self, data: &[u8]) -> ControlFlow<Ended> {
+        let Ok(requests) = self.account.handle_data(data) else {
+            // Only this link is in doubt. The subscriber has to begin anew.
+            return ControlFlow::Break(Ended::Down);
+        };
+        for request in requests {
+            match request {
+                Request::Stop => {
+                    self.subscribers_reason = Ended::Left;
+                    self.stop(Ended::Left);
+                }
+                Request::Drain => self.stop(Ended::Dropped),
+                Request::Undecodable => return ControlFlow::Break(Ended::Undecodable),
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    async fn end(self, reason: Ended, streams: Streams) {
+        let Self { remote, account, commands, place, .. } = self;
+        account.close(reason);
+        drop((commands, place));
+        if let (Some(mut send), Some(end)) = (streams.send, remote.end.get()) {
+            // Not as a record, which a full stream would not take.
+            send.reset(end.code(remote.peer.abilities)).ok();
+        }
+        if let Some(mut recv) = streams.recv {
+            // The end of the connection must not overtake the reset, which tells the subscriber what it lacks.
+            tokio::time::timeout(GOODBYE, skip_to_end(&mut recv)).await.ok();
+        }
+    }
+}
+
+/// Waits until the node of a subscriber without a stream says that there is no such subscription.
+///
+/// The subscriber's goodbye may have been lost. Or the subscriber is only busy with what it has received.
+async fn gone<T>(topic: &str, remote: &Remote<T>) {
+    let question = Question { topic: topic.to_owned(), subscription: remote.subscription };
+    loop {
+        tokio::time::sleep(DETACHED_MAX).await;
+        if let Some(connection) = remote.peer.connection()
+            // Boxed: each step of the link makes this future, and few poll it.
+            && Box::pin(ask_for_subscription(&connection, &question)).await == Some(false)
+        {
+            return;
+        }
+    }
+}
+
+/// Reads what has arrived. None if the stream has broken, and 0 bytes at its end.
+async fn read_some(stream: Option<&mut RecvStream>, buffer: &mut [u8]) -> Option<usize> {
+    stream?.read(buffer).await.ok().map(|read| read.unwrap_or(0))
+}
+
+/// Writes as much as the stream takes. False if it has broken.
+async fn write_some(stream: Option<&mut SendStream>, chunk: &mut [Bytes; 1]) -> bool {
+    match stream {
+        Some(stream) => stream.write_chunks(chunk).await.is_ok(),
+        None => false,
+    }
+}

@@ -1,0 +1,185 @@
+//! `Publisher`: broadcasts only while there is a subscriber.
+
+use std::fmt;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::audience::Audience;
+use super::state::TopicState;
+use crate::node::codec::Message;
+use crate::node::waiting::block_on;
+use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySendError};
+
+/// Sends to all subscribers of a topic, but only while there is one. [`Topic::publisher`](super::Topic::publisher)
+/// creates it.
+///
+/// A [`Broadcaster`] also accepts a message if there is no subscriber. A publisher waits for one, or gives the message
+/// back. That also holds if the last subscriber on another node goes at the moment of the call.
+///
+/// ```
+/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let home = tempfile::tempdir()?;
+/// # let node = mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new())?;
+/// let orders = node.topic::<u32>("orders")?;
+/// let mut publisher = orders.publisher();
+/// assert_eq!(publisher.send_or_return(7).unwrap_err().value, 7);
+///
+/// let sending = std::thread::spawn(move || publisher.send(8)); // waits
+/// assert_eq!(orders.subscribe()?.recv()?.1, 8);
+/// # sending.join().unwrap()?;
+/// # Ok(()) }
+/// ```
+pub struct Publisher<T: Message> {
+    topic: Arc<TopicState<T>>,
+    broadcaster: Broadcaster<T>,
+}
+
+impl<T: Message> Publisher<T> {
+    pub(super) fn new(topic: Arc<TopicState<T>>) -> Self {
+        Self { broadcaster: topic.group.broadcaster(), topic }
+    }
+
+    /// Sends a value to all subscribers; waits until there is one, and while the lane is full.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then. In a task, use [`send_async`](Self::send_async).
+    ///
+    /// # Errors
+    ///
+    /// If the node has left, or the engine is closed. The error returns the value.
+    pub fn send(&mut self, mut value: T) -> Result<(), SendError<T>> {
+        loop {
+            match self.send_or_return(value) {
+                Err(error) if error.reason == Reason::NoMember => value = error.value,
+                sent => return sent,
+            }
+            block_on(pin!(self.arrival()), Duration::MAX);
+        }
+    }
+
+    /// Sends a value to all subscribers; the task waits until there is one, and while the lane is full.
+    ///
+    /// # Cancel safety
+    ///
+    /// A future that is dropped before it is ready has not sent the value, and drops it.
+    ///
+    /// # Errors
+    ///
+    /// If the node has left, or the engine is closed. The error returns the value.
+    pub async fn send_async(&mut self, value: T) -> Result<(), SendError<T>> {
+        self.send_from(&mut Some(value)).await
+    }
+
+    /// Sends a value to all subscribers; waits for a subscriber and a free slot, but no longer than `timeout`.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then.
+    ///
+    /// # Errors
+    ///
+    /// If the time is up, the node has left, or the engine is closed. The error returns the value.
+    pub fn send_timeout(&mut self, value: T, timeout: Duration) -> Result<(), SendTimeoutError<T>> {
+        let mut value = match self.try_send(value) {
+            Ok(()) => return Ok(()),
+            Err(error) => Some(error.into_inner()),
+        };
+        let sent = block_on(pin!(self.send_from(&mut value)), timeout);
+        match sent {
+            Some(sent) => Ok(sent?),
+            None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),
+        }
+    }
+
+    /// Sends a value to all subscribers if there is one; waits while the lane is full.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread while the lane is full, until the slowest subscriber reads.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// closed. The error returns the value.
+    pub fn send_or_return(&mut self, value: T) -> Result<(), SendError<T>> {
+        send(&self.topic.audience, self.broadcaster.reserve(), value)
+    }
+
+    /// Sends a value to all subscribers if there is one; the task waits while the lane is full.
+    ///
+    /// # Cancel safety
+    ///
+    /// A future that is dropped before it is ready has not sent the value, and drops it.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// closed. The error returns the value.
+    pub async fn send_or_return_async(&mut self, value: T) -> Result<(), SendError<T>> {
+        send(&self.topic.audience, self.broadcaster.reserve_async().await, value)
+    }
+
+    /// Sends a value to all subscribers, if there is one and the lane has a free slot now.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMember`](TrySendError::NoMember) if there is no subscriber, and [`Full`](TrySendError::Full) if the lane is
+    /// full. Another variant if the node has left, or the engine is closed. The error returns the value.
+    pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
+        match self.broadcaster.try_reserve() {
+            Ok(permit) => Ok(send(&self.topic.audience, Ok(permit), value)?),
+            Err(TrySendError::Full(())) => Err(TrySendError::Full(value)),
+            Err(TrySendError::Fenced(())) => Err(TrySendError::Fenced(value)),
+            Err(_) => Err(TrySendError::Closed(value)),
+        }
+    }
+
+    /// Sends the value in `slot`. It stays there while the future waits.
+    async fn send_from(&mut self, slot: &mut Option<T>) -> Result<(), SendError<T>> {
+        loop {
+            let permit = self.broadcaster.reserve_async().await;
+            match send(&self.topic.audience, permit, slot.take().expect("there is a value")) {
+                Err(error) if error.reason == Reason::NoMember => *slot = Some(error.value),
+                sent => return sent,
+            }
+            self.arrival().await;
+        }
+    }
+
+    /// Waits for a subscriber, or for the end of the node or of the engine.
+    async fn arrival(&self) {
+        let clock = self.topic.core.engine.clock();
+        tokio::select! {
+            () = self.topic.audience.arrival() => {}
+            _ = clock.reached(Seq::MAX) => {}
+        }
+    }
+}
+
+#[inline]
+fn send<T: Message>(
+    audience: &Audience,
+    permit: Result<Permit<'_, T>, SendError<()>>,
+    value: T,
+) -> Result<(), SendError<T>> {
+    match (permit, audience.hold()) {
+        (Ok(permit), Some(_guard)) => permit.send(value),
+        (Ok(_), None) => Err(SendError { value, reason: Reason::NoMember }),
+        (Err(error), _) => Err(SendError { value, reason: error.reason }),
+    }
+}
+
+impl<T: Message> Clone for Publisher<T> {
+    /// Creates a publisher to the same topic, on a lane of its own.
+    fn clone(&self) -> Self {
+        Self::new(self.topic.clone())
+    }
+}
+
+impl<T: Message> fmt::Debug for Publisher<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Publisher").field("topic", &self.topic.name).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,135 @@
+//! `Receipts`: which messages of a link the subscriber has handled, and what the publisher has yet to be told.
+//!
+//! The subscriber speaks of sequence numbers, and the link of indices. A link sends its messages to the subscriber in
+//! runs with adjacent numbers, one run at a time. So each number has exactly one index, whatever else the engine
+//! carries.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::loss::Undeliverable;
+use crate::Seq;
+use crate::engine::Outcome;
+use crate::node::link::Incoming;
+
+#[derive(Debug, Default)]
+pub(super) struct Receipts {
+    /// The messages that the subscriber's progress has not passed.
+    runs: VecDeque<Run>,
+    /// How many messages have their numbers, or are gaps.
+    placed: u64,
+    /// While a run waits for its numbers: the outcomes that may be of this run.
+    early: Option<Vec<(Seq, Outcome)>>,
+    /// Messages that are handled ahead of the progress, until it passes them.
+    finished: BTreeSet<u64>,
+    /// Messages that will not be handled, until the publisher confirms that. Otherwise a broken stream could lose a
+    /// rejection, and the next acknowledgement would cover the message.
+    rejected: BTreeMap<u64, Vec<u8>>,
+    /// Those of both kinds that the present stream has not carried.
+    untold: Vec<u64>,
+    /// The last acknowledgement of the present stream.
+    acknowledged: u64,
+}
+
+/// Messages with adjacent indices and adjacent numbers.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    index: u64,
+    seq: u64,
+    len: u64,
+}
+
+impl Receipts {
+    /// A run is about to be sent to the subscriber.
+    pub(super) fn begin_run(&mut self) {
+        self.early = Some(Vec::new());
+    }
+
+    /// The run has so many messages, and ends with this number.
+    pub(super) fn end_run(&mut self, len: u64, last: Seq) {
+        if len > 0 {
+            self.runs.push_back(Run { index: self.placed, seq: last.get() + 1 - len, len });
+            self.placed += len;
+        }
+        for (seq, outcome) in self.early.take().into_iter().flatten() {
+            self.add_outcome(seq, outcome);
+        }
+    }
+
+    /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
+    pub(super) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
+        if let Some(reason) = rejection {
+            self.rejected.insert(self.placed, reason.to_wire());
+            self.untold.push(self.placed);
+        }
+        self.placed += 1;
+    }
+
+    /// A worker is through with a message, which may be of another link. Returns whether it is of this one.
+    pub(super) fn add_outcome(&mut self, seq: Seq, outcome: Outcome) -> bool {
+        let before = self.runs.partition_point(|run| run.seq + run.len <= seq.get());
+        let Some(run) = self.runs.get(before).filter(|run| run.seq <= seq.get()) else {
+            if let Some(early) = &mut self.early {
+                early.push((seq, outcome));
+            }
+            return false;
+        };
+        let index = run.index + (seq.get() - run.seq);
+        match outcome {
+            Outcome::Handled => _ = self.finished.insert(index),
+            Outcome::GivenUp => _ = self.rejected.insert(index, Undeliverable::SetAside.to_wire()),
+        }
+        self.untold.push(index);
+        true
+    }
+
+    /// Returns the requests that tell the publisher what is new. The subscriber's `progress` was read before this
+    /// value was locked, so the outcomes up to there are known.
+    pub(super) fn take_news(&mut self, progress: Seq) -> Vec<u8> {
+        while let Some(run) = self.runs.front_mut()
+            && run.seq <= progress.get()
+        {
+            let passed = run.len.min(progress.get() - run.seq + 1);
+            *run = Run { index: run.index + passed, seq: run.seq + passed, len: run.len - passed };
+            if run.len == 0 {
+                self.runs.pop_front();
+            }
+        }
+        let passed = self.runs.front().map_or(self.placed, |run| run.index);
+        self.finished = self.finished.split_off(&passed);
+
+        // A rejection comes before the acknowledgement that covers it.
+        let mut news = Vec::new();
+        for index in self.untold.drain(..) {
+            if let Some(cause) = self.rejected.get(&index) {
+                news.extend(Incoming::rejected(index, cause));
+            } else if index >= passed {
+                news.extend(Incoming::finished(index));
+            }
+        }
+        if passed > std::mem::replace(&mut self.acknowledged, passed) {
+            news.extend(Incoming::acknowledge(passed));
+        }
+        news
+    }
+
+    /// The publisher has all rejections below this index.
+    pub(super) fn confirm(&mut self, messages: u64) {
+        self.rejected = self.rejected.split_off(&messages);
+    }
+
+    /// Another stream takes over. What the last one has carried may be lost.
+    pub(super) fn resume(&mut self) {
+        self.untold = self.rejected.keys().chain(&self.finished).copied().collect();
+        self.acknowledged = 0;
+    }
+
+    /// Whether the present stream has yet to acknowledge a message.
+    pub(super) fn is_open(&self) -> bool {
+        self.acknowledged < self.placed
+    }
+
+    /// The number of the first message that the progress had not passed at the last look.
+    pub(super) fn first_unhandled(&self) -> Option<Seq> {
+        self.runs.front().map(|run| Seq::new(run.seq))
+    }
+}

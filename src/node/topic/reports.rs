@@ -1,0 +1,82 @@
+//! The receivers of what is undelivered. A report never waits for them, so a destructor can make one.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use parking_lot::Mutex;
+
+use crate::{Address, Engine, Receiver, Sender, TrySendError};
+
+/// How many values a lane holds. Another lane follows a full one.
+const LANE: usize = 1 << 12;
+/// A receiver with so many unread values gets no further report. It counts those as missed.
+const UNREAD_MAX: u64 = 1 << 20;
+
+/// Clones a value of the program's type. None if its `clone` panics.
+#[inline]
+pub(super) fn try_clone<T: Clone>(value: &T) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(|| value.clone())).ok()
+}
+
+pub(super) struct Reports<T: Send + 'static> {
+    /// None after the end.
+    readers: Mutex<Option<Vec<Reader<T>>>>,
+}
+
+struct Reader<T: Send + 'static> {
+    address: Address<T>,
+    sender: Sender<T>,
+}
+
+impl<T: Clone + Send + 'static> Reports<T> {
+    pub(super) fn new() -> Self {
+        Self { readers: Mutex::new(Some(Vec::new())) }
+    }
+
+    pub(super) fn subscribe(&self, engine: &Engine) -> Receiver<T> {
+        let channel = engine.options().capacity(LANE).channel();
+        let (sender, receiver) = channel.expect("the capacity is valid");
+        // After the end, the sender is dropped, and the receiver closes.
+        if let Some(readers) = &mut *self.readers.lock() {
+            readers.retain(|reader| !reader.address.has_left());
+            readers.push(Reader { address: receiver.address(), sender });
+        }
+        receiver
+    }
+
+    /// Sends a report to all receivers. `None` stands for a value of which there is no copy.
+    pub(super) fn send(&self, values: Vec<Option<T>>) {
+        let mut readers = self.readers.lock();
+        let Some([others @ .., last]) = readers.as_deref_mut() else { return };
+        for reader in others {
+            reader.send(values.iter().map(|value| try_clone(value.as_ref()?)));
+        }
+        last.send(values.into_iter());
+    }
+
+    /// The receivers close after what they have.
+    pub(super) fn end(&self) {
+        self.readers.lock().take();
+    }
+}
+
+impl<T: Send + 'static> Reader<T> {
+    fn send(&mut self, values: impl ExactSizeIterator<Item = Option<T>>) {
+        let mut missed = values.len() as u64;
+        if self.address.unread() < UNREAD_MAX {
+            values.flatten().for_each(|value| missed -= u64::from(self.push(value)));
+        }
+        self.address.add_missed(missed);
+    }
+
+    fn push(&mut self, value: T) -> bool {
+        match self.sender.try_send(value) {
+            Err(TrySendError::Full(value)) => {
+                // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.
+                self.sender = self.sender.clone();
+                self.address.assign_sent();
+                self.sender.try_send(value).is_ok()
+            }
+            sent => sent.is_ok(),
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! `Arrivals`: hands the messages of a link to the subscriber, and a gap for each one that is missing.
+//!
+//! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places, and tells the
+//! [receipts](crate::node::topic::receipts) the number of each message. All waits are cancel safe.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::Destination;
+use crate::node::codec::{Format, Message};
+use crate::node::event::Event;
+use crate::node::link::{Incoming, Note, Record, Unreadable};
+use crate::node::reason::Refusal;
+use crate::node::topic::loss::{Gap, Undeliverable};
+use crate::node::topic::subscription::{Followed, SharedReceipts};
+use crate::{Sender, Seq, Ticket};
+
+/// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
+const MUCH: usize = 128 << 10;
+/// So many gaps apply backpressure until the subscriber has passed the first. A notice itself never waits.
+const GAPS_MAX: usize = 1024;
+
+pub(super) struct Arrivals<T: Message, U: Send + 'static> {
+    to: Arc<Destination<T, U>>,
+    from: Arc<Followed>,
+    incoming: Incoming,
+    format: Format<T>,
+    sender: Sender<U>,
+    receipts: Arc<SharedReceipts>,
+    /// The link has everything for it above this number.
+    pub(super) joined_at: Seq,
+    /// `incoming` may have a whole record.
+    has_input: bool,
+    /// How many messages the run has that waits for its numbers.
+    run: Option<u64>,
+    /// The message behind that run that is missing: its number at the publisher, and why.
+    missing: Option<(Seq, Undeliverable)>,
+    /// The gap that waits for its number.
+    ticket: Option<Ticket>,
+    /// The numbers of the last gaps.
+    gaps: VecDeque<Seq>,
+    /// Everything up to this number of the publisher has a number up to `last` here.
+    clock: Seq,
+    last: Seq,
+    /// How many bytes have arrived since the link last looked what is handled.
+    new_bytes: usize,
+    has_rejected: bool,
+}
+
+/// Why a link cannot go on.
+pub(super) enum Failure {
+    /// The subscriber's receiver was dropped.
+    Closed,
+    /// The stream cannot be read any further.
+    Unreadable(Unreadable),
+    /// A message is not of the topic's type, and the publisher knows no rejections.
+    Undecodable(String),
+}
+
+impl<T: Message, U: Send + 'static> Arrivals<T, U> {
+    pub(super) fn new(
+        to: Arc<Destination<T, U>>,
+        from: Arc<Followed>,
+        joined_at: Seq,
+        format: Format<T>,
+    ) -> Self {
+        let receipts = Arc::default();
+        if from.peer.abilities.has_accounts() {
+            to.subscription.add_observer(&receipts);
+        }
+        Self {
+            incoming: Incoming::new(joined_at, format.wire_max(to.topic.message_max)),
+            sender: to.source.clone(),
+            to,
+            from,
+            format,
+            receipts,
+            joined_at,
+            has_input: false,
+            run: None,
+            missing: None,
+            ticket: None,
+            gaps: VecDeque::new(),
+            clock: joined_at,
+            last: Seq::ZERO,
+            new_bytes: 0,
+            has_rejected: false,
+        }
+    }
+
+    /// How many messages of the link were taken from the streams.
+    pub(super) fn received(&self) -> u64 {
+        self.incoming.received()
+    }
+
+    /// Goes on with another stream.
+    pub(super) fn resume(&mut self) {
+        self.incoming.resume();
+        self.receipts.receipts.lock().resume();
+    }
+
+    /// Where the next bytes of the stream go. None while there is something to [deliver](Self::deliver).
+    pub(super) fn free_space(&mut self) -> Option<&mut [u8]> {
+        let is_placing = self.run.is_some() || self.missing.is_some() || self.ticket.is_some();
+        (!self.has_input && !is_placing).then(|| self.incoming.free_space())
+    }
+
+    /// So many bytes have arrived in the free space.
+    pub(super) fn add_received(&mut self, len: usize) {
+        self.incoming.add_received(len);
+        self.new_bytes += len;
+        self.has_input = true;
+    }
+
+    /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
+    pub(super) async fn deliver(&mut self) -> Result<(), Failure> {
+        if self.run.is_none() && self.missing.is_none() && self.ticket.is_none() {
+            if self.gaps.len() == GAPS_MAX {
+                let passed = self.to.subscription.progress.reached(self.gaps[0]);
+                passed.await.map_err(|_| Failure::Closed)?;
+                self.gaps.pop_front();
+            }
+            let unread = self.incoming.unread_bytes();
+            match self.incoming.has_message() {
+                true => self.send_run().await?,
+                false => self.read_other().map_err(Failure::Unreadable)?,
+            }
+            self.has_input = (1..unread).contains(&self.incoming.unread_bytes());
+        }
+        self.place().await
+    }
+
+    async fn send_run(&mut self) -> Result<(), Failure> {
+        let Self { to, from, incoming, format, sender, receipts, missing, .. } = self;
+        let permit = sender.reserve_async().await.map_err(|_| Failure::Closed)?;
+        let (wrap, node, mut unreadable) = (to.wrap, &from.peer.id, None);
+        let messages = std::iter::from_fn(|| {
+            let record = incoming.next_record().map_err(|error| unreadable = Some(error));
+            let Record::Message(seq, bytes) = record.ok()?? else { return None };
+            match format.decode(bytes) {
+                Ok(message) => return Some(wrap(node, seq, message)),
+                Err(error) => *missing = Some((seq, Undeliverable::NotDecodable(error))),
+            }
+            None
+        });
+        receipts.receipts.lock().begin_run();
+        let len = permit.send_run(messages).ok_or(Failure::Closed)?;
+        to.topic.count_received(len);
+        self.run = Some(len);
+        unreadable.map_or(Ok(()), |error| Err(Failure::Unreadable(error)))
+    }
+
+    /// Reads a note, or the clock.
+    fn read_other(&mut self) -> Result<(), Unreadable> {
+        match self.incoming.next_note()? {
+            Some(Note::Skipped(seq, cause)) => {
+                self.missing = Some((seq, Undeliverable::from_wire(cause)));
+            }
+            Some(Note::Confirmed(messages)) => self.receipts.receipts.lock().confirm(messages),
+            Some(Note::Other) => {}
+            None => _ = self.incoming.next_record()?,
+        }
+        Ok(())
+    }
+
+    /// Waits until everything that was taken from the streams has its sequence number.
+    pub(super) async fn place(&mut self) -> Result<(), Failure> {
+        if let Some(len) = self.run {
+            if len > 0 {
+                self.last = self.sender.stamped_async().await.map_err(|_| Failure::Closed)?;
+            }
+            self.receipts.receipts.lock().end_run(len, self.last);
+            self.run = None;
+        }
+        if let Some((seq, reason)) = self.missing.clone() {
+            self.book_gap(seq, &reason)?;
+            let node = self.from.peer.id.clone();
+            self.ticket = self.to.tell(Gap { node, count: Some(1), reason, was_silent: false });
+            self.missing = None;
+        }
+        if let Some(ticket) = &mut self.ticket {
+            self.last = ticket.await.map_err(|_| Failure::Closed)?;
+            self.gaps.push_back(self.last);
+            self.ticket = None;
+        }
+        self.clock = self.incoming.clock();
+        Ok(())
+    }
+
+    fn book_gap(&mut self, seq: Seq, reason: &Undeliverable) -> Result<(), Failure> {
+        let Followed { peer, origin } = &*self.from;
+        origin.frontier.add_gap(seq..=seq);
+        let Undeliverable::NotDecodable(error) = reason else {
+            self.receipts.receipts.lock().add_gap(None);
+            return Ok(());
+        };
+        if !peer.abilities.has_accounts() {
+            return Err(Failure::Undecodable(error.clone()));
+        }
+        self.receipts.receipts.lock().add_gap(Some(reason));
+        self.to.subscription.note_loss();
+        if !std::mem::replace(&mut self.has_rejected, true) {
+            let topic = &self.to.topic;
+            let reason = Refusal::Undecodable { topic: topic.name.clone(), error: error.clone() };
+            topic.core.tell(&Event::Refused { address: peer.address, has_asked: true, reason });
+        }
+        Ok(())
+    }
+
+    /// Delivers nothing more, and [places](Self::place) the rest without waiting for the subscriber.
+    pub(super) async fn seal(&mut self) {
+        let engine = &self.to.topic.core.engine;
+        if self.run.is_some()
+            && let Ok(fence) = engine.marker().fence(&[self.sender.source()])
+        {
+            fence.await.ok();
+        }
+        // What has no place is never acknowledged.
+        self.place().await.ok();
+        self.publish();
+    }
+
+    /// Tells the waiters how far the subscriber has come with the publisher's numbers.
+    pub(super) fn publish(&self) {
+        self.from.origin.frontier.advance(self.clock, self.last);
+    }
+
+    /// Looks what the subscriber has handled. Returns the requests that tell the publisher.
+    pub(super) fn take_news(&mut self) -> Vec<u8> {
+        self.new_bytes = 0;
+        let progress = self.to.subscription.progress.handled();
+        self.receipts.receipts.lock().take_news(progress)
+    }
+
+    /// Waits until there may be [news](Self::take_news) of the messages that are placed by now.
+    pub(super) fn news(&self) -> impl Future<Output = ()> + Send + use<T, U> {
+        let shared = self.receipts.clone();
+        let first = shared.receipts.lock().first_unhandled().unwrap_or_default();
+        let reached = self.to.subscription.progress.reached(first);
+        async move {
+            tokio::select! {
+                biased;
+                _ = reached => {}
+                () = shared.changed.notified() => {}
+            }
+        }
+    }
+
+    /// Whether the present stream has yet to acknowledge a message.
+    pub(super) fn is_open(&self) -> bool {
+        self.receipts.receipts.lock().is_open()
+    }
+
+    /// Whether much has arrived since the link last looked what is handled.
+    pub(super) fn is_much(&self) -> bool {
+        self.new_bytes >= MUCH
+    }
+}

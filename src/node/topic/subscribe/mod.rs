@@ -1,0 +1,371 @@
+//! The subscriber's side of the links: a subscription of this node asks every other node for the messages of its topic.
+//!
+//! ```text
+//!   stream ──▶ Arrivals ──messages, gaps──▶ the subscriber's Receiver
+//!     ▲                                                │ progress, outcomes
+//!     └───────────────────── Receipts ◀────────────────┘
+//! ```
+//!
+//! One task for each peer owns the link over all connections. If the publisher gives the link up, the task tells the
+//! subscriber of the gap, and begins another link. `arrivals` hands the messages over, and `stream` serves one stream.
+
+mod arrivals;
+mod stream;
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::Connection;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::frontier::Standing;
+use super::loss::{Gap, Undeliverable};
+use super::state::TopicState;
+use super::subscription::{Followed, History, Phase, Subscription};
+use crate::node::codec::Message;
+use crate::node::core::GOODBYE;
+use crate::node::event::Event;
+use crate::node::identity::NodeId;
+use crate::node::peers::Peer;
+use crate::node::reason::{Ended, Refusal};
+use crate::node::wire::{
+    FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribe, Subscribed, SubscriberTerms,
+    read_extended, write_frame,
+};
+use crate::{Address, Notice, Sender, Seq, Ticket};
+use arrivals::{Arrivals, Failure};
+use stream::{Stop, Stream, announce};
+
+/// The pause before a link is asked for again over the same connection.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The pause before a publisher is asked again that has no place for the subscription.
+const REFUSED_PAUSE: Duration = Duration::from_secs(2);
+
+/// Where the messages of other nodes go.
+pub(super) struct Destination<T: Message, U: Send + 'static> {
+    pub(super) topic: Arc<TopicState<T>>,
+    pub(super) subscription: Arc<Subscription>,
+    pub(super) address: Address<U>,
+    /// Makes what the subscriber receives out of a message, its node, and its number there.
+    pub(super) wrap: fn(&NodeId, Seq, T) -> U,
+    /// Keeps the receiver open between two links, and for the gap after the last one.
+    pub(super) source: Sender<U>,
+}
+
+impl<T: Message, U: Send + 'static> Destination<T, U> {
+    /// Sends a gap to the subscriber. None if its receiver has gone.
+    fn tell(&self, gap: Gap) -> Option<Ticket> {
+        let missed = gap.missed();
+        self.topic.core.engine.notify(&self.address, Notice::gap(gap, missed)).ok()
+    }
+}
+
+/// Subscribes at another node, unless a task does so.
+pub(super) fn follow<T: Message, U: Send + 'static>(to: &Arc<Destination<T, U>>, peer: &Arc<Peer>) {
+    let phase = to.subscription.watch_phase();
+    let Some(from) = to.subscription.follow(peer) else { return };
+    let (core, to) = (to.topic.core.clone(), to.clone());
+    core.spawn_link(async move {
+        let origin = from.origin.clone();
+        let history = &mut *origin.history.lock().await;
+        let link_id = fastrand::u64(..);
+        Subscribing { link: None, link_id, to, from, history, phase }.run().await;
+    });
+}
+
+struct Subscribing<'a, T: Message, U: Send + 'static> {
+    link: Option<Arrivals<T, U>>,
+    link_id: u64,
+    to: Arc<Destination<T, U>>,
+    from: Arc<Followed>,
+    history: &'a mut History,
+    phase: watch::Receiver<Phase>,
+}
+
+/// How an attempt to receive has ended.
+enum Outcome {
+    Stopped(Stop),
+    Refused(Refusal),
+    /// The peer has gone.
+    Over(Ended),
+    /// The subscription has ended before it had a link.
+    Withdrawn,
+}
+
+const BROKEN: Outcome = Outcome::Stopped(Stop::Broken);
+
+impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
+    async fn run(mut self) {
+        self.from.origin.frontier.set_standing(Standing::Asking);
+        let Some(reason) = self.follow_links().await else { return };
+        let Destination { topic, subscription, address, .. } = &*self.to;
+        let node = self.from.peer.id.clone();
+        let was_open = subscription.is_open();
+        match reason {
+            Ended::Left => subscription.forget(&node),
+            Ended::Removed => _ = topic.end_subscription(address.id(), reason),
+            _ => {}
+        }
+        if was_open {
+            topic.core.tell(&Event::Lost { node, topic: topic.name.clone(), reason });
+        }
+    }
+
+    /// Receives over one link after the other. Returns the reason if the other node has ended that.
+    async fn follow_links(&mut self) -> Option<Ended> {
+        let peer = self.from.peer.clone();
+        let mut is_refused = false;
+        loop {
+            let outcome = tokio::select! {
+                biased;
+                outcome = self.follow_stream() => outcome,
+                reason = peer.over() => Outcome::Over(reason),
+            };
+            let mut pause = PAUSE;
+            match outcome {
+                Outcome::Withdrawn => return None,
+                Outcome::Over(reason) => {
+                    self.end_link(LinkEnd::uncounted(reason)).await;
+                    return Some(reason);
+                }
+                Outcome::Refused(reason @ Refusal::TooManySubscriptions { .. }) => {
+                    if !std::mem::replace(&mut is_refused, true) {
+                        self.tell_refusal(reason);
+                    }
+                    pause = REFUSED_PAUSE;
+                }
+                Outcome::Refused(reason) => {
+                    self.tell_refusal(reason);
+                    return None;
+                }
+                Outcome::Stopped(Stop::Broken) => {}
+                Outcome::Stopped(Stop::Ended(end)) => {
+                    self.history.has_begun = true;
+                    self.end_link(end).await;
+                    if let Ended::Left | Ended::Removed = end.reason {
+                        return Some(end.reason);
+                    }
+                }
+                Outcome::Stopped(Stop::Failed(Failure::Closed)) => {
+                    self.to.subscription.note_loss();
+                    return None;
+                }
+                Outcome::Stopped(Stop::Failed(failure)) => {
+                    self.history.has_sent = true;
+                    self.end_link(LinkEnd::uncounted(Ended::Undecodable)).await;
+                    if let Failure::Undecodable(error) = failure {
+                        let topic = self.to.topic.name.clone();
+                        self.tell_refusal(Refusal::Undecodable { topic, error });
+                        return None;
+                    }
+                }
+            }
+            if self.link.is_none() {
+                self.from.origin.frontier.set_standing(Standing::Asking);
+            }
+            tokio::select! {
+                biased;
+                _ = closing(&mut self.phase), if self.link.is_none() => return None,
+                _ = peer.over() => {}
+                () = sleep(pause) => {}
+            }
+        }
+    }
+
+    fn tell_refusal(&self, reason: Refusal) {
+        let address = self.from.peer.address;
+        self.to.topic.core.tell(&Event::Refused { address, has_asked: true, reason });
+    }
+
+    /// Asks for the messages, and receives them until the stream or the link ends.
+    async fn follow_stream(&mut self) -> Outcome {
+        let opened = async {
+            let connection = self.connect().await?;
+            self.open_stream(&connection).await
+        };
+        let stream = match opened.await {
+            Ok(stream) => stream,
+            Err(outcome) => return outcome,
+        };
+        let link = self.link.as_mut().expect("an open stream has a link");
+        Outcome::Stopped(stream.receive(link, &self.from, &mut self.phase).await)
+    }
+
+    async fn connect(&mut self) -> Result<Connection, Outcome> {
+        let Self { link, from, phase, .. } = self;
+        let meanwhile = async {
+            let Some(link) = link else { return closing(phase).await };
+            // The next stream meets a failure again.
+            link.place().await.ok();
+            link.publish();
+            pending().await
+        };
+        tokio::select! {
+            biased;
+            _ = meanwhile => Err(Outcome::Withdrawn),
+            connection = from.peer.connected() => connection.map_err(Outcome::Over),
+        }
+    }
+
+    async fn open_stream(&mut self, connection: &Connection) -> Result<Stream, Outcome> {
+        let (mut send, recv) = connection.open_bi().await.map_err(|_| BROKEN)?;
+        let topic = &self.to.topic;
+        let request = Subscribe {
+            topic: topic.name.clone(),
+            schema: topic.schema.clone(),
+            subscription: self.to.subscription.id,
+            link: self.link_id,
+            received: self.link.as_ref().map_or(0, Arrivals::received),
+        };
+        let message_max = topic.message_max as u64;
+        let terms = SubscriberTerms { message_max, offer: topic.encoding.offer() };
+        send.write_all(&[SUBSCRIBE]).await.map_err(|_| BROKEN)?;
+        write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
+
+        let mut stream = Stream { send, recv };
+        let (joined_at, terms) = self.read_answer(&mut stream).await?;
+        match &mut self.link {
+            Some(link) if link.joined_at == joined_at => link.resume(),
+            _ => self.begin_link(joined_at, terms).await?,
+        }
+        Ok(stream)
+    }
+
+    /// Waits until the publisher accepts the subscription. Its node may have no such topic yet.
+    async fn read_answer(
+        &mut self,
+        Stream { send, recv }: &mut Stream,
+    ) -> Result<(Seq, Option<PublisherTerms>), Outcome> {
+        let Self { link, from, history, phase, .. } = self;
+        let mut answer = std::pin::pin!(async {
+            let stop = loop {
+                match read_extended(recv).await {
+                    Ok((Subscribed::Accepted { joined_at }, terms)) => {
+                        return Ok((joined_at, terms));
+                    }
+                    Ok((Subscribed::Waiting, _)) => {
+                        history.has_begun = true;
+                        from.origin.frontier.set_standing(Standing::Attached);
+                    }
+                    Ok((Subscribed::Refused(reason), _)) => return Err(Outcome::Refused(reason)),
+                    Ok((Subscribed::Ended(reason), _)) => break Some(LinkEnd::uncounted(reason)),
+                    Err(FrameError::Reset(code)) => break LinkEnd::from_code(code),
+                    Err(FrameError::Broken) => break None,
+                    // An answer of a later version. Asking again would bring the same.
+                    Err(FrameError::Malformed) => {
+                        return Err(Outcome::Refused(Refusal::OtherProtocol));
+                    }
+                }
+            };
+            Err(Outcome::Stopped(stop.into()))
+        });
+        let phase = tokio::select! {
+            biased;
+            answer = &mut answer => return answer,
+            phase = closing(phase), if link.is_none() => phase,
+        };
+        // The answer may be on its way, with messages behind it. A node without the topic ends the stream now.
+        send.write_all(&announce(phase, &from.peer)).await.ok();
+        if let Phase::Ended(_) = phase {
+            send.finish().ok();
+        }
+        timeout(GOODBYE, answer).await.unwrap_or(Err(Outcome::Withdrawn))
+    }
+
+    async fn begin_link(
+        &mut self,
+        joined_at: Seq,
+        terms: Option<PublisherTerms>,
+    ) -> Result<(), Outcome> {
+        if self.link.is_some() {
+            // The publisher has ended the link, and begun another one under its name.
+            let link_id = self.link_id;
+            self.end_link(LinkEnd::uncounted(Ended::Down)).await;
+            self.link_id = link_id;
+        }
+        let topic = &self.to.topic;
+        let format = topic.encoding.receiving(terms.as_ref().map(|terms| &terms.offer));
+        let format = format.map_err(|mismatch| Outcome::Refused(topic.other_codec(mismatch)))?;
+
+        // Whether the node has sent something that no link has brought.
+        let origin = self.from.origin.clone();
+        let known = origin.frontier.remote();
+        let unknown = if self.history.has_begun { joined_at } else { Seq::ZERO };
+        let sent_before = terms.map_or(unknown, |terms| terms.sent_before);
+        if sent_before > known {
+            origin.frontier.add_gap(Seq::new(known.get() + 1)..=sent_before.max(unknown));
+            if self.history.has_begun {
+                self.history.has_sent = true;
+                self.tell_gap(None, Ended::Down).await;
+            }
+        }
+        self.history.has_begun = true;
+        self.history.is_in_gap = false;
+        origin.frontier.advance(joined_at, Seq::ZERO);
+        origin.frontier.set_standing(Standing::Attached);
+        self.link = Some(Arrivals::new(self.to.clone(), self.from.clone(), joined_at, format));
+        Ok(())
+    }
+
+    /// Ends the link, and tells the subscriber what it has not brought.
+    async fn end_link(&mut self, LinkEnd { reason, messages }: LinkEnd) {
+        let mut received = 0;
+        if let Some(link) = &mut self.link {
+            link.seal().await;
+            link.take_news();
+            if link.is_open() {
+                self.to.subscription.note_loss();
+            }
+            received = link.received();
+        }
+        let had_link = self.link.take().is_some();
+        self.link_id = fastrand::u64(..);
+        self.history.has_sent |= received.max(messages.unwrap_or(0)) > 0;
+
+        let is_counting = had_link && self.from.peer.abilities.has_accounts();
+        let count = match (reason, messages) {
+            _ if !self.history.has_begun => Some(0),
+            // The publisher goes on without the subscriber, so the gap grows.
+            (Ended::Down | Ended::Undecodable, _) => None,
+            (_, Some(messages)) => Some(messages.saturating_sub(received)),
+            // The count was lost with the connection.
+            (_, None) if is_counting => None,
+            (_, None) => Some(0),
+        };
+        if count != Some(0) {
+            let own_end = *self.phase.borrow();
+            let reason = if let Phase::Ended(reason) = own_end { reason } else { reason };
+            self.tell_gap(count, reason).await;
+        }
+    }
+
+    async fn tell_gap(&mut self, count: Option<u64>, reason: Ended) {
+        let was_silent = !self.history.has_sent;
+        if !was_silent {
+            self.to.subscription.note_loss();
+        }
+        if self.history.is_in_gap {
+            return;
+        }
+        self.history.is_in_gap = count.is_none() && !was_silent;
+        let (node, reason) = (self.from.peer.id.clone(), Undeliverable::Ended(reason));
+        if let Some(ticket) = self.to.tell(Gap { node, count, reason, was_silent }) {
+            // The receiver must not close before the gap has its number.
+            ticket.await.ok();
+        }
+    }
+}
+
+impl<T: Message, U: Send + 'static> Drop for Subscribing<'_, T, U> {
+    fn drop(&mut self) {
+        self.from.origin.frontier.set_standing(Standing::Over);
+    }
+}
+
+/// Waits until the subscription takes nothing new.
+async fn closing(phase: &mut watch::Receiver<Phase>) -> Phase {
+    let found = phase.wait_for(|phase| *phase != Phase::Open).await;
+    found.map_or(Phase::Ended(Ended::Dropped), |phase| *phase)
+}

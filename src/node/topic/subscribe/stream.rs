@@ -1,0 +1,175 @@
+//! One stream of a link, at the subscriber's node: reads messages, and answers what the subscriber has handled.
+
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use quinn::{ReadError, RecvStream, SendStream};
+use tokio::sync::watch;
+
+use super::arrivals::{Arrivals, Failure};
+use crate::Seq;
+use crate::node::codec::Message;
+use crate::node::link::{Incoming, Unreadable};
+use crate::node::peers::Peer;
+use crate::node::reason::Ended;
+use crate::node::topic::subscription::{Followed, Phase};
+use crate::node::waiting::now;
+use crate::node::wire::{LinkEnd, skip_to_end};
+
+/// How often the task looks how far the subscriber has come, while it goes on.
+const LOOK: Duration = Duration::from_millis(5);
+
+pub(super) struct Stream {
+    pub(super) send: SendStream,
+    pub(super) recv: RecvStream,
+}
+
+/// How a stream has ended.
+pub(super) enum Stop {
+    /// Another stream takes over.
+    Broken,
+    /// The publisher has ended the link.
+    Ended(LinkEnd),
+    /// The subscriber's node has ended the link.
+    Failed(Failure),
+}
+
+impl From<Option<LinkEnd>> for Stop {
+    fn from(end: Option<LinkEnd>) -> Self {
+        end.map_or(Self::Broken, Self::Ended)
+    }
+}
+
+/// The request that tells a publisher why the subscription goes into this phase.
+pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
+    match phase {
+        Phase::Draining(Ended::Dropped) if peer.abilities.has_accounts() => Incoming::drain(),
+        Phase::Draining(_) | Phase::Ended(Ended::Left) => Incoming::stop(),
+        Phase::Open | Phase::Ended(_) => Vec::new(),
+    }
+}
+
+impl Stream {
+    /// Receives messages until the stream or the link ends.
+    pub(super) async fn receive<T: Message, U: Send + 'static>(
+        mut self,
+        link: &mut Arrivals<T, U>,
+        from: &Followed,
+        phase: &mut watch::Receiver<Phase>,
+    ) -> Stop {
+        let mut wanted = from.origin.frontier.wanted.subscribe();
+        // Both may have changed before this stream.
+        wanted.mark_changed();
+        phase.mark_changed();
+        let mut is_wanted = false;
+
+        // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
+        let mut timer = pin!(tokio::time::sleep(LOOK));
+        let mut is_timed = false;
+        let mut news: Option<Pin<Box<_>>> = None;
+        loop {
+            if !is_timed && news.is_none() && link.is_open() {
+                timer.as_mut().reset((now() + LOOK).into());
+                is_timed = true;
+            }
+            let requests = tokio::select! {
+                biased;
+                Ok(()) = phase.changed() => {
+                    let phase = *phase.borrow_and_update();
+                    let request = announce(phase, &from.peer);
+                    if let Phase::Ended(_) = phase {
+                        return self.finish(link, &request).await.into();
+                    }
+                    request
+                }
+                Ok(()) = wanted.changed() => {
+                    let wanted = *wanted.borrow_and_update();
+                    let was_wanted = std::mem::replace(&mut is_wanted, wanted > Seq::ZERO);
+                    // The publisher is also told that the last wait has ended.
+                    if was_wanted || is_wanted { Incoming::want(wanted) } else { Vec::new() }
+                }
+                () = timer.as_mut(), if is_timed => {
+                    is_timed = false;
+                    let requests = link.take_news();
+                    if requests.is_empty() {
+                        news = Some(Box::pin(link.news()));
+                    }
+                    requests
+                }
+                Some(()) = async { news.as_mut()?.await; Some(()) } => {
+                    news = None;
+                    link.take_news()
+                }
+                step = step(&mut self.recv, link) => {
+                    news = None;
+                    match step {
+                        Ok(()) if link.is_much() => link.take_news(),
+                        Ok(()) => Vec::new(),
+                        Err(Stop::Failed(failure)) => return self.fail(link, from, failure).await,
+                        Err(stop) => return stop,
+                    }
+                }
+            };
+            if is_wanted {
+                link.publish();
+            }
+            if !requests.is_empty() && self.send.write_all(&requests).await.is_err() {
+                return skip_to_end(&mut self.recv).await.into();
+            }
+        }
+    }
+
+    async fn fail<T: Message, U: Send + 'static>(
+        self,
+        link: &mut Arrivals<T, U>,
+        from: &Followed,
+        failure: Failure,
+    ) -> Stop {
+        let request = match failure {
+            Failure::Unreadable(Unreadable::Malformed) => {
+                from.peer.reject();
+                return Stop::Broken;
+            }
+            Failure::Undecodable(_) => Incoming::undecodable(),
+            Failure::Closed | Failure::Unreadable(Unreadable::TooLong) => Vec::new(),
+        };
+        match (self.finish(link, &request).await, failure) {
+            // The next stream tells how far the subscriber had come.
+            (None, Failure::Closed) => Stop::Broken,
+            (_, failure) => Stop::Failed(failure),
+        }
+    }
+
+    /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
+    async fn finish<T: Message, U: Send + 'static>(
+        mut self,
+        link: &mut Arrivals<T, U>,
+        request: &[u8],
+    ) -> Option<LinkEnd> {
+        link.seal().await;
+        // If this half has broken, the other one tells why.
+        self.send.write_all(&[&link.take_news(), request].concat()).await.ok();
+        self.send.finish().ok();
+        skip_to_end(&mut self.recv).await
+    }
+}
+
+/// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
+async fn step<T: Message, U: Send + 'static>(
+    recv: &mut RecvStream,
+    link: &mut Arrivals<T, U>,
+) -> Result<(), Stop> {
+    if let Some(space) = link.free_space() {
+        match recv.read(space).await {
+            Ok(Some(len)) => link.add_received(len),
+            Err(ReadError::Reset(code)) => return Err(LinkEnd::from_code(code).into()),
+            Ok(None) | Err(_) => return Err(Stop::Broken),
+        }
+    }
+    tokio::select! {
+        biased;
+        delivered = link.deliver() => delivered.map_err(Stop::Failed),
+        // A subscriber that does not read learns of the end, too.
+        code = recv.received_reset() => Err(code.ok().flatten().and_then(LinkEnd::from_code).into()),
+    }
+}
