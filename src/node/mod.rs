@@ -38,7 +38,7 @@ mod wire;
 
 pub use access::{Secret, SecretError};
 pub use builder::{Builder, StartError};
-pub use codec::Message;
+pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};

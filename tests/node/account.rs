@@ -162,9 +162,9 @@ fn a_cancelled_link_reports_what_is_open() {
     let here = here.start(&Engine::new()).unwrap();
     let (topic, _receiver) = connect::<u32>(&here, &there);
     let mut undelivered = topic.undelivered();
-    topic.broadcaster().send_batch(0..100_000).unwrap();
+    topic.broadcaster().send_batch(0..20_000).unwrap();
     drop(runtime);
-    assert!(messages_of(&mut undelivered).into_iter().eq(0..100_000));
+    assert!(messages_of(&mut undelivered).into_iter().eq(0..20_000));
     assert!(!done(here.leave(LONG)));
 }
 

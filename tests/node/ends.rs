@@ -75,7 +75,7 @@ fn a_new_subscription_gets_nothing_that_only_lacks_its_number() {
     send(1).unwrap();
     let mut receiver = topic.subscribe().unwrap();
     send(2).unwrap();
-    engine.driver().run();
+    engine.run_until_idle();
     let got: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).map(|it| it.1).collect();
     assert_eq!((got, topic.stats().unheard), (vec![2, 2], 2));
 }

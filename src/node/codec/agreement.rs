@@ -1,0 +1,160 @@
+//! What the two ends of a link say of their topics, and the format that follows from it.
+
+use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::compact::{Shape, trace};
+use super::format::{Format, Method};
+use super::message::Message;
+use super::named::{Codec, JSON, Json, POSTCARD, Postcard};
+
+const NAME_BYTES_MAX: usize = 255;
+
+/// The key of an offer for a topic of plain `Bytes`. Its value is empty.
+const RAW: u8 = 0;
+/// The key of the fingerprint of the type's shape. An end that states it can use the automatic format.
+const SHAPE: u8 = 1;
+/// The key of the name of the codec.
+const CODEC: u8 = 2;
+
+/// What one end of a link says of its topic. The other end ignores the keys that it does not know.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::node) struct Offer(BTreeMap<u8, Vec<u8>>);
+
+impl Offer {
+    fn new(key: u8, value: Vec<u8>) -> Self {
+        Self(BTreeMap::from([(key, value)]))
+    }
+
+    fn get(&self, key: u8) -> Option<&[u8]> {
+        self.0.get(&key).map(Vec::as_slice)
+    }
+
+    fn names(&self, codec: &str) -> bool {
+        self.get(CODEC) == Some(codec.as_bytes())
+    }
+
+    /// Returns whether this end can use the codec that the other one names.
+    fn follows(&self, other: &Self) -> bool {
+        match self.get(CODEC) {
+            None => other.names(JSON) || other.names(POSTCARD),
+            codec => codec == other.get(CODEC),
+        }
+    }
+}
+
+/// The names of two codecs that cannot read each other.
+#[derive(Debug, PartialEq)]
+pub(in crate::node) struct Mismatch {
+    pub(in crate::node) publisher: String,
+    pub(in crate::node) subscriber: String,
+}
+
+impl Mismatch {
+    fn new(publisher: Option<&Offer>, subscriber: Option<&Offer>) -> Self {
+        let name = |offer: Option<&Offer>| match offer.map(|offer| offer.get(CODEC)) {
+            Some(Some(name)) => String::from_utf8_lossy(name).into_owned(),
+            Some(None) => "automatic".to_owned(),
+            None => POSTCARD.to_owned(),
+        };
+        Self { publisher: name(publisher), subscriber: name(subscriber) }
+    }
+}
+
+/// How a topic can encode its messages.
+pub(in crate::node) struct Encoding<T> {
+    offer: Offer,
+    shape: Arc<Shape>,
+    /// A named codec other than [`Postcard`].
+    codec: Option<Arc<dyn Codec<T>>>,
+}
+
+impl<T: Message> Encoding<T> {
+    /// Creates the encoding of a topic that names no codec. It runs the type's `Deserialize`.
+    pub(in crate::node) fn automatic() -> Self {
+        let shape = trace::<T>();
+        let offer = if TypeId::of::<T>() == TypeId::of::<Bytes>() {
+            Offer::new(RAW, Vec::new())
+        } else {
+            Offer::new(SHAPE, shape.fingerprint())
+        };
+        Self { offer, shape: Arc::new(shape), codec: None }
+    }
+
+    /// Returns `None` if the codec's name is empty or too long.
+    pub(in crate::node) fn named(codec: impl Codec<T>) -> Option<Self> {
+        let name = codec.name().as_bytes().to_vec();
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+            return None;
+        }
+
+        // Postcard needs the shape to tell what it would misread.
+        if (&codec as &dyn Any).is::<Postcard>() {
+            let mut encoding = Self::automatic();
+            encoding.offer.0.insert(CODEC, name);
+            return Some(encoding);
+        }
+        Some(Self {
+            offer: Offer::new(CODEC, name),
+            shape: Arc::default(),
+            codec: Some(Arc::new(codec)),
+        })
+    }
+
+    pub(in crate::node) fn offer(&self) -> Offer {
+        self.offer.clone()
+    }
+
+    /// Returns the publisher's format. A node that makes no offer knows only postcard and plain bytes.
+    pub(in crate::node) fn sending(
+        &self,
+        subscriber: Option<&Offer>,
+    ) -> Result<Format<T>, Mismatch> {
+        self.format(subscriber).ok_or_else(|| Mismatch::new(Some(&self.offer), subscriber))
+    }
+
+    /// Returns the subscriber's format. A node that makes no offer knows only postcard and plain bytes.
+    pub(in crate::node) fn receiving(
+        &self,
+        publisher: Option<&Offer>,
+    ) -> Result<Format<T>, Mismatch> {
+        self.format(publisher).ok_or_else(|| Mismatch::new(publisher, Some(&self.offer)))
+    }
+
+    fn format(&self, theirs: Option<&Offer>) -> Option<Format<T>> {
+        let implied = Offer::new(CODEC, POSTCARD.into());
+        Some(Format::new(self.method(theirs.unwrap_or(&implied))?, self.shape.clone()))
+    }
+
+    /// Each end decides alone, so every rule here is symmetric.
+    fn method(&self, theirs: &Offer) -> Option<Method<T>> {
+        let ours = &self.offer;
+        let own_codec = || self.codec.clone().map_or(Method::Postcard, Method::Named);
+
+        if ours.get(RAW).is_some() {
+            return Some(Method::Raw);
+        }
+        if theirs.get(RAW).is_some() {
+            return Some(ours.get(CODEC).map_or(Method::String, |_| own_codec()));
+        }
+
+        if let (Some(our_shape), Some(their_shape)) = (ours.get(SHAPE), theirs.get(SHAPE)) {
+            let is_same_shape = our_shape == their_shape;
+            let is_plain = is_same_shape && ours.names(POSTCARD) && theirs.names(POSTCARD);
+            return Some(if is_plain {
+                Method::Postcard
+            } else {
+                Method::Automatic { is_same_shape }
+            });
+        }
+
+        if ours.get(CODEC).is_none() && theirs.names(JSON) {
+            return Some(Method::Named(Arc::new(Json)));
+        }
+        (ours.follows(theirs) || theirs.follows(ours)).then(own_codec)
+    }
+}

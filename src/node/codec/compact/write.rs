@@ -1,0 +1,354 @@
+//! Writes a message in postcard, and compares each call of its `Serialize` with a shape.
+
+use postcard::ser_flavors::Flavor;
+use serde::ser::{self, Serialize, Serializer};
+
+use super::shape::{Kind, Names, Part, Shape};
+use crate::node::codec::depth::Depth;
+use crate::node::codec::error::{Error, Result};
+
+/// How a message relates to a shape.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::node::codec) enum Fit {
+    /// A reader of the shape asks for exactly what was written.
+    Exact,
+    /// The bytes are postcard, but a reader of the shape may take them for something else.
+    Unproven,
+    /// A sequence or map did not state its length. The bytes only tell the size of the message.
+    Unwritable,
+}
+
+/// Appends a message to `out`.
+#[inline]
+pub(in crate::node::codec) fn write<T: Serialize + ?Sized>(
+    message: &T,
+    shape: &Shape,
+    out: &mut Vec<u8>,
+) -> Result<Fit> {
+    let mut writer = Writer {
+        postcard: postcard::Serializer { output: Appended(out) },
+        shape,
+        depth: Depth::default(),
+        fit: Fit::Exact,
+    };
+    message.serialize(Cursor { writer: &mut writer, part: shape.root })?;
+    Ok(writer.fit)
+}
+
+struct Appended<'a>(&'a mut Vec<u8>);
+
+impl Flavor for Appended<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        // Most integers and lengths are too short to pay for a call of `memcpy`.
+        match *bytes {
+            [byte] => self.0.push(byte),
+            [first, second] => self.0.extend_from_slice(&[first, second]),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+struct Writer<'a> {
+    postcard: postcard::Serializer<Appended<'a>>,
+    shape: &'a Shape,
+    depth: Depth,
+    fit: Fit,
+}
+
+impl Writer<'_> {
+    #[inline]
+    fn put(&mut self, value: impl Serialize) -> Result {
+        value.serialize(&mut self.postcard).map_err(Error::new)
+    }
+
+    #[inline]
+    fn require(&mut self, fits: bool) {
+        if !fits {
+            self.lower(Fit::Unproven);
+        }
+    }
+
+    #[cold]
+    fn lower(&mut self, fit: Fit) {
+        self.fit = self.fit.max(fit);
+    }
+}
+
+/// The serializer of one value, for which the reader will ask as `part`.
+struct Cursor<'w, 'a> {
+    writer: &'w mut Writer<'a>,
+    part: Part,
+}
+
+impl<'w, 'a> Cursor<'w, 'a> {
+    #[inline]
+    fn expect(&mut self, kind: Kind) -> (Names, &'a [Part]) {
+        let container = self.writer.shape.container(self.part, kind);
+        self.writer.require(container.is_some());
+        container.map_or((&[], &[]), |container| (container.names, &container.parts))
+    }
+
+    #[inline]
+    fn open(mut self, kind: Kind) -> Result<Open<'w, 'a>> {
+        let (names, parts) = self.expect(kind);
+        self.writer.depth.enter()?;
+        Ok(Open { writer: self.writer, names, parts, len: parts.len(), written: 0 })
+    }
+
+    #[inline]
+    fn open_counted(self, kind: Kind, len: Option<usize>) -> Result<Open<'w, 'a>> {
+        if len.is_none() {
+            self.writer.lower(Fit::Unwritable);
+        }
+        let len = len.unwrap_or(0);
+        self.writer.put(len)?;
+        Ok(Open { len, ..self.open(kind)? })
+    }
+
+    #[inline]
+    fn wrap<T: Serialize + ?Sized>(self, kind: Kind, value: &T) -> Result {
+        let mut open = self.open(kind)?;
+        open.next(value)?;
+        open.close()
+    }
+
+    /// Writes the index of a variant, and moves on to its data.
+    #[inline]
+    fn variant(mut self, index: u32, name: &str) -> Result<Self> {
+        let (names, parts) = self.expect(Kind::Enum);
+        self.writer.require(names.get(index as usize) == Some(&name));
+        self.writer.put(index)?;
+        self.part = parts.get(index as usize).copied().unwrap_or_default();
+        Ok(self)
+    }
+}
+
+macro_rules! scalars {
+    ($($method:ident($type:ty): $part:ident;)*) => {$(
+        #[inline]
+        fn $method(self, value: $type) -> Result {
+            self.writer.require(matches!(self.part, Part::$part));
+            self.writer.postcard.$method(value).map_err(Error::new)
+        }
+    )*};
+}
+
+impl<'w, 'a> Serializer for Cursor<'w, 'a> {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Open<'w, 'a>;
+    type SerializeMap = Open<'w, 'a>;
+    type SerializeTuple = Open<'w, 'a>;
+    type SerializeTupleStruct = Open<'w, 'a>;
+    type SerializeTupleVariant = Open<'w, 'a>;
+    type SerializeStruct = Open<'w, 'a>;
+    type SerializeStructVariant = Open<'w, 'a>;
+
+    scalars! {
+        serialize_bool(bool): Bool;
+        serialize_u8(u8): U8;
+        serialize_u16(u16): U16;
+        serialize_u32(u32): U32;
+        serialize_u64(u64): U64;
+        serialize_u128(u128): U128;
+        serialize_i8(i8): I8;
+        serialize_i16(i16): I16;
+        serialize_i32(i32): I32;
+        serialize_i64(i64): I64;
+        serialize_i128(i128): I128;
+        serialize_f32(f32): F32;
+        serialize_f64(f64): F64;
+        serialize_char(char): Char;
+        serialize_str(&str): Text;
+        serialize_bytes(&[u8]): Bytes;
+        serialize_unit_struct(&'static str): Unit;
+    }
+
+    #[inline]
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    #[inline]
+    fn serialize_unit(self) -> Result {
+        self.serialize_unit_struct("")
+    }
+
+    #[inline]
+    fn serialize_none(mut self) -> Result {
+        self.expect(Kind::Option);
+        self.writer.put(false)
+    }
+
+    #[inline]
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        self.writer.put(true)?;
+        self.wrap(Kind::Option, value)
+    }
+
+    #[inline]
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result {
+        self.wrap(Kind::Newtype, value)
+    }
+
+    #[inline]
+    fn serialize_seq(self, len: Option<usize>) -> Result<Open<'w, 'a>> {
+        self.open_counted(Kind::Sequence, len)
+    }
+
+    #[inline]
+    fn serialize_map(self, len: Option<usize>) -> Result<Open<'w, 'a>> {
+        self.open_counted(Kind::Map, len)
+    }
+
+    #[inline]
+    fn serialize_tuple(self, _: usize) -> Result<Open<'w, 'a>> {
+        self.open(Kind::Tuple)
+    }
+
+    #[inline]
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Open<'w, 'a>> {
+        self.open(Kind::Tuple)
+    }
+
+    #[inline]
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Open<'w, 'a>> {
+        self.open(Kind::Struct)
+    }
+
+    #[inline]
+    fn serialize_unit_variant(self, _: &str, index: u32, name: &str) -> Result {
+        self.variant(index, name)?.serialize_unit()
+    }
+
+    #[inline]
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        value: &T,
+    ) -> Result {
+        let Cursor { writer, part } = self.variant(index, name)?;
+        writer.depth.enter()?;
+        value.serialize(Cursor { writer, part })?;
+        writer.depth.leave();
+        Ok(())
+    }
+
+    #[inline]
+    fn serialize_tuple_variant(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        _: usize,
+    ) -> Result<Open<'w, 'a>> {
+        self.variant(index, name)?.open(Kind::Tuple)
+    }
+
+    #[inline]
+    fn serialize_struct_variant(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        _: usize,
+    ) -> Result<Open<'w, 'a>> {
+        self.variant(index, name)?.open(Kind::Struct)
+    }
+}
+
+/// A container that is being written.
+struct Open<'w, 'a> {
+    writer: &'w mut Writer<'a>,
+    names: Names,
+    parts: &'a [Part],
+    /// How many fields, elements or entries the reader will take.
+    len: usize,
+    written: usize,
+}
+
+impl Open<'_, '_> {
+    #[inline]
+    fn part<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result {
+        let part = self.parts.get(index).copied().unwrap_or_default();
+        value.serialize(Cursor { writer: self.writer, part })
+    }
+
+    #[inline]
+    fn next<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.written += 1;
+        self.part(self.written - 1, value)
+    }
+
+    /// Writes an element of a sequence, or a key of a map.
+    #[inline]
+    fn repeated<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.written += 1;
+        self.part(0, value)
+    }
+
+    #[inline]
+    fn entry_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.part(1, value)
+    }
+
+    #[inline]
+    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+        // The two derived implementations mostly share their literals.
+        let is_same = |expected: &&str| std::ptr::eq(*expected, name) || *expected == name;
+        self.writer.require(self.names.get(self.written).is_some_and(is_same));
+        self.next(value)
+    }
+
+    #[inline]
+    fn close(self) -> Result {
+        self.writer.require(self.written == self.len);
+        self.writer.depth.leave();
+        Ok(())
+    }
+}
+
+macro_rules! containers {
+    ($($trait:ident: $($method:ident($($name:ident)?) => $write:ident),*;)*) => {$(
+        impl ser::$trait for Open<'_, '_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(#[inline]
+            fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
+                self.$write($($name,)? value)
+            })*
+
+            #[inline]
+            fn end(self) -> Result {
+                self.close()
+            }
+        }
+    )*};
+}
+
+containers! {
+    SerializeSeq: serialize_element() => repeated;
+    SerializeMap: serialize_key() => repeated, serialize_value() => entry_value;
+    SerializeTuple: serialize_element() => next;
+    SerializeTupleStruct: serialize_field() => next;
+    SerializeTupleVariant: serialize_field() => next;
+    SerializeStruct: serialize_field(name) => field;
+    SerializeStructVariant: serialize_field(name) => field;
+}

@@ -1,0 +1,51 @@
+//! The limit of nesting, which keeps a recursive type from overflowing the stack.
+
+use super::error::{Error, Result};
+
+/// How many levels a message may nest. A deeper message is undelivered.
+///
+/// Each struct, tuple, sequence, map, `Some` and variant with data is a level. Levels count twice within types that
+/// take any value, such as `serde_json::Value` and tagged enums. [`Json`](super::Json) allows 127 arrays and objects.
+pub const DEPTH_MAX: usize = 512;
+
+/// The stack that the levels may use, of a thread's usual 2 MiB. A very large type reaches it before [`DEPTH_MAX`].
+const STACK_BYTES_MAX: usize = 1536 << 10;
+/// The level at which the measurement of the stack begins. Most messages stay below it.
+const MEASURED_FROM: usize = 4;
+
+#[derive(Default)]
+pub(super) struct Depth {
+    levels: usize,
+    /// The position of the stack at level [`MEASURED_FROM`].
+    base: usize,
+}
+
+impl Depth {
+    #[inline]
+    pub(super) fn enter(&mut self) -> Result {
+        self.levels += 1;
+        if self.levels < MEASURED_FROM { Ok(()) } else { self.check() }
+    }
+
+    #[inline]
+    pub(super) fn leave(&mut self) {
+        self.levels -= 1;
+    }
+
+    #[inline(never)]
+    fn check(&mut self) -> Result {
+        let local = 0_u8;
+        let position = (&raw const local).addr();
+        if self.levels == MEASURED_FROM {
+            self.base = position;
+        }
+
+        if self.levels > DEPTH_MAX {
+            Err(Error::new(format_args!("the message is nested deeper than {DEPTH_MAX} levels")))
+        } else if self.base.abs_diff(position) > STACK_BYTES_MAX {
+            Err(Error::new("the message is nested deeper than the stack allows for its type"))
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Finds what serde has changed out of the reader's sight.
+//!
+//! For `flatten` and for tagged and untagged enums, serde reads into a buffer, and converts from there. So the reader
+//! notes what could go wrong, and the audit compares that with the tokens of the value that came out.
+
+use std::collections::{BTreeSet, HashMap};
+
+use serde::Serialize;
+
+use super::cbor::Input;
+use crate::node::codec::error::{Error, Result};
+use crate::node::codec::tokens::{Number, Token, tokenize};
+
+impl Number {
+    fn nearest_f64(self) -> f64 {
+        match self {
+            Self::Unsigned(value) => value as f64,
+            Self::Negative(value) => value as f64,
+            Self::Float(bits) => f64::from_bits(bits),
+        }
+    }
+
+    fn nearest_f32(self) -> f32 {
+        match self {
+            Self::Unsigned(value) => value as f32,
+            Self::Negative(value) => value as f32,
+            Self::Float(bits) => f64::from_bits(bits) as f32,
+        }
+    }
+
+    pub(super) fn exact_f64(self) -> Option<f64> {
+        let nearest = self.nearest_f64();
+        let is_exact = match self {
+            // The cast back saturates, which hides the rounding of the largest value.
+            Self::Unsigned(value) => nearest as u128 == value && value != u128::MAX,
+            Self::Negative(value) => nearest as i128 == value,
+            Self::Float(_) => true,
+        };
+        is_exact.then_some(nearest)
+    }
+
+    pub(super) fn exact_f32(self) -> Option<f32> {
+        let nearest = self.nearest_f32();
+        (nearest.is_nan() || self.exact_f64()? == f64::from(nearest)).then_some(nearest)
+    }
+
+    /// Returns one form for an integer and the float of the same value.
+    fn normalized(self) -> Self {
+        self.exact_f64().map_or(self, Self::from)
+    }
+
+    fn roundings(self) -> [Self; 2] {
+        [self.nearest_f64().into(), f64::from(self.nearest_f32()).into()]
+    }
+
+    pub(super) fn rounding_error(self) -> Error {
+        let number = match self {
+            Self::Unsigned(value) => value.to_string(),
+            Self::Negative(value) => value.to_string(),
+            Self::Float(bits) => format!("{:?}", f64::from_bits(bits)),
+        };
+        Error::new(format_args!("the number {number} would be rounded"))
+    }
+}
+
+pub(super) fn no_known_field(example: &str) -> Error {
+    Error::new(format_args!("the type has none of the message's fields, such as `{example}`"))
+}
+
+#[derive(Default)]
+pub(super) struct Audit<'de> {
+    /// Whether the type has taken a value without saying what it expects.
+    pub(super) is_needed: bool,
+    /// The numbers among those values that a float may have rounded.
+    pub(super) precise: Vec<Number>,
+    /// The fields that were given to each struct with `flatten`. No list is empty.
+    pub(super) flattened: BTreeSet<Vec<&'de str>>,
+}
+
+impl Audit<'_> {
+    /// Fails if a number of `bytes` is missing in the value, and its rounded form has appeared instead.
+    pub(super) fn check_numbers<T: Serialize>(&self, bytes: &[u8], value: &T) -> Result {
+        if self.precise.is_empty() {
+            return Ok(());
+        }
+
+        let mut gained = HashMap::<Number, isize>::new();
+        let mut count = |token: Token<'_>, change| {
+            if let Token::Number(number) = token {
+                *gained.entry(number.normalized()).or_default() += change;
+            }
+        };
+        tokenize(value, &mut |token| count(token, 1))?;
+        let mut input = Input::new(bytes);
+        while !input.is_empty() {
+            count(input.next()?, -1);
+        }
+
+        let gained = |number| gained.get(&number).copied().unwrap_or(0);
+        let rounded = self.precise.iter().find(|number| {
+            gained(number.normalized()) < 0
+                && number.roundings().into_iter().any(|it| gained(it) > 0)
+        });
+        rounded.map_or(Ok(()), |number| Err(number.rounding_error()))
+    }
+
+    /// Fails if the value has none of the fields that one of its structs was given.
+    pub(super) fn check_fields<T: Serialize>(&self, value: &T) -> Result {
+        if self.flattened.is_empty() {
+            return Ok(());
+        }
+
+        let mut lost: BTreeSet<&str> = self.flattened.iter().flatten().copied().collect();
+        tokenize(value, &mut |token| {
+            if let Token::Text(name) | Token::Name(name) = token {
+                lost.remove(name);
+            }
+        })?;
+        let foreign = self.flattened.iter().find(|all| all.iter().all(|name| lost.contains(name)));
+        foreign.map_or(Ok(()), |fields| Err(no_known_field(fields[0])))
+    }
+}

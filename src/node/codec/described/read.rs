@@ -1,0 +1,382 @@
+//! Gives the tokens of a message to a type, and refuses each conversion that would change a value.
+
+use serde::de::value::SeqDeserializer;
+use serde::de::{
+    self, Deserialize, DeserializeSeed, Deserializer, IntoDeserializer, Unexpected, Visitor,
+};
+
+use super::audit::{Audit, no_known_field};
+use super::cbor::{Input, malformed};
+use crate::node::codec::depth::Depth;
+use crate::node::codec::error::{Error, Result, catching};
+use crate::node::codec::message::Message;
+use crate::node::codec::tokens::{Number, Token, digest};
+
+type Names = &'static [&'static str];
+
+pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+    let mut reader = Reader::new(bytes);
+    let message = T::deserialize(&mut reader)?;
+    reader.input.finish()?;
+    reader.audit.check_numbers(bytes, &message)?;
+    reader.audit.check_fields(&message)?;
+    Ok(message)
+}
+
+/// Returns whether a message's own type takes its bytes for another value, as an ambiguous untagged enum does.
+pub(in crate::node::codec) fn changes<T: Message>(message: &T, bytes: &[u8]) -> Result<bool> {
+    let mut reader = Reader::new(bytes);
+    match catching(|| T::deserialize(&mut reader)) {
+        Ok(copy) if reader.audit.is_needed => Ok(digest(&copy)? != digest(message)?),
+        // A refusal is left to the subscriber, whose type may be another.
+        _ => Ok(false),
+    }
+}
+
+struct Reader<'de> {
+    input: Input<'de>,
+    depth: Depth,
+    audit: Audit<'de>,
+    /// The name of a field that has just been read.
+    identifier: Option<&'de str>,
+}
+
+impl<'de> Reader<'de> {
+    fn new(bytes: &'de [u8]) -> Self {
+        Self {
+            input: Input::new(bytes),
+            depth: Depth::default(),
+            audit: Audit::default(),
+            identifier: None,
+        }
+    }
+
+    fn nested<T>(&mut self, visit: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.depth.enter()?;
+        let value = visit(self);
+        self.depth.leave();
+        value
+    }
+
+    /// Gives the next value to the visitor as what it is.
+    fn value<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        match self.input.next()? {
+            Token::Some => self.nested(|reader| visitor.visit_some(reader)),
+            Token::Array => self.array(visitor),
+            Token::Map => self.map(None, visitor),
+            token => scalar(token, visitor),
+        }
+    }
+
+    fn array<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        self.nested(|reader| visitor.visit_seq(reader)).and_then(|value| self.end(value))
+    }
+
+    fn map<V: Visitor<'de>>(&mut self, fields: Option<Names>, visitor: V) -> Result<V::Value> {
+        self.depth.enter()?;
+        let mut entries = Entries { reader: self, fields, has_known: false, unknown: Vec::new() };
+        visitor.visit_map(&mut entries).and_then(|value| entries.end(value))
+    }
+
+    fn end<T>(&mut self, value: T) -> Result<T> {
+        if self.input.accept(Token::End)? {
+            Ok(value)
+        } else {
+            Err(Error::new("the message has more elements than the type"))
+        }
+    }
+
+    /// Takes the next value if it is a number, and fails if `exact` does.
+    fn float<F>(&mut self, exact: fn(Number) -> Option<F>) -> Result<Option<F>> {
+        let Token::Number(number) = self.input.peek()? else { return Ok(None) };
+        self.input.next()?;
+        exact(number).map(Some).ok_or_else(|| number.rounding_error())
+    }
+
+    /// Takes the name of a variant. A derived visitor would also take a number, as an index.
+    fn name(&mut self) -> Result<&'de str> {
+        match self.input.next()? {
+            Token::Text(name) => Ok(name),
+            _ => Err(Error::new("invalid type: expected the name of a variant")),
+        }
+    }
+}
+
+/// It stands apart from [`Reader::value`] to keep the frames of the recursion small.
+fn scalar<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value> {
+    match token {
+        Token::Null => visitor.visit_unit(),
+        Token::Bool(value) => visitor.visit_bool(value),
+        Token::Number(Number::Unsigned(value)) => match value.try_into() {
+            Ok(value) => visitor.visit_u64(value),
+            Err(_) => visitor.visit_u128(value),
+        },
+        Token::Number(Number::Negative(value)) => match value.try_into() {
+            Ok(value) => visitor.visit_i64(value),
+            Err(_) => visitor.visit_i128(value),
+        },
+        Token::Number(Number::Float(bits)) => visitor.visit_f64(f64::from_bits(bits)),
+        Token::Text(text) => visitor.visit_borrowed_str(text),
+        Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+        _ => Err(malformed()),
+    }
+}
+
+/// The visitor of such a type refuses other values itself.
+macro_rules! as_it_is {
+    ($($method:ident($($type:ty),*);)*) => {$(
+        fn $method<V: Visitor<'de>>(self, $(_: $type,)* visitor: V) -> Result<V::Value> {
+            self.value(visitor)
+        }
+    )*};
+}
+
+/// A visitor that was written for postcard may only have the method of its own type.
+macro_rules! as_requested {
+    ($($method:ident => $visit:ident,)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+            let fitting = match self.input.peek()? {
+                Token::Number(Number::Unsigned(value)) => narrowed(value),
+                Token::Number(Number::Negative(value)) => narrowed(value),
+                _ => None,
+            };
+            let Some(value) = fitting else { return self.value(visitor) };
+            self.input.next()?;
+            visitor.$visit(value)
+        }
+    )*};
+}
+
+fn narrowed<T>(value: impl TryInto<T>) -> Option<T> {
+    value.try_into().ok()
+}
+
+impl<'de> Deserializer<'de> for &mut Reader<'de> {
+    type Error = Error;
+
+    as_it_is! {
+        deserialize_bool();
+        deserialize_char();
+        deserialize_str();
+        deserialize_string();
+        deserialize_unit();
+        deserialize_unit_struct(&str);
+        deserialize_tuple(usize);
+        deserialize_tuple_struct(&str, usize);
+        deserialize_map();
+        deserialize_ignored_any();
+    }
+
+    as_requested! {
+        deserialize_u8 => visit_u8,
+        deserialize_u16 => visit_u16,
+        deserialize_u32 => visit_u32,
+        deserialize_u64 => visit_u64,
+        deserialize_u128 => visit_u128,
+        deserialize_i8 => visit_i8,
+        deserialize_i16 => visit_i16,
+        deserialize_i32 => visit_i32,
+        deserialize_i64 => visit_i64,
+        deserialize_i128 => visit_i128,
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.audit.is_needed = true;
+        match self.input.peek()? {
+            // The level counts twice: serde recurses through its buffer again, where the stack is not measured.
+            Token::Some | Token::Array | Token::Map => {
+                return self.nested(|reader| reader.value(visitor));
+            }
+            Token::Number(number) if number.exact_f32().is_none() => {
+                self.audit.precise.push(number)
+            }
+            _ => {}
+        }
+        self.value(visitor)
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.float(Number::exact_f32)? {
+            Some(value) => visitor.visit_f32(value),
+            None => self.value(visitor),
+        }
+    }
+
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.float(Number::exact_f64)? {
+            Some(value) => visitor.visit_f64(value),
+            None => self.value(visitor),
+        }
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.input.peek()? {
+            Token::Array => visitor.visit_byte_buf(Vec::deserialize(self)?),
+            _ => self.value(visitor),
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let Token::Bytes(bytes) = self.input.peek()? else { return self.value(visitor) };
+        self.input.next()?;
+        SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if self.input.accept(Token::Null)? {
+            return visitor.visit_none();
+        }
+        self.input.accept(Token::Some)?;
+        self.nested(|reader| visitor.visit_some(reader))
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
+        self.nested(|reader| visitor.visit_newtype_struct(reader))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value> {
+        match self.input.next()? {
+            Token::Map => self.map(Some(fields), visitor),
+            // Only names tell which value belongs in which field.
+            Token::Array => Err(de::Error::invalid_type(Unexpected::Seq, &visitor)),
+            Token::Some => Err(de::Error::invalid_type(Unexpected::Option, &visitor)),
+            token => scalar(token, visitor),
+        }
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: Names, visitor: V) -> Result<V::Value> {
+        if self.input.accept(Token::Map)? {
+            visitor.visit_enum(&mut *self).and_then(|value| self.end(value))
+        } else {
+            visitor.visit_enum(self.name()?.into_deserializer())
+        }
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if let Token::Text(name) = self.input.peek()? {
+            self.identifier = Some(name);
+        }
+        self.value(visitor)
+    }
+}
+
+impl<'de> de::SeqAccess<'de> for Reader<'de> {
+    type Error = Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
+        match self.input.peek()? {
+            Token::End => Ok(None),
+            _ => seed.deserialize(self).map(Some),
+        }
+    }
+}
+
+/// The entries of a map, or the fields of a struct.
+struct Entries<'r, 'de> {
+    reader: &'r mut Reader<'de>,
+    /// The fields that the type has stated. A map and a struct with `flatten` state none.
+    fields: Option<Names>,
+    has_known: bool,
+    /// The fields of the message before the first known one.
+    unknown: Vec<&'de str>,
+}
+
+impl Entries<'_, '_> {
+    /// Passes over skipped fields, and returns whether an entry follows.
+    fn advance(&mut self) -> Result<bool> {
+        loop {
+            let name = match self.reader.input.peek()? {
+                Token::End => return Ok(false),
+                Token::Text(name) => name,
+                _ if self.fields.is_none() => return Ok(true),
+                _ => return Err(Error::new("invalid type: expected the name of a field")),
+            };
+            if let Some(fields) = self.fields
+                && !self.has_known
+            {
+                // A struct without fields may have gained its first one.
+                self.has_known = fields.is_empty() || fields.contains(&name);
+                if !self.has_known {
+                    self.unknown.push(name);
+                }
+            }
+            if !self.reader.input.accept_skipped()? {
+                return Ok(true);
+            }
+        }
+    }
+
+    fn end<T>(self, value: T) -> Result<T> {
+        // A struct whose fields are all optional would take any other struct for an empty one.
+        if let Some(example) = self.unknown.first()
+            && !self.has_known
+        {
+            if self.fields.is_some() {
+                return Err(no_known_field(example));
+            }
+            self.reader.audit.flattened.insert(self.unknown);
+        }
+        self.reader.depth.leave();
+        self.reader.end(value)
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
+        if !self.advance()? {
+            return Ok(None);
+        }
+
+        self.reader.identifier = None;
+        let key = seed.deserialize(&mut *self.reader)?;
+        let identifier = self.reader.identifier.take();
+        if self.fields.is_none() {
+            self.unknown.extend(identifier);
+        }
+        Ok(Some(key))
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
+        seed.deserialize(&mut *self.reader)
+    }
+}
+
+impl<'de> de::EnumAccess<'de> for &mut Reader<'de> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self)> {
+        seed.deserialize(self.name()?.into_deserializer()).map(|variant| (variant, self))
+    }
+}
+
+impl<'de> de::VariantAccess<'de> for &mut Reader<'de> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result {
+        <()>::deserialize(self)
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value> {
+        self.nested(|reader| seed.deserialize(reader))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
+        self.value(visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {
+        self.deserialize_struct("", fields, visitor)
+    }
+}

@@ -1,0 +1,68 @@
+//! Why a message cannot be encoded or decoded.
+
+use std::fmt::{self, Display};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The bytes of a reason. serde quotes the value that it refuses, which can be as large as the message.
+const REASON_MAX: usize = 500;
+
+pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// The error of all serializers and deserializers here. It is a text, because serde's errors are.
+#[derive(Debug)]
+pub(super) struct Error(Box<str>);
+
+impl Error {
+    #[cold]
+    pub(super) fn new(reason: impl Display) -> Self {
+        let reason = reason.to_string();
+        Self(reason[..reason.floor_char_boundary(REASON_MAX)].into())
+    }
+
+    pub(super) fn left_over(bytes: usize) -> Self {
+        Self::new(format_args!("{bytes} bytes of the message are left over"))
+    }
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl serde::ser::Error for Error {
+    fn custom<T: Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+}
+
+impl serde::de::Error for Error {
+    fn custom<T: Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+}
+
+/// Runs the user's code, and returns its panic as an error.
+#[inline]
+pub(super) fn catching<T, E: From<Error>>(run: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        Err(Error::new(format_args!("panicked: {}", text.unwrap_or("no message"))).into())
+    })
+}
+
+/// Why a message is not sent.
+#[derive(Debug, PartialEq)]
+pub(in crate::node) enum EncodeError {
+    TooLarge { len: usize },
+    Failed(String),
+}
+
+impl From<Error> for EncodeError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error.0.into())
+    }
+}

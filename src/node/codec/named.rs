@@ -1,0 +1,111 @@
+//! The codecs that a topic can name.
+
+use super::compact::{self, Fit, Shape};
+use super::error::{Error, Result};
+use super::message::Message;
+use super::tokens::digest;
+
+pub(super) const POSTCARD: &str = "postcard";
+pub(super) const JSON: &str = "json";
+
+type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Turns the messages of a topic into bytes, and back. [Codecs](crate::codecs) has an example.
+///
+/// An error or a panic makes one message undelivered, and the next ones pass. A codec for a recursive type must limit
+/// the depth itself.
+pub trait Codec<T>: Send + Sync + 'static {
+    /// Returns the name that two nodes compare. It has 1 to 255 bytes.
+    fn name(&self) -> &str;
+
+    /// Appends a message to `out`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the format cannot hold the message.
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError>;
+
+    /// Returns the message that `bytes` hold.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are not exactly one message.
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError>;
+}
+
+/// The codec named `postcard`, for the [format](https://postcard.jamesmunns.com/wire-format) of that name.
+///
+/// It refuses a message that postcard would change, such as one with a skipped field.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Postcard;
+
+impl Postcard {
+    /// Appends a message. A message that does not fit the shape of its own type is read back and compared.
+    pub(super) fn write<T: Message>(message: &T, shape: &Shape, out: &mut Vec<u8>) -> Result {
+        let start = out.len();
+        match compact::write(message, shape, out)? {
+            Fit::Exact => Ok(()),
+            Fit::Unproven => compare::<T>(POSTCARD, digest(message)?, Self::read(&out[start..])),
+            Fit::Unwritable => {
+                Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
+            }
+        }
+    }
+
+    pub(super) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+        compact::read(bytes, |message, left_over| {
+            // Nothing is lost if the type writes the same bytes, as it can with `skip_deserializing`.
+            let mut again = Vec::new();
+            compact::write(&message, &Shape::default(), &mut again)?;
+            if again == bytes { Ok(message) } else { Err(Error::left_over(left_over)) }
+        })
+    }
+}
+
+impl<T: Message> Codec<T> for Postcard {
+    fn name(&self) -> &str {
+        POSTCARD
+    }
+
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
+        Ok(Self::write(message, &Shape::default(), out)?)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
+        Ok(Self::read(bytes)?)
+    }
+}
+
+/// The codec named `json`: a message is one line of JSON, as the commands `publish` and `subscribe` pass it on.
+///
+/// It refuses a message that JSON would change, such as one with NaN or `Some(None)`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Json;
+
+impl<T: Message> Codec<T> for Json {
+    fn name(&self) -> &str {
+        JSON
+    }
+
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
+        // The digest comes first: it limits the depth, and serde_json's writer does not.
+        let original = digest(message)?;
+        let start = out.len();
+        serde_json::to_writer(&mut *out, message)?;
+        let copy = serde_json::from_slice(&out[start..]).map_err(Error::new);
+        Ok(compare::<T>("JSON", original, copy)?)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
+        Ok(serde_json::from_slice(bytes)?)
+    }
+}
+
+/// Fails unless the copy that was read back has the digest of the original.
+fn compare<T: Message>(format: &str, original: u64, copy: Result<T>) -> Result {
+    match copy {
+        Ok(copy) if digest(&copy)? == original => Ok(()),
+        Ok(_) => Err(Error::new(format_args!("{format} would change the value"))),
+        Err(error) => Err(Error::new(format_args!("{format} cannot hold the value: {error}"))),
+    }
+}

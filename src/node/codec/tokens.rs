@@ -1,0 +1,263 @@
+//! A value as a stream of tokens, and a digest of that stream to compare values that have no `PartialEq`.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::take;
+
+use serde::ser::{self, Serialize, Serializer};
+
+use super::depth::Depth;
+use super::error::{Error, Result};
+
+type Name = &'static str;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Number {
+    Unsigned(u128),
+    /// Below zero.
+    Negative(i128),
+    /// The bits of an `f64`.
+    Float(u64),
+}
+
+impl From<u128> for Number {
+    fn from(value: u128) -> Self {
+        Self::Unsigned(value)
+    }
+}
+
+impl From<i128> for Number {
+    fn from(value: i128) -> Self {
+        u128::try_from(value).map_or(Self::Negative(value), Self::Unsigned)
+    }
+}
+
+impl From<f64> for Number {
+    fn from(value: f64) -> Self {
+        Self::Float(value.to_bits())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Hash)]
+pub(super) enum Token<'a> {
+    /// `None` or a unit.
+    Null,
+    /// Precedes the value in a `Some`.
+    Some,
+    Bool(bool),
+    Number(Number),
+    Text(&'a str),
+    Bytes(&'a [u8]),
+    /// The name of a field or a variant.
+    Name(Name),
+    /// Stands for the value of a field that was skipped.
+    Skipped,
+    Array,
+    /// A map, a struct, or a variant with its data.
+    Map,
+    /// Ends an array or a map.
+    End,
+    /// The Rust type of the next value. Only the digest uses it.
+    Type(Name),
+    /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
+    Separator,
+}
+
+/// Passes the tokens of a value to `sink`.
+pub(super) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>)) -> Result {
+    value.serialize(&mut Tokenizer { sink, depth: Depth::default() })
+}
+
+/// Returns a hash of a value. It ignores the order within collections, because two equal `HashSet`s differ in it.
+pub(super) fn digest<T: Serialize>(value: &T) -> Result<u64> {
+    #[derive(Default)]
+    struct Level {
+        hasher: DefaultHasher,
+        /// The sum of the hashes of the elements that have ended.
+        sum: u64,
+    }
+
+    let mut level = Level::default();
+    let mut outer = Vec::new();
+    tokenize(value, &mut |token| {
+        token.hash(&mut level.hasher);
+        match token {
+            Token::Array | Token::Map => outer.push(take(&mut level)),
+            Token::Separator => {
+                level.sum = level.sum.wrapping_add(take(&mut level.hasher).finish())
+            }
+            Token::End => {
+                let inner = std::mem::replace(&mut level, outer.pop().unwrap_or_default());
+                (inner.sum, inner.hasher.finish()).hash(&mut level.hasher);
+            }
+            _ => {}
+        }
+    })?;
+    Ok(level.hasher.finish())
+}
+
+struct Tokenizer<'s> {
+    sink: &'s mut dyn FnMut(Token<'_>),
+    depth: Depth,
+}
+
+impl Tokenizer<'_> {
+    fn emit(&mut self, tokens: &[Token<'_>]) -> Result {
+        tokens.iter().copied().for_each(&mut *self.sink);
+        Ok(())
+    }
+
+    fn open(&mut self, tokens: &[Token<'_>]) -> Result<&mut Self> {
+        self.depth.enter()?;
+        self.emit(tokens)?;
+        Ok(self)
+    }
+
+    fn close(&mut self, tokens: &[Token<'_>]) -> Result {
+        self.depth.leave();
+        self.emit(tokens)
+    }
+}
+
+macro_rules! numbers {
+    ($($wide:ty: $($method:ident($type:ty)),*;)*) => {$($(
+        fn $method(self, value: $type) -> Result {
+            self.emit(&[Token::Type(stringify!($type)), Token::Number(<$wide>::from(value).into())])
+        }
+    )*)*};
+}
+
+/// It is human-readable, because serde's buffer for `flatten` and tagged enums says so to the types that it reads.
+impl Serializer for &mut Tokenizer<'_> {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Self;
+    type SerializeMap = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    numbers! {
+        u128: serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64), serialize_u128(u128);
+        i128: serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64), serialize_i128(i128);
+        f64: serialize_f32(f32), serialize_f64(f64);
+    }
+
+    fn serialize_bool(self, value: bool) -> Result {
+        self.emit(&[Token::Bool(value)])
+    }
+
+    fn serialize_char(self, value: char) -> Result {
+        self.emit(&[Token::Type("char"), Token::Text(value.encode_utf8(&mut [0; 4]))])
+    }
+
+    fn serialize_str(self, value: &str) -> Result {
+        self.emit(&[Token::Text(value)])
+    }
+
+    fn serialize_bytes(self, value: &[u8]) -> Result {
+        self.emit(&[Token::Bytes(value)])
+    }
+
+    fn serialize_none(self) -> Result {
+        self.emit(&[Token::Null])
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        value.serialize(self.open(&[Token::Some])?)?;
+        self.close(&[])
+    }
+
+    fn serialize_unit(self) -> Result {
+        self.serialize_unit_struct("()")
+    }
+
+    fn serialize_unit_struct(self, of: Name) -> Result {
+        self.emit(&[Token::Type(of), Token::Null])
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, of: Name, value: &T) -> Result {
+        value.serialize(self.open(&[Token::Type(of)])?)?;
+        self.close(&[])
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self> {
+        self.open(&[Token::Array])
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Self> {
+        self.open(&[Token::Map])
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Self> {
+        self.open(&[Token::Array])
+    }
+
+    fn serialize_tuple_struct(self, of: Name, _: usize) -> Result<Self> {
+        self.open(&[Token::Type(of), Token::Array])
+    }
+
+    fn serialize_struct(self, of: Name, _: usize) -> Result<Self> {
+        self.open(&[Token::Type(of), Token::Map])
+    }
+
+    fn serialize_unit_variant(self, of: Name, _: u32, name: Name) -> Result {
+        self.emit(&[Token::Type(of), Token::Name(name)])
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        of: Name,
+        _: u32,
+        name: Name,
+        value: &T,
+    ) -> Result {
+        value.serialize(self.open(&[Token::Type(of), Token::Map, Token::Name(name)])?)?;
+        self.close(&[Token::End])
+    }
+
+    fn serialize_tuple_variant(self, of: Name, _: u32, name: Name, _: usize) -> Result<Self> {
+        self.open(&[Token::Type(of), Token::Map, Token::Name(name), Token::Array])
+    }
+
+    fn serialize_struct_variant(self, of: Name, _: u32, name: Name, _: usize) -> Result<Self> {
+        self.open(&[Token::Type(of), Token::Map, Token::Name(name), Token::Map])
+    }
+}
+
+/// Each line has the tokens that follow a value, and those that end the container.
+macro_rules! containers {
+    ($($trait:ident: $($method:ident($($name:ident)?) $after:expr),* => $end:expr;)*) => {$(
+        impl ser::$trait for &mut Tokenizer<'_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(
+                fn $method<T: Serialize + ?Sized>(&mut self, $($name: Name,)? value: &T) -> Result {
+                    $(self.emit(&[Token::Name($name)])?;)?
+                    value.serialize(&mut **self)?;
+                    self.emit(&$after)
+                }
+
+                $(fn skip_field(&mut self, $name: Name) -> Result {
+                    self.emit(&[Token::Name($name), Token::Skipped])
+                })?
+            )*
+
+            fn end(self) -> Result {
+                self.close(&$end)
+            }
+        }
+    )*};
+}
+
+containers! {
+    SerializeSeq: serialize_element() [Token::Separator] => [Token::End];
+    SerializeMap: serialize_key() [], serialize_value() [Token::Separator] => [Token::End];
+    SerializeTuple: serialize_element() [] => [Token::End];
+    SerializeTupleStruct: serialize_field() [] => [Token::End];
+    SerializeTupleVariant: serialize_field() [] => [Token::End, Token::End];
+    SerializeStruct: serialize_field(name) [] => [Token::End];
+    SerializeStructVariant: serialize_field(name) [] => [Token::End, Token::End];
+}
