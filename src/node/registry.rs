@@ -12,9 +12,10 @@ use quinn::{RecvStream, SendStream};
 use tokio::sync::{oneshot, watch};
 
 use super::peers::{Peer, Place};
+use super::reason::Ended;
 use super::stats::TopicStats;
 use super::waiting::Waiting;
-use super::wire::{Subscribe, SubscriberTerms};
+use super::wire::{LinkEnd, Subscribe, SubscriberTerms};
 use crate::sync::unique_id;
 use crate::{Progress, Seq, Ticket};
 
@@ -200,6 +201,8 @@ impl Registry {
             let mut parked = self.parked.lock();
             if let Some(Parked { arrived, .. }) = parked.get_mut(&key) {
                 ready!(arrived.recv.poll_read(cx, &mut [0])).ok();
+                let end = LinkEnd { reason: Ended::Dropped, messages: Some(0) };
+                arrived.send.reset(end.code(arrived.peer.abilities)).ok();
                 parked.remove(&key);
             }
             Poll::Ready(())

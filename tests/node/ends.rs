@@ -194,3 +194,37 @@ fn a_subscriber_that_has_to_leave_the_group_gets_the_rest_and_closes() {
     assert_eq!(read_to_end(&mut receiver), Vec::from_iter(0..3000));
     assert_eq!((receiver.missed(), topic.stats().undelivered), (0, 0));
 }
+
+#[test]
+fn an_idle_outbox_keeps_no_drained_subscriber_open() {
+    let node = Nodes::new().start("here", &[]);
+    let topic = node.topic::<u32>("messages").unwrap();
+    let (mut receiver, mut outbox) = (topic.subscribe().unwrap(), node.engine().outbox());
+    let workers = outbox.add_group(topic.group()).unwrap();
+    outbox.send_next(workers, 1).unwrap();
+    let drained = topic.drain(&receiver);
+    assert_eq!(read_to_end(&mut receiver), [1]);
+    assert!(done(drained));
+    assert_eq!(outbox.send_next(workers, 2).unwrap_err().reason, Reason::NoMember);
+}
+
+#[test]
+fn a_busy_outbox_loses_nothing_to_subscribers_that_drain() {
+    const MESSAGES: u32 = 100_000;
+    let node = Nodes::new().start("here", &[]);
+    let topic = node.topic_options().capacity(16).open::<Box<u32>>("messages").unwrap();
+    let (mut receiver, mut outbox) = (topic.subscribe().unwrap(), node.engine().outbox());
+    let workers = outbox.add_group(topic.group()).unwrap();
+    thread::spawn(move || {
+        (0..MESSAGES).for_each(|it| outbox.send_next(workers, it.into()).unwrap())
+    });
+    let mut got = Vec::new();
+    while got.len() < MESSAGES as usize {
+        got.push(receiver.recv_timeout(LONG).unwrap().1);
+        let next = topic.subscribe().unwrap();
+        drop(topic.drain(&receiver));
+        got.extend(read_to_end(&mut std::mem::replace(&mut receiver, next)));
+    }
+    got.sort_unstable();
+    assert!(got.into_iter().map(|it| *it).eq(0..MESSAGES));
+}

@@ -37,8 +37,8 @@ pub(super) fn run_turn(
     destinations: &mut Destinations,
 ) -> bool {
     let mut members = sources.take_members(id, None);
-    let may_wait = !sources[id].ended && sources[id].state().tally.get().is_none();
-    let waits = may_wait && must_wait(id, &members, granted, sources, destinations);
+    let waits =
+        !sources[id].never_waits() && must_wait(id, &members, granted, sources, destinations);
     if !waits {
         assign_run(id, &mut members, sequencer, sources, destinations);
     }
@@ -178,6 +178,9 @@ pub(super) fn add_member(
     destinations: &mut Destinations,
 ) {
     let Some((id, target)) = source_of(&membership) else { return };
+    if sources.broadcast_mut(id, target).is_none() {
+        return; // the lane is retired
+    }
     let Some(route) = destinations.connect(&membership.inbox, membership.key) else { return };
     let start = match &membership.explicit_seqs {
         Some((_, start)) => *start,

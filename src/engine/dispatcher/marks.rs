@@ -198,9 +198,7 @@ impl Dispatcher {
         for id in writers().filter_map(LaneState::id) {
             self.sources[id as usize].state().suspend();
         }
-        // Pairs with the light barrier of each writer: this pass sees what the writer has published, or the writer sees
-        // that it is suspended, and waits.
-        heavy!("pass.fence.heavy");
+        super::source::reach_suspended_writers();
         // A writer that waits for a free slot at a target has announced the target before.
         let listed = self.board.topology.generation();
         while self.changes.generation() < listed {
@@ -227,7 +225,12 @@ impl Dispatcher {
             for (index, target) in outbox.targets.iter().enumerate() {
                 let Some(OutboxTarget { lane, assigned, .. }) = target else { continue };
                 let targets = rest.clone().map(|position| usize::from(outbox.log.target(position)));
-                lane.revoke_at(assigned + targets.filter(|&target| target == index).count() as u64);
+                // A retired lane has its end.
+                if !lane.is_revoked() {
+                    lane.revoke_at(
+                        assigned + targets.filter(|&target| target == index).count() as u64,
+                    );
+                }
             }
         }
         source.state().revoke_at(source.revoked_at);

@@ -11,14 +11,15 @@
 //! ends the window and takes a *step* of its own: it has to wait, or its target is a group, has gone, or is not known
 //! yet. Many messages in a row for one target also take a step. So no message overtakes an earlier one.
 //!
-//! **An outbox that has ended never waits.** Its runs go to the overflow queue of an inbox that is full.
+//! **An outbox that has ended never waits.** Its runs go to the overflow queue of an inbox that is full. Nor does an
+//! outbox that sends to a group with an owner.
 
 use super::broadcast;
 use super::destination::Destination;
 use super::destinations::Destinations;
 use super::marks;
 use super::sequencer::Sequencer;
-use super::source::{OutboxTarget, Route, TURN_MAX};
+use super::source::{OutboxTarget, Route, TURN_MAX, reach_suspended_writers};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
 use crate::engine::lane::Run;
@@ -107,7 +108,7 @@ impl OutboxTurn<'_> {
     fn assign_window(&mut self, end: u64, is_granted: bool) -> bool {
         let keeps_flags = self.sources.keeps_flags();
         let source = &mut self.sources[self.id];
-        let (start, ended) = (source.assigned, source.ended);
+        let (start, ended) = (source.assigned, source.never_waits());
         let limit = WINDOW.min(end - start);
         let outbox = source.outbox_mut();
         let mut len = 0;
@@ -144,7 +145,7 @@ impl OutboxTurn<'_> {
         let Self { id, sequencer, sources, destinations, .. } = self;
         let (id, keeps_flags) = (*id, sources.keeps_flags());
         let source = &mut sources[id];
-        let (start, ended) = (source.assigned, source.ended);
+        let (start, ended) = (source.assigned, source.never_waits());
         let outbox = source.outbox_mut();
         let index = outbox.log.target(start);
         let Some(Some(target)) = outbox.targets.get_mut(usize::from(index)) else {
@@ -186,12 +187,11 @@ impl OutboxTurn<'_> {
     fn assign_step_to_group(&mut self, index: u16, len: u64, granted: Option<usize>) -> Step {
         let Self { id, sequencer, sources, destinations, .. } = self;
         let (id, keeps_flags) = (*id, sources.keeps_flags());
-        let (members, ended) = (sources.take_members(id, Some(index)), sources[id].ended);
+        let (members, ended) = (sources.take_members(id, Some(index)), sources[id].never_waits());
         let target = sources[id].outbox().targets[usize::from(index)].as_ref();
         let target = target.expect("it was found");
         let keeps_flags = keeps_flags || broadcast::skips_member(&members, target.assigned + len);
-        let may_wait = !ended && target.lane.tally.get().is_none();
-        if may_wait && broadcast::must_wait(id, &members, granted, sources, destinations) {
+        if !ended && broadcast::must_wait(id, &members, granted, sources, destinations) {
             sources.put_members(id, Some(index), members);
             return Step::Blocked;
         }
@@ -220,6 +220,8 @@ impl OutboxTurn<'_> {
         let target = &self.sources[self.id].outbox().targets[usize::from(index)];
         if target.as_ref().is_some_and(OutboxTarget::is_finished) {
             self.finish_target(usize::from(index));
+        } else if target.as_ref().is_some_and(|target| target.retires) {
+            try_retire(self.id, index.into(), self.sequencer, self.sources, self.destinations);
         }
     }
 
@@ -236,8 +238,48 @@ pub(super) fn finish_target(
     sources: &mut Sources,
     destinations: &mut Destinations,
 ) {
-    let Some(target) = sources[id].outbox_mut().targets[index].take() else { return };
-    if let Some(Route { destination: to, key }) = target.route {
+    let Some(mut target) = sources[id].outbox_mut().targets[index].take() else { return };
+    end_recipients(id, &mut target, sequencer, sources, destinations);
+    target.lane.release();
+}
+
+/// Revokes the lane of one target, unless it has a message without a number.
+///
+/// The writer takes back what it publishes meanwhile, and passes skip that entry of the log.
+#[cold]
+pub(super) fn try_retire(
+    id: usize,
+    index: usize,
+    sequencer: &Sequencer,
+    sources: &mut Sources,
+    destinations: &mut Destinations,
+) {
+    let Some(mut target) = sources[id].outbox_mut().targets[index].take() else { return };
+    target.retires = true;
+    let is_assigned = || target.assigned == target.lane.published().0;
+    if !target.lane.is_revoked() && is_assigned() {
+        target.lane.suspend();
+        reach_suspended_writers();
+        if is_assigned() {
+            target.lane.revoke_at(target.assigned);
+            end_recipients(id, &mut target, sequencer, sources, destinations);
+            sources.wake_writer(id);
+        } else {
+            target.lane.resume();
+        }
+    }
+    sources[id].outbox_mut().targets[index] = Some(target);
+}
+
+/// Tells the receivers of a target that its lane has ended.
+fn end_recipients(
+    id: usize,
+    target: &mut OutboxTarget,
+    sequencer: &Sequencer,
+    sources: &Sources,
+    destinations: &mut Destinations,
+) {
+    if let Some(Route { destination: to, key }) = target.route.take() {
         let destination = &mut destinations[to];
         // The receiver does not know a lane that has had no message. The writer has withdrawn it.
         if target.assigned > 0 && !destination.gone {
@@ -247,7 +289,7 @@ pub(super) fn finish_target(
         destinations.wake_receiver(to);
         destinations.end_source(to);
     }
-    for member in target.broadcast.map_or_else(Vec::new, |broadcast| broadcast.members) {
+    for member in target.broadcast.take().map_or_else(Vec::new, |broadcast| broadcast.members) {
         if target.assigned > 0 {
             broadcast::end_member(id, member, target.assigned, sequencer, sources, destinations);
         } else {
@@ -255,7 +297,6 @@ pub(super) fn finish_target(
             destinations.end_broadcaster(member.route.destination, id);
         }
     }
-    target.lane.release();
 }
 
 impl OutboxTarget {

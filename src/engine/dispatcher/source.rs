@@ -10,6 +10,13 @@ use crate::sync::Arc;
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.
 pub(crate) const TURN_MAX: u64 = 1024;
 
+/// The barrier between the suspension of writers and the decision where they end (`lane/close.rs`).
+pub(super) fn reach_suspended_writers() {
+    // Pairs with the light barrier of each writer: this pass sees what the writer has published, or the writer sees
+    // that it is suspended, and waits.
+    heavy!("pass.fence.heavy");
+}
+
 /// One source. A *position* counts the messages of its lane; of an outbox, the entries of its target log.
 ///
 /// Aligned, because the receivers of two lanes write to their sources on the fast path.
@@ -125,7 +132,7 @@ impl OutboxState {
 
 pub(super) struct OutboxTarget {
     pub(super) lane: Arc<LaneState>,
-    /// None if the receiver had gone before the target was added, or if the target is a group.
+    /// None if the receiver had gone before the target was added, if the lane is retired, or if the target is a group.
     pub(super) route: Option<Route>,
     /// The members, if the target is a group.
     pub(super) broadcast: Option<Box<Broadcast>>,
@@ -133,6 +140,8 @@ pub(super) struct OutboxTarget {
     pub(super) assigned: u64,
     /// The outbox has removed the target. The target ends when all of its messages have their numbers.
     pub(super) removed: bool,
+    /// The owner of a group retires the lane. It is revoked when all of its messages have their numbers.
+    pub(super) retires: bool,
     /// The target's messages in the current window.
     pub(super) mask: u64,
     /// The receiver's park count when the dispatcher last cleared the lane's wake-up flag.
@@ -145,12 +154,22 @@ impl OutboxTarget {
         route: Option<Route>,
         broadcast: Option<Box<Broadcast>>,
     ) -> Self {
-        Self { lane, route, broadcast, assigned: 0, removed: false, mask: 0, park_count: None }
+        Self {
+            lane,
+            route,
+            broadcast,
+            assigned: 0,
+            removed: false,
+            retires: false,
+            mask: 0,
+            park_count: None,
+        }
     }
 
     /// Whether the target was removed, and all of its messages have their numbers.
     pub(super) fn is_finished(&self) -> bool {
-        self.removed && self.assigned == self.lane.published().0
+        // Above the tail if a pass has skipped a message that the writer has taken back.
+        self.removed && self.assigned >= self.lane.published().0
     }
 }
 
@@ -267,6 +286,12 @@ impl SourceState {
     pub(super) fn published(&self) -> (u64, bool) {
         let (tail, ended) = self.state().published();
         (tail.min(self.revoked_at), ended || self.revoked_at != NO_POSITION)
+    }
+
+    /// Whether its runs go to the overflow queue of a full inbox.
+    #[inline]
+    pub(super) fn never_waits(&self) -> bool {
+        self.ended || self.state().tally.get().is_some()
     }
 
     /// Leaves the rest of the source to the next pass.

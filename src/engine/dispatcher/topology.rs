@@ -80,6 +80,7 @@ impl Shutdown {
             Change::EndLane { lane } => self.close_lane(lane),
             Change::AddOutbox { log }
             | Change::EndOutbox { log }
+            | Change::RetireTarget { log, .. }
             | Change::RemoveTarget { log, .. } => self.close_lane(log.state()),
         }
     }
@@ -205,6 +206,7 @@ impl Dispatcher {
             Change::EndLane { lane } => self.reactivate(&lane),
             Change::EndOutbox { log } => self.reactivate(log.state()),
             Change::RemoveTarget { log, target } => self.remove_target(&log, target),
+            Change::RetireTarget { log, lane } => self.retire_target(&log, &lane),
             Change::RemoveReceiver { inbox } => self.remove_receiver(&inbox),
             Change::SetParker { inbox, parker } => self.set_parker(&inbox, parker),
         }
@@ -255,13 +257,23 @@ impl Dispatcher {
     fn remove_target(&mut self, log: &TargetLog, index: u16) {
         let Some(id) = log.state().id() else { return };
         let (id, index) = (id as usize, usize::from(index));
+        let assigned = self.sources[id].assigned;
         let targets = &mut self.sources[id].outbox_mut().targets;
         let Some(Some(target)) = targets.get_mut(index) else { return };
         target.removed = true;
-        if target.is_finished() {
+        // The log may still name a message that the writer has taken back. The pass that skips it ends the target.
+        let is_named = |position| usize::from(log.target(position)) == index;
+        let is_in_log = target.retires && (assigned..log.state().published().0).any(is_named);
+        if target.is_finished() && !is_in_log {
             let Self { sequencer, sources, destinations, .. } = self;
             outbox::finish_target(id, index, sequencer, sources, destinations);
         }
+    }
+
+    fn retire_target(&mut self, log: &TargetLog, lane: &LaneState) {
+        let (Some(id), Some(index)) = (log.state().id(), lane.id()) else { return };
+        let Self { sequencer, sources, destinations, .. } = self;
+        outbox::try_retire(id as usize, index as usize, sequencer, sources, destinations);
     }
 
     fn remove_receiver(&mut self, inbox: &Inbox) {

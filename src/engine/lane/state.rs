@@ -53,7 +53,7 @@ pub(crate) struct LaneState {
     pub(crate) stalls: StallCount,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
-    /// Of a lane to a group with an owner. Set before the dispatcher hears of the lane.
+    /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
     pub(crate) tally: OnceLock<Arc<Tally>>,
 }
 

@@ -166,7 +166,7 @@ impl<T: Send + 'static> Endpoint<T> {
     }
 
     #[cfg(feature = "net")]
-    pub(super) fn lanes(&self) -> Vec<IncomingLane<T>> {
+    pub(crate) fn lanes(&self) -> Vec<IncomingLane<T>> {
         self.state.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
     }
 

@@ -317,6 +317,13 @@ impl<T: Send + 'static> GroupState<T> {
         parkers.push(Arc::downgrade(parker));
     }
 
+    /// Whether an outbox has opened this lane because its receiver was a member.
+    #[cfg(feature = "net")]
+    pub(super) fn is_member_lane(&self, lane: &Lane<T>) -> bool {
+        let parker = Arc::as_ptr(lane.state().parker());
+        self.lists.lock().outbox_parkers.iter().any(|known| known.as_ptr() == parker)
+    }
+
     /// Finds the receiver to which a cursor belongs.
     pub(super) fn member_of(&self, cursor: &Arc<SubscriberCursor>) -> Option<Address<T>> {
         let lists = self.lists.lock();

@@ -4,19 +4,21 @@
 //! can be long after the send. In an owned group, the moment of the send counts:
 //!
 //! - A new member begins at the tail of each lane, not after the last message with a number.
-//! - A broadcast does not wait for an entry in a full inbox. It goes to the overflow queue, which its lane bounds. So a
+//! - A sender does not wait for an entry in a full inbox. Runs go to the overflow queue, which lanes bound. So a
 //!   pass before a member leaves gives that member everything that was sent to it.
 //! - Passes count the broadcasts that find no member.
+//! - An outbox stops being a source of a former member without having to send again.
 
 use super::group::Group;
 use super::members::Owner;
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
-use crate::engine::receive::{Address, Receiver};
-use crate::engine::shared::Origin;
+use crate::engine::lane::Lane;
+use crate::engine::receive::{Address, IncomingLane, Receiver};
+use crate::engine::shared::{Change, Origin};
 
 /// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
-/// belongs to an outbox that waits for another receiver, or to an engine that only its program drives.
+/// belongs to an engine that only its program drives.
 const PASSES_MAX: usize = 8;
 
 impl<T: Send + 'static> Group<T> {
@@ -51,14 +53,32 @@ impl<T: Send + 'static> Group<T> {
     /// Ends a membership. The receiver still gets what was sent before the call.
     pub(crate) fn dismiss(&self, member: &Address<T>) {
         self.assign_sent();
-        self.state.end_membership(&member.endpoint, false);
+        self.end_membership(member, false);
         self.shared().pass_for_try(|| true);
     }
 
     /// Ends a membership as [`remove`](Self::remove) does, without asking the owner.
     pub(crate) fn expel(&self, member: &Address<T>) {
         self.assign_sent();
-        self.state.end_membership(&member.endpoint, true);
+        self.end_membership(member, true);
+    }
+
+    fn end_membership(&self, member: &Address<T>, at_once: bool) {
+        self.state.end_membership(&member.endpoint, at_once);
+        // An outbox that opens its lane after this look finds that the members have changed.
+        for IncomingLane { lane, .. } in member.endpoint.lanes() {
+            if self.state.is_member_lane(&lane) {
+                self.retire(&lane);
+            }
+        }
+    }
+
+    /// Ends a lane after what it holds, if it belongs to an outbox. Returns whether it does.
+    fn retire(&self, lane: &Lane<T>) -> bool {
+        let Some(log) = lane.target_log() else { return false };
+        let (log, lane) = (log.clone(), lane.state().clone());
+        self.shared().submit_change(Change::RetireTarget { log, lane });
+        true
     }
 
     /// Refuses all further broadcasts. When the ticket is ready, those of broadcasters have their sequence numbers.
@@ -66,8 +86,8 @@ impl<T: Send + 'static> Group<T> {
         // First the flag, then the list: a new broadcaster is in the list, or finds the flag.
         self.state.owner.get().inspect(|owner| owner.close());
         let mut lanes = self.state.lanes();
-        // An outbox may have other targets. It looks at the flag for each broadcast.
-        lanes.retain(|lane| lane.target_log().is_none());
+        // A fence would end the other targets of an outbox, too.
+        lanes.retain(|lane| !self.retire(lane));
         let origins = lanes.iter().map(|lane| Origin::Lane(lane.state().clone()));
         let sources: Vec<_> = origins.map(|it| Source::new(self.shared().clone(), it)).collect();
         Marker::new(self.shared().clone()).fence(&sources).expect("the lanes are of this engine")

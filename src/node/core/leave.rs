@@ -43,7 +43,7 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
             is_whole
         });
         let in_time = timeout(within, &mut drained).await;
-        if in_time.is_ok() && !published.is_empty() {
+        if in_time.is_ok() {
             timeout(rest(), finish_local_work(&core)).await.ok();
         }
 

@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::audience::Audience;
 use super::state::TopicState;
 use crate::node::codec::Message;
 use crate::node::waiting::block_on;
@@ -104,7 +103,7 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub fn send_or_return(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic.audience, self.broadcaster.reserve(), value)
+        send(&self.topic, self.broadcaster.reserve(), value)
     }
 
     /// Sends a value to all subscribers if there is one; the task waits while the lane is full.
@@ -118,7 +117,7 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub async fn send_or_return_async(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic.audience, self.broadcaster.reserve_async().await, value)
+        send(&self.topic, self.broadcaster.reserve_async().await, value)
     }
 
     /// Sends a value to all subscribers, if there is one and the lane has a free slot now.
@@ -129,7 +128,7 @@ impl<T: Message> Publisher<T> {
     /// full. Another variant if the node has left, or the engine is closed. The error returns the value.
     pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
         match self.broadcaster.try_reserve() {
-            Ok(permit) => Ok(send(&self.topic.audience, Ok(permit), value)?),
+            Ok(permit) => Ok(send(&self.topic, Ok(permit), value)?),
             Err(TrySendError::Full(())) => Err(TrySendError::Full(value)),
             Err(TrySendError::Fenced(())) => Err(TrySendError::Fenced(value)),
             Err(_) => Err(TrySendError::Closed(value)),
@@ -140,7 +139,7 @@ impl<T: Message> Publisher<T> {
     async fn send_from(&mut self, slot: &mut Option<T>) -> Result<(), SendError<T>> {
         loop {
             let permit = self.broadcaster.reserve_async().await;
-            match send(&self.topic.audience, permit, slot.take().expect("there is a value")) {
+            match send(&self.topic, permit, slot.take().expect("there is a value")) {
                 Err(error) if error.reason == Reason::NoMember => *slot = Some(error.value),
                 sent => return sent,
             }
@@ -160,11 +159,12 @@ impl<T: Message> Publisher<T> {
 
 #[inline]
 fn send<T: Message>(
-    audience: &Audience,
+    topic: &TopicState<T>,
     permit: Result<Permit<'_, T>, SendError<()>>,
     value: T,
 ) -> Result<(), SendError<T>> {
-    match (permit, audience.hold()) {
+    // The audience learns a moment later that a receiver of this node was dropped.
+    match (permit, topic.audience.hold().filter(|_| !topic.group.is_empty())) {
         (Ok(permit), Some(_guard)) => permit.send(value),
         (Ok(_), None) => Err(SendError { value, reason: Reason::NoMember }),
         (Err(error), _) => Err(SendError { value, reason: error.reason }),

@@ -10,7 +10,7 @@ use super::group_routes::Selection;
 use super::key_hash::hash;
 use super::target::{GroupTarget, Target, find_lane};
 use crate::engine::driver::{TaskWait, WaitFor, WaitStep};
-use crate::engine::error::{Reason, SendError};
+use crate::engine::error::SendError;
 use crate::engine::send::lane_protocol::CapacityWait;
 
 /// A task's wait until the outbox can send to a target.
@@ -158,7 +158,7 @@ impl Outbox {
                 ready!(self.budget.record(can_send));
                 // This does not block: there is a free slot, or the lane is closed.
                 match self.send(target, value.take().expect("polled after it was ready")) {
-                    Err(error) if error.reason == Reason::Closed && !self.shared.is_closing() => {
+                    Err(error) if self.has_lost_member(error.reason) => {
                         // The member has gone: another one gets the value.
                         (member, value) = (None, Some(error.value));
                         self.invalidate_members(group);

@@ -31,6 +31,9 @@ impl Outbox {
         if !Arc::ptr_eq(&self.shared, group.shared()) {
             return Err(AddressError::Foreign);
         }
+        if let Some(owner) = group.state.owner.get() {
+            self.log.state().tally.get_or_init(|| owner.tally.clone());
+        }
         let entry = GroupEntry::new(GroupRoutes::new(group));
         let free = self.groups.iter().position(GroupEntry::is_removed);
         let index = free.unwrap_or(self.groups.len());
@@ -230,7 +233,7 @@ impl Outbox {
                 Err(reason) => return Err(SendError { value, reason }),
             };
             match self.send(target, value) {
-                Err(error) if error.reason == Reason::Closed && !self.shared.is_closing() => {
+                Err(error) if self.has_lost_member(error.reason) => {
                     value = error.value;
                     self.invalidate_members(group);
                 }
@@ -251,12 +254,11 @@ impl Outbox {
                 Err(reason) => return Err(SendError { value, reason }.into()),
             };
             match self.try_send(target, value) {
-                Err(TrySendError::Closed(returned)) if !self.shared.is_closing() => {
-                    value = returned;
-                    self.invalidate_members(group);
-                }
+                Err(TrySendError::Closed(it)) if self.has_lost_member(Reason::Closed) => value = it,
+                Err(TrySendError::Fenced(it)) if self.has_lost_member(Reason::Fenced) => value = it,
                 result => return result,
             }
+            self.invalidate_members(group);
         }
     }
 }

@@ -304,8 +304,8 @@ impl Outbox {
             members,
         });
         let mut producer = Producer::new(lane);
-        if self.shared.is_closing() {
-            // The closing engine may have missed the lane on the group's list.
+        if self.shared.is_closing() || to.state.is_closed() {
+            // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();
         }
         let lane = TargetLane { producer, to: Recipients::Group(to) };
@@ -326,13 +326,33 @@ impl Outbox {
         &mut self,
         group: GroupTarget<T>,
     ) -> Result<(), Reason> {
-        let routes = self.routes(group)?;
-        let generation = Some(routes.group.state.generation());
-        if routes.generation != generation {
+        loop {
+            let routes = self.routes(group)?;
+            let generation = Some(routes.group.state.generation());
+            if routes.generation == generation {
+                return Ok(());
+            }
             self.update_members(group)?;
-            self.routes(group)?.generation = generation;
+            let routes = self.routes(group)?;
+            routes.generation = generation;
+            // An owner cannot retire a lane that was opened while its member left.
+            if routes.group.state.owner.get().is_none() {
+                return Ok(());
+            }
         }
-        Ok(())
+    }
+
+    /// Whether a send to one member has failed only because that member has gone.
+    pub(super) fn has_lost_member(&self, reason: Reason) -> bool {
+        match reason {
+            Reason::Closed => !self.shared.is_closing(),
+            // The lane is retired, unless the whole outbox is fenced.
+            Reason::Fenced => {
+                self.log.state().wait_until_resumed();
+                !self.log.state().is_revoked()
+            }
+            _ => false,
+        }
     }
 
     /// Opens lanes to new members, and removes the lanes to members that have left.
@@ -347,6 +367,12 @@ impl Outbox {
             let endpoint = &address.endpoint;
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
             let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
+            // A receiver whose lane was retired may have joined again.
+            let is_fenced = self.log.state().is_revoked();
+            let index = index.filter(|&index| {
+                let lane = find_lane(&mut self.targets, known[index].target);
+                is_fenced || lane.is_none_or(|lane| !lane.producer.is_revoked())
+            });
             let target = match index.and_then(|index| known.remove(index)) {
                 Some(member) => member.target,
                 None => match self.open_lane(address, parker.clone(), true) {

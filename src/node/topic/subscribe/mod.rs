@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use quinn::Connection;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::frontier::Standing;
 use super::loss::{Gap, Undeliverable};
@@ -71,13 +71,15 @@ pub(super) fn follow<T: Message, U: Send + 'static>(to: &Arc<Destination<T, U>>,
         let origin = from.origin.clone();
         let history = &mut *origin.history.lock().await;
         let link_id = fastrand::u64(..);
-        Subscribing { link: None, link_id, to, from, history, phase }.run().await;
+        Subscribing { link: None, link_id, is_asking: false, to, from, history, phase }.run().await;
     });
 }
 
 struct Subscribing<'a, T: Message, U: Send + 'static> {
     link: Option<Arrivals<T, U>>,
     link_id: u64,
+    /// The publisher may have begun this link, and will say so. A drain waits for that.
+    is_asking: bool,
     to: Arc<Destination<T, U>>,
     from: Arc<Followed>,
     history: &'a mut History,
@@ -125,7 +127,12 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
             };
             let mut pause = PAUSE;
             match outcome {
-                Outcome::Withdrawn => return None,
+                Outcome::Withdrawn => {
+                    if self.is_asking && self.history.has_begun {
+                        self.tell_gap(None, Ended::Down).await;
+                    }
+                    return None;
+                }
                 Outcome::Over(reason) => {
                     self.end_link(LinkEnd::uncounted(reason)).await;
                     return Some(reason);
@@ -134,6 +141,7 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
                     if !std::mem::replace(&mut is_refused, true) {
                         self.tell_refusal(reason);
                     }
+                    self.is_asking = false;
                     pause = REFUSED_PAUSE;
                 }
                 Outcome::Refused(reason) => {
@@ -167,7 +175,7 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
             }
             tokio::select! {
                 biased;
-                _ = closing(&mut self.phase), if self.link.is_none() => return None,
+                _ = closing(&mut self.phase, self.is_asking), if self.link.is_none() => {}
                 _ = peer.over() => {}
                 () = sleep(pause) => {}
             }
@@ -194,9 +202,9 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
     }
 
     async fn connect(&mut self) -> Result<Connection, Outcome> {
-        let Self { link, from, phase, .. } = self;
+        let Self { link, from, phase, is_asking, .. } = self;
         let meanwhile = async {
-            let Some(link) = link else { return closing(phase).await };
+            let Some(link) = link else { return closing(phase, *is_asking).await };
             // The next stream meets a failure again.
             link.place().await.ok();
             link.publish();
@@ -224,6 +232,7 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
         send.write_all(&[SUBSCRIBE]).await.map_err(|_| BROKEN)?;
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
+        self.is_asking = self.from.peer.abilities.has_accounts();
         let mut stream = Stream { send, recv };
         let (joined_at, terms) = self.read_answer(&mut stream).await?;
         match &mut self.link {
@@ -238,8 +247,8 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
         &mut self,
         Stream { send, recv }: &mut Stream,
     ) -> Result<(Seq, Option<PublisherTerms>), Outcome> {
-        let Self { link, from, history, phase, .. } = self;
-        let mut answer = std::pin::pin!(async {
+        let Self { link, from, history, phase, is_asking, .. } = self;
+        let answer = async {
             let stop = loop {
                 match read_extended(recv).await {
                     Ok((Subscribed::Accepted { joined_at }, terms)) => {
@@ -260,18 +269,20 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
                 }
             };
             Err(Outcome::Stopped(stop.into()))
-        });
-        let phase = tokio::select! {
-            biased;
-            answer = &mut answer => return answer,
-            phase = closing(phase), if link.is_none() => phase,
         };
-        // The answer may be on its way, with messages behind it. A node without the topic ends the stream now.
-        send.write_all(&announce(phase, &from.peer)).await.ok();
-        if let Phase::Ended(_) = phase {
-            send.finish().ok();
+        let withdrawing = async {
+            // The answer may be on its way, with messages behind it. A node without the topic ends the stream now.
+            send.write_all(&announce(closing(phase, false).await, &from.peer)).await.ok();
+            if let Phase::Ended(_) = closing(phase, *is_asking).await {
+                send.finish().ok();
+            }
+            sleep(GOODBYE).await;
+        };
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            () = withdrawing, if link.is_none() => Err(Outcome::Withdrawn),
         }
-        timeout(GOODBYE, answer).await.unwrap_or(Err(Outcome::Withdrawn))
     }
 
     async fn begin_link(
@@ -322,6 +333,7 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
         }
         let had_link = self.link.take().is_some();
         self.link_id = fastrand::u64(..);
+        self.is_asking = false;
         self.history.has_sent |= received.max(messages.unwrap_or(0)) > 0;
 
         let is_counting = had_link && self.from.peer.abilities.has_accounts();
@@ -364,8 +376,13 @@ impl<T: Message, U: Send + 'static> Drop for Subscribing<'_, T, U> {
     }
 }
 
-/// Waits until the subscription takes nothing new.
-async fn closing(phase: &mut watch::Receiver<Phase>) -> Phase {
-    let found = phase.wait_for(|phase| *phase != Phase::Open).await;
+/// Waits until the subscription has ended, or until it drains if no answer `is_owed`.
+async fn closing(phase: &mut watch::Receiver<Phase>, is_owed: bool) -> Phase {
+    let is_it = |phase: &Phase| match phase {
+        Phase::Open => false,
+        Phase::Draining(_) => !is_owed,
+        Phase::Ended(_) => true,
+    };
+    let found = phase.wait_for(is_it).await;
     found.map_or(Phase::Ended(Ended::Dropped), |phase| *phase)
 }
