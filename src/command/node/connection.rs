@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use mainspring::node::{Event, Node, Secret};
+use mainspring::node::{Event, Node, Refusal, Secret};
 use mainspring::{Engine, Receiver};
-use parking_lot::Mutex;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
 
 use super::error::Error;
 use crate::command::signal::Signal;
@@ -71,12 +72,8 @@ pub(super) struct Connection {
     pub(super) node: Arc<Node>,
     on_end: OnEarlyEnd,
     /// Why the command has to end early.
-    early_end: Arc<Mutex<Option<Error>>>,
-    /// What there is to do after the node has left, if the process exits early.
-    before_exit: Arc<Mutex<Option<BeforeExit>>>,
+    early_end: watch::Sender<Option<Error>>,
 }
-
-type BeforeExit = Box<dyn FnOnce() + Send>;
 
 /// What a signal or a refusal does to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,8 +108,7 @@ impl ConnectionArgs {
         // Before the node starts, so that no signal is missed.
         let signals = [Signal::Interrupt, Signal::Terminate].map(|it| (it, it.catch()));
         let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
-        let connection =
-            Connection { node, on_end, early_end: Arc::default(), before_exit: Arc::default() };
+        let connection = Connection { node, on_end, early_end: watch::Sender::new(None) };
         for (signal, socket) in signals {
             let mut socket = socket.map_err(Error::System)?;
             connection
@@ -143,19 +139,15 @@ impl Connection {
     /// Runs a thread that waits for a reason to end early.
     fn spawn(&self, wait: impl FnOnce() -> Option<Error> + Send + 'static) -> Result<(), Error> {
         let (node, on_end, early_end) = (self.node.clone(), self.on_end, self.early_end.clone());
-        let before_exit = self.before_exit.clone();
         let work = move || {
             let Some(reason) = wait() else { return };
             let code = reason.exit_code();
             if on_end == OnEarlyEnd::Exit && !reason.is_silent() {
                 writeln!(io::stderr(), "error: {reason}").ok();
             }
-            early_end.lock().get_or_insert(reason);
+            early_end.send_modify(|first| _ = first.get_or_insert(reason));
             node.leave(FAREWELL).wait();
             if on_end == OnEarlyEnd::Exit {
-                if let Some(last) = before_exit.lock().take() {
-                    last();
-                }
                 process::exit(code.into());
             }
         };
@@ -165,35 +157,37 @@ impl Connection {
 
     /// Blocks for good if another thread is ending the process.
     pub(super) fn halt_if_exiting(&self) {
-        if self.on_end == OnEarlyEnd::Exit && self.early_end.lock().is_some() {
-            Self::wait_for_exit();
+        if self.on_end == OnEarlyEnd::Exit && self.early_end.borrow().is_some() {
+            loop {
+                thread::park();
+            }
         }
     }
 
-    /// Sets what is done after the node has left, if the process exits early.
-    pub(super) fn before_exit(&self, work: impl FnOnce() + Send + 'static) {
-        *self.before_exit.lock() = Some(Box::new(work));
+    /// Waits until the command has to end early.
+    pub(super) async fn ending(&self) {
+        drop(self.early_end.subscribe().wait_for(Option::is_some).await);
     }
 
-    /// Waits for the exit of the process, which another thread has begun.
-    pub(super) fn wait_for_exit() -> ! {
-        loop {
-            thread::park();
-        }
-    }
-
-    /// Leaves the cluster. Returns what has ended the command early, if anything did.
-    pub(super) fn end(self, within: Duration) -> Result<(), Error> {
+    /// Leaves the cluster. Returns whether nothing was lost, or what has ended the command early.
+    pub(super) fn end(self, within: Duration) -> Result<bool, Error> {
         self.halt_if_exiting();
-        self.node.leave(within).wait();
-        self.early_end.lock().take().map_or(Ok(()), Err)
+        let is_whole = self.node.leave(within).wait();
+        self.early_end.send_replace(None).map_or(Ok(is_whole), Err)
     }
+}
+
+/// A runtime for the waits of a command.
+pub(super) fn runtime() -> Result<Runtime, Error> {
+    tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(Error::System)
 }
 
 /// Prints what the user should know. Returns if the command cannot go on.
 fn report(mut events: Receiver<Event>) -> Option<Error> {
     while let Ok((_, event)) = events.recv() {
         match event {
+            // The subscriber warns of the gap, and goes on.
+            Event::Refused { reason: Refusal::Undecodable { .. }, .. } => {}
             Event::Refused { address, has_asked: true, reason } => {
                 return Some(Error::Refused { address: address.to_string(), reason });
             }

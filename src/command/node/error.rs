@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::io;
+use std::time::Duration;
 
-use mainspring::node::{Refusal, StartError, TopicError};
+use mainspring::node::{Refusal, StartError, TopicError, Unreached};
 
+use crate::command::route;
 use crate::command::signal::Signal;
 
 #[derive(Debug)]
@@ -25,6 +27,18 @@ pub(crate) enum Error {
     Output(io::Error),
     /// Some lines may not have been handled.
     Undelivered { lines: u64, reason: String },
+    /// An input cannot be read as it is meant.
+    Input(route::Error),
+    /// The command has ended before its input: after this line of this file, or before the first.
+    Unread { after: Option<(String, u64)> },
+    /// No subscriber has come, or moved, in this time.
+    Timeout(Duration),
+    /// Members that may have subscribers do not answer.
+    Unreached(Unreached),
+    /// A publisher has removed the subscriber.
+    Removed,
+    /// The last state has not reached the observers, for this reason.
+    StateLost(&'static str),
     /// There is no other node.
     Alone,
     /// No node serves objects.
@@ -40,6 +54,7 @@ impl Error {
         match self {
             Self::Usage(_) | Self::Start(_) | Self::Topic(_) => 2,
             Self::Refused { .. } | Self::Replaced => 3,
+            Self::Input(error) => error.exit_code(),
             Self::Signal(signal) => signal.exit_code(),
             Self::Output(source) if source.kind() == io::ErrorKind::BrokenPipe => 141,
             _ => 1,
@@ -72,6 +87,18 @@ impl fmt::Display for Error {
             Self::Undelivered { lines, reason } => {
                 write!(f, "{lines} lines may not have been handled, the last one because: {reason}")
             }
+            Self::Input(route::Error::LineTooLong { name, line, limit, .. }) => {
+                write!(f, "{name}: line {line} is longer than {limit} bytes")
+            }
+            Self::Input(error) => error.fmt(f),
+            Self::Unread { after: Some((name, line)) } => {
+                write!(f, "{name}: nothing after line {line} is sent or listed")
+            }
+            Self::Unread { after: None } => f.write_str("no line of the input is sent or listed"),
+            Self::Timeout(time) => write!(f, "no subscriber has handled a line for {time:?}"),
+            Self::Unreached(error) => write!(f, "subscribers may be missing, {error}"),
+            Self::Removed => f.write_str("a publisher has removed this subscriber"),
+            Self::StateLost(why) => write!(f, "the last state has not arrived: {why}"),
             Self::NoHome => f.write_str("no node with objects was found"),
             Self::Alone => f.write_str("no other node was found"),
             Self::Signal(signal) => write!(f, "{signal}"),
@@ -84,6 +111,7 @@ impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Start(error) => Some(error),
+            Self::Input(error) => Some(error),
             Self::File { source, .. } | Self::Output(source) | Self::System(source) => Some(source),
             _ => None,
         }

@@ -1,21 +1,25 @@
-//! `mainspring expose`: offers the newest line of standard input as the state of an object.
+//! `mainspring expose`: offers the newest line of the input as the state of an object.
 
 use std::future;
-use std::io::{self, Write};
+use std::path::PathBuf;
 use std::pin::pin;
 use std::thread;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
+use indicatif::ProgressBar;
 use mainspring::object::{Exchange, HomeOffer, ObjectState, ObjectStateSink};
 use tokio::sync::{oneshot, watch};
 
 use super::error::Error;
-use super::lines::Lines;
 use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use super::observe::is_json;
+use super::states::States;
+use crate::command::route::{FieldArgs, RecordOptions, Records, TableArgs};
+use crate::command::units::parse_time;
 
-/// Offer each line of standard input as the state of a shared object.
+/// Offer each line of the input as the state of a shared object.
 ///
 /// A line that is no JSON is sent as text. Of several exposers one is elected; the others keep their newest lines, and
 /// take over when it ends. At the end of the input, the last state stays until Ctrl-C.
@@ -25,9 +29,32 @@ pub(crate) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
 
-    /// End with the input. Observers that are reading get the last line, unless another exposer is elected
+    /// File to read; it may be gzip, zstd or UTF-16 [default: standard input]
+    #[arg(value_name = "FILE")]
+    path: Option<PathBuf>,
+
+    /// The same, also without OBJECT
+    #[arg(short, long, value_name = "FILE", conflicts_with = "path")]
+    file: Option<PathBuf>,
+
+    /// Offer the whole input as one state [default for a regular file with JSON over several lines]
+    #[arg(long, conflicts_with = "table")]
+    whole: bool,
+
+    /// Decode nothing: offer the bytes as they are
+    #[arg(long, conflicts_with = "table")]
+    raw: bool,
+
+    #[command(flatten)]
+    table: TableArgs,
+
+    /// End with the input, when the last state has arrived
     #[arg(long)]
     exit: bool,
+
+    /// How long the last state may take
+    #[arg(long, value_name = "TIME", default_value = "30s", requires = "exit", value_parser = parse_time)]
+    timeout: Duration,
 
     /// Weight of this exposer in elections
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
@@ -39,34 +66,55 @@ pub(crate) struct Args {
 
 const AFTER_HELP: &str = r#"Examples:
   mainspring expose '"temperature"' < readings
+  mainspring expose '"limits"' limits.json
+  curl -s localhost:8080/status | mainspring expose '"status"' --whole
   echo 21.5 | mainspring expose '{"room":1}' --tag '"sensor"' --exit
   echo 30 | mainspring expose --tag '"timeout"'        for each such object that is observed
 
 Exit codes:
-  0    the input has ended, with --exit
-  1    the input cannot be read, or a line is too long
+  0    with --exit: the last state has arrived
+  1    the input cannot be read, or a state is too long. With --exit also: the last state has not
+       arrived in time, there is no observer, or another exposer is elected
   2    wrong usage
   3    the other nodes refuse this one
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let subject = args.subject.parse()?;
-    args.exchange.run(HomeOffer::IfAlone, async |exchange, _| expose(args, subject, exchange).await)
+    let state_max = args.exchange.state_max;
+    let records = Records::open(RecordOptions {
+        files: args.path.clone().or_else(|| args.file.clone()).as_slice(),
+        fields: &FieldArgs::without_key(args.table.clone()),
+        is_raw: args.raw,
+        line_max: state_max.saturating_add(b"\r".len()),
+        output: None,
+        bar: (!args.raw).then(ProgressBar::hidden),
+    });
+    let records = records.map_err(Error::Input)?;
+    let states = States { records, is_whole: args.whole, is_raw: args.raw, state_max };
+    let command = async |exchange: &_, _: &_| expose(args, subject, states, exchange).await;
+    match args.exchange.run_and_leave(HomeOffer::IfAlone, args.timeout, command)? {
+        true => Ok(()),
+        false => Err(Error::StateLost("no node has confirmed it in time")),
+    }
 }
 
-async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<(), Error> {
+async fn expose(
+    args: &Args,
+    subject: Subject,
+    states: States,
+    exchange: &Exchange,
+) -> Result<(), Error> {
     let ((lines, mut newest), (done, ended)) = (watch::channel(Bytes::new()), oneshot::channel());
-    let max = args.exchange.state_max;
-    let reader = move || done.send(read(&lines, max));
+    let reader = move || done.send(states.read(|state| _ = lines.send_replace(state))).is_ok();
     thread::Builder::new().name("input".to_owned()).spawn(reader).map_err(Error::System)?;
     let mut end = pin!(async {
-        let failed = |source| Error::File { name: "standard input".to_owned(), source };
-        ended.await.unwrap_or(Ok(())).map_err(failed)?;
+        ended.await.map_err(|_| Error::StateLost("the reader has crashed"))??;
         if !args.exit {
             future::pending::<()>().await;
         }
-        exchange.settled().await;
-        Ok(())
+        let settled = tokio::time::timeout(args.timeout, exchange.settled()).await;
+        settled.map_err(|_| Error::StateLost("the home has not answered in time"))
     });
     // An exposer without a state would keep the object from the others.
     if newest.changed().await.is_err() {
@@ -87,7 +135,7 @@ async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<()
         tokio::select! {
             biased;
             sink = contract.next() => {
-                let Some(sink) = sink else { return Ok(()) };
+                let Some(sink) = sink else { return Err(Error::StateLost("the node has left")) };
                 if sinks.len() == sinks.capacity() {
                     sinks.retain(|sink| !sink.has_ended());
                 }
@@ -103,23 +151,7 @@ async fn expose(args: &Args, subject: Subject, exchange: &Exchange) -> Result<()
         }
     }
     if sinks.is_empty() {
-        writeln!(io::stderr(), "note: the last line was not sent: no observer, or another exposer")
-            .ok();
-    }
-    Ok(())
-}
-
-fn read(newest: &watch::Sender<Bytes>, max: usize) -> io::Result<()> {
-    let (mut lines, mut is_first) = (Lines::new(io::stdin().lock(), max), true);
-    while let Some(line) = lines.next_line()? {
-        let mut text = line.strip_suffix(b"\r").unwrap_or(&line);
-        if std::mem::take(&mut is_first) {
-            text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-        }
-        if text.len() > max {
-            return Err(io::Error::other(format!("a line is longer than {max} bytes")));
-        }
-        newest.send_replace(line.slice_ref(text));
+        return Err(Error::StateLost("there is no observer, or another exposer is elected"));
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `mainspring members`: which nodes there are, what they send to each other, and which subscriber is behind.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
     let shown = show(args, &connection);
     let ended = connection.end(FAREWELL);
-    shown.and(ended)
+    shown.and(ended).map(drop)
 }
 
 fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
@@ -58,6 +58,11 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
     let mut stats = find_others(node);
     if stats.is_empty() {
         return Err(Error::Alone);
+    }
+    let known = stats.iter().flat_map(|it| &it.peers).filter(|it| it.id != *node.id());
+    let silent = known.filter(|peer| stats.iter().all(|it| it.id != peer.id));
+    for (id, address) in BTreeMap::from_iter(silent.map(|peer| (&peer.id, peer.address))) {
+        writeln!(io::stderr(), "warning: the member {id} at {address} is not reached").ok();
     }
     let (mut sent, mut last) = (HashMap::new(), Instant::now());
     if args.once || !io::stdout().is_terminal() {
@@ -98,7 +103,7 @@ fn draw(text: &str) -> io::Result<()> {
 }
 
 /// Waits until all nodes that the others know have answered.
-pub(super) fn find_others(node: &Node) -> Vec<NodeStats> {
+fn find_others(node: &Node) -> Vec<NodeStats> {
     let began = Instant::now();
     let mut events = node.events();
     loop {

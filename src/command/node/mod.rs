@@ -9,22 +9,22 @@
 //! |---|---|
 //! | `error.rs` | the errors, with their messages and exit codes |
 //! | `connection.rs` | the options that find the other nodes; what ends a command early |
-//! | `lines.rs` | lines of files as messages |
-//! | `publish.rs` | sends lines |
+//! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
 //! | `members.rs` | shows the cluster |
 //! | `object.rs` | what the commands for objects share |
+//! | `states.rs` | the states in a file |
 //! | `observe.rs`, `expose.rs`, `objects.rs` | prints states; offers them; shows all objects |
 
 mod connection;
 mod error;
 mod expose;
-mod lines;
 mod members;
 mod object;
 mod objects;
 mod observe;
 mod publish;
+mod states;
 mod subscribe;
 
 pub(crate) use error::Error;

@@ -1,9 +1,11 @@
 //! What `observe`, `expose` and `objects` have in common: the exchange, and descriptors as arguments.
 
+use std::time::Duration;
+
 use mainspring::Engine;
 use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor, TagDescriptor};
 
-use super::connection::{Connection, ConnectionArgs, OnEarlyEnd};
+use super::connection::{Connection, ConnectionArgs, OnEarlyEnd, runtime};
 use super::error::Error;
 
 /// Which objects a command is about.
@@ -69,16 +71,24 @@ impl ExchangeArgs {
         offer: HomeOffer,
         command: impl AsyncFnOnce(&Exchange, &Connection) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .build()
-            .map_err(Error::System)?;
+        // As the home, it may still have large states for others.
+        self.run_and_leave(offer, Duration::from_secs(10), command).map(drop)
+    }
+
+    /// Runs a command, and lets the node leave `within` a time. Returns whether its last states have arrived.
+    pub(super) fn run_and_leave(
+        &self,
+        offer: HomeOffer,
+        within: Duration,
+        command: impl AsyncFnOnce(&Exchange, &Connection) -> Result<(), Error>,
+    ) -> Result<bool, Error> {
+        let runtime = runtime()?;
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
         let builder =
             Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max.get());
         let done =
             runtime.block_on(command(&builder.home(offer).of(&connection.node), &connection));
-        // The last state may be large.
-        connection.end(std::time::Duration::from_secs(10)).and(done)
+        let is_whole = connection.end(within)?;
+        done.map(|()| is_whole)
     }
 }

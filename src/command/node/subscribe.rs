@@ -5,19 +5,21 @@ use std::num::NonZeroUsize;
 
 use bytes::Bytes;
 use clap::ArgAction;
-use mainspring::node::{Received, Topic};
-use mainspring::{Engine, Receiver, RecvError, Seq};
+use mainspring::node::{Gap, Received, Topic};
+use mainspring::{Engine, Event, Receiver, Seq};
 
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
+use crate::command::route::printable;
 
 /// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
 
 /// Print the lines that are sent to a topic, on this machine and others.
 ///
-/// It runs until Ctrl-C, and gets what is sent from its start on.
+/// It runs until Ctrl-C, and gets what is sent from its start on. A warning stands in the place of lines that are
+/// missing.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
 pub(crate) struct Args {
@@ -50,7 +52,7 @@ Examples:
 
 Exit codes:
   0    it has printed --count lines
-  1    standard output cannot be written
+  1    standard output cannot be written, or a publisher has removed the subscriber
   2    wrong usage
   3    the other nodes refuse this one: another secret, or its name is taken
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM)
@@ -61,8 +63,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&engine, OnEarlyEnd::Close)?;
     let topic = connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
     let printed = print(args, &topic);
-    let ended = connection.end(FAREWELL);
-    printed.and(ended)
+    // What this node has not printed is undelivered at its publishers.
+    connection.end(FAREWELL).and(printed)
 }
 
 fn print(args: &Args, topic: &Topic<Bytes>) -> Result<(), Error> {
@@ -94,20 +96,29 @@ fn print_lines<T: Send + 'static>(
     let mut out = BufWriter::new(io::stdout().lock());
     let (mut left, mut batch) = (args.count.map_or(usize::MAX, NonZeroUsize::get), Vec::new());
     while left > 0 {
-        let mut last = Seq::ZERO;
-        let received = lines.recv_batch(BATCH.min(left), |seq, line| {
-            last = seq;
-            write(&mut batch, seq, &line);
-            batch.push(b'\n');
-        });
-        match received {
-            Ok(count) => left -= count,
-            Err(RecvError::Closed) => break,
-            // No node sends notices to a topic.
-            Err(_) => drop(lines.recv_event()),
+        let (mut last, mut notice) = (Seq::ZERO, None);
+        // If the node has left instead, its reason comes first.
+        let first = lines.recv_event().map_err(|_| Error::Removed)?;
+        let more = std::iter::from_fn(|| lines.try_recv_event().ok());
+        for event in [first].into_iter().chain(more).take(BATCH.min(left)) {
+            match event {
+                Event::Message(seq, line) => {
+                    (last, left) = (seq, left - 1);
+                    write(&mut batch, seq, &line);
+                    batch.push(b'\n');
+                }
+                Event::Notice(_, found) => {
+                    notice = Some(found);
+                    break;
+                }
+                _ => {}
+            }
         }
         write_batch(&mut out, &mut batch).map_err(Error::Output)?;
         lines.handled(last);
+        if let Some(gap @ Gap { was_silent: false, .. }) = notice.as_ref().and_then(|it| it.get()) {
+            writeln!(io::stderr(), "warning: {}", printable(&gap.to_string())).ok();
+        }
     }
     Ok(())
 }

@@ -6,13 +6,14 @@ use std::path::PathBuf;
 use std::thread;
 
 use clap::builder::RangedU64ValueParser;
-use clap::{ArgAction, ArgGroup, value_parser};
+use clap::{ArgAction, value_parser};
 
-use super::distribute::{By, Column, KeyField, Rule, Selector};
+use super::distribute::{By, Rule, Selector};
 use super::error::Error;
 use super::format::Format;
-use super::split::{Quotes, Splitter, Syntax, Table, TableOptions};
+use super::split::{FieldArgs, Quotes, Splitter};
 use super::warning::Warnings;
+use crate::command::units::parse_size;
 
 const MIB: u64 = 1 << 20;
 
@@ -36,8 +37,6 @@ const COMMAND_THREADS_MAX: usize = 8;
 /// receiver, or to all. The lines of a file keep their order. An input may be gzip, zstd or UTF-16.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
-#[command(group(ArgGroup::new("table").args(["csv", "tsv"])))]
-#[command(group(ArgGroup::new("fields").args(["key", "csv", "tsv"]).multiple(true)))]
 pub(crate) struct Args {
     /// Files to read; `-` is standard input [default with any option: standard input, if no terminal]
     #[arg(value_name = "FILE", value_parser = value_parser!(PathBuf))]
@@ -52,36 +51,8 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "RULE")]
     pub(super) by: Option<By>,
 
-    /// The fields whose hash selects the receiver: numbers from 1, or names of columns, as 2,5
-    ///
-    /// Lines with equal keys go to the same receiver. If a line lacks a field, the field is empty.
-    #[arg(short, long, value_name = "FIELD", action = ArgAction::Set, value_delimiter = ',',
-          value_parser = Column::parse)]
-    key: Vec<Column>,
-
-    /// The character between fields (`\t` is a tab) [default: any number of spaces and tabs]
-    #[arg(short, long, value_name = "C", requires = "fields", value_parser = parse_delimiter)]
-    delimiter: Option<String>,
-
-    /// Read CSV with quoted fields; without --delimiter, comma, semicolon, tab and | are recognized
-    #[arg(long)]
-    csv: bool,
-
-    /// Read tab-separated records with quoted fields
-    #[arg(long, conflicts_with = "delimiter")]
-    tsv: bool,
-
-    /// Read the quotes in a table as ordinary text
-    #[arg(long, requires = "table")]
-    no_quotes: bool,
-
-    /// Repeat the first record in every output [default if --key names a column]
-    #[arg(long, requires = "table")]
-    header: bool,
-
-    /// Leave out the first N lines of each table, such as a title above the header
-    #[arg(long, value_name = "N", requires = "table")]
-    skip: Option<u64>,
+    #[command(flatten)]
+    pub(super) fields: FieldArgs,
 
     /// Feed each receiver's lines to a shell command; {} is the receiver's number, from 1
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["out", "force"])]
@@ -99,7 +70,7 @@ pub(crate) struct Args {
     #[arg(short, long, requires = "out", action = ArgAction::SetTrue)]
     pub(super) force: bool,
 
-    /// How a line is written [default: plain with --exec, --csv and --tsv, otherwise tsv]
+    /// How a line is written [default: plain with --exec, --csv, --tsv and --jsonl, otherwise tsv]
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
 
@@ -163,6 +134,7 @@ Summary, at the end, on standard error:
 Examples:
   mainspring route -n 8 -k customer --csv -o parts orders.csv      CSV files, each with the header
   mainspring route -n 4 -k 1 --exec './worker --shard {}' *.log    four processes
+  mainspring route -n 4 -k user.id --jsonl -o parts events.jsonl   by a field of JSON Lines
   zcat old.gz | mainspring route -n 4 -k 2 --exec 'gzip > part-{}.gz'
   mainspring route -n 4 -k 1 --format plain -o parts *.log         four logs, lines as they were
   mainspring route a.log b.log                          number both files, to standard output
@@ -210,63 +182,29 @@ impl Args {
     }
 
     pub(super) fn splitter(&self, warnings: Warnings) -> Result<Splitter, Error> {
-        let rule = Rule::new(self.by, (!self.key.is_empty()).then(|| self.key.clone()))?;
+        let rule = Rule::new(self.by, self.fields.key())?;
         if matches!(rule, Rule::Broadcast) && self.outputs() < self.receivers {
             return Err(Error::BroadcastWithoutOut { receivers: self.receivers });
         }
-        let syntax = if self.csv || self.tsv {
-            Syntax::Table(Table::new(self.table_options()?, warnings.clone()))
-        } else {
-            Syntax::Lines(self.key.iter().map(|it| self.key_field(it)).collect::<Result<_, _>>()?)
-        };
+        let syntax = self.fields.syntax(&warnings)?;
         let (selector, max_line) = (Selector::new(rule, self.receivers), self.max_line as usize);
         Ok(Splitter { syntax, selector, max_line, needs_text: self.needs_text(), warnings })
     }
 
-    /// Whether the key is a word, although an input is named as a CSV file.
     pub(super) fn reads_csv_as_words(&self) -> bool {
-        let has_fields = self.csv || self.tsv || self.delimiter.is_some();
-        let mut extensions = self.files.iter().filter_map(|path| path.extension());
-        !has_fields && !self.key.is_empty() && extensions.any(|it| it.eq_ignore_ascii_case("csv"))
-    }
-
-    fn key_field(&self, column: &Column) -> Result<KeyField, Error> {
-        match column.number() {
-            Some(field) => Ok(KeyField { field, delimiter: self.delimiter.clone() }),
-            None => Err(Error::NameWithoutTable { column: column.to_string() }),
-        }
-    }
-
-    fn table_options(&self) -> Result<TableOptions, Error> {
-        let separator = match self.delimiter.as_deref().map(str::as_bytes) {
-            None => self.tsv.then_some(b'\t'),
-            Some(&[byte]) if !matches!(byte, b'"' | b'\r') => Some(byte),
-            Some(_) => return Err(Error::TableDelimiter),
-        };
-        let (has_header, skip) = (self.has_header(), self.skip.unwrap_or(0));
-        Ok(TableOptions {
-            separator,
-            has_quotes: !self.no_quotes,
-            has_header,
-            skip,
-            key: self.key.clone(),
-        })
+        self.fields.reads_csv_as_words(&self.files)
     }
 
     /// Finds the records in the output of a command, if its input has quoted fields.
     pub(super) fn output_quotes(&self) -> Option<Quotes> {
-        let options = self.table_options().ok()?;
-        let is_table = (self.csv || self.tsv) && self.format() == Format::Plain;
+        let options = self.fields.table_options().ok()?;
+        let is_table = self.fields.is_table() && self.format() == Format::Plain;
         (is_table && options.has_quotes).then(|| Quotes::new(options.separator))
-    }
-
-    pub(super) fn has_header(&self) -> bool {
-        self.header || self.key.iter().any(|column| column.number().is_none())
     }
 
     /// Whether an input that is not text is refused.
     pub(super) fn needs_text(&self) -> bool {
-        self.csv || self.tsv || self.exec.is_some() || self.format == Some(Format::Plain)
+        self.fields.needs_text() || self.exec.is_some() || self.format == Some(Format::Plain)
     }
 
     pub(super) fn format(&self) -> Format {
@@ -278,8 +216,9 @@ impl Args {
     pub(super) fn extension(&self) -> &'static str {
         match self.format() {
             Format::Json => "jsonl",
-            Format::Plain if self.csv => "csv",
-            Format::Plain if !self.tsv => "txt",
+            Format::Plain if self.fields.jsonl => "jsonl",
+            Format::Plain if self.fields.table.csv => "csv",
+            Format::Plain if !self.fields.table.tsv => "txt",
             Format::Plain | Format::Tsv => "tsv",
         }
     }
@@ -315,15 +254,6 @@ impl Args {
     }
 }
 
-pub(crate) fn parse_delimiter(text: &str) -> Result<String, String> {
-    let text = if text == "\\t" { "\t" } else { text };
-    match text {
-        "\n" => Err("a line end cannot part the fields of a line".to_owned()),
-        _ if text.chars().count() == 1 => Ok(text.to_owned()),
-        _ => Err("give one character".to_owned()),
-    }
-}
-
 fn parse_max_line(text: &str) -> Result<u64, String> {
     // A line stores its place in the buffer in 32 bits.
     within(parse_size(text)?, 1, 1024 * MIB)
@@ -335,19 +265,4 @@ fn parse_memory(text: &str) -> Result<u64, String> {
 
 fn within(size: u64, min: u64, max: u64) -> Result<u64, String> {
     if (min..=max).contains(&size) { Ok(size) } else { Err(format!("not in {min} to {max} bytes")) }
-}
-
-fn parse_size(text: &str) -> Result<u64, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 =
-        number.parse().map_err(|_| "not a size, as 4096, 512K or 16MiB".to_owned())?;
-    let shift = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kb" | "kib" => 10,
-        "m" | "mb" | "mib" => 20,
-        "g" | "gb" | "gib" => 30,
-        _ => return Err(format!("`{unit}` is none of K, M and G")),
-    };
-    number.checked_mul(1 << shift).ok_or_else(|| "too large".to_owned())
 }

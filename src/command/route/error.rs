@@ -106,7 +106,7 @@ impl Excerpt {
 }
 
 /// Escapes the control characters in `text`.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let show = |c: char| if c.is_control() { c.escape_debug().collect() } else { c.to_string() };
     text.chars().map(show).collect()
 }
@@ -201,7 +201,8 @@ impl fmt::Display for Error {
             ),
             Self::NameWithoutTable { column } => write!(
                 f,
-                "--key {column} names a column: give --csv or --tsv, or the number of a field"
+                "--key {column} names a column: give --csv or --tsv, or the number of a field. \
+                 A field of JSON Lines needs --jsonl"
             ),
             Self::TableDelimiter => write!(
                 f,

@@ -60,8 +60,9 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
         progress.warnings().print(&Warning::CsvAsWords);
     }
     // The first line of a pipe may take long. The start waits for it only if it can change the outputs.
-    let reads_ahead =
-        inputs.bytes().is_some() || args.has_header() || (args.needs_text() && args.out.is_some());
+    let reads_ahead = inputs.bytes().is_some()
+        || args.fields.has_header()
+        || (args.needs_text() && args.out.is_some());
     let splitter = args.splitter(progress.warnings())?;
     let mut reader = Reader::new(inputs, memory, splitter, distributor, &stop, progress.counter());
     if args.needs_text() {

@@ -15,6 +15,8 @@ pub(super) enum Warning {
     NoKey { field: String, first: Excerpt },
     /// The first line of the run is a single field, and the key is a later one.
     NoDelimiter { delimiter: String, first: Excerpt },
+    /// The first line that is no JSON object, although the key is a field of one.
+    NotJson { name: String, line: u64, text: Excerpt },
     /// Some keys are UTF-8 beyond ASCII, and others are not UTF-8.
     MixedEncodings,
     /// The first record has several possible separators, or none, or only another than the run.
@@ -64,6 +66,9 @@ impl fmt::Display for Warning {
                 "the first line has no {delimiter:?}, so it has no second field and no key: check \
                  --delimiter. The line is {first}"
             ),
+            Self::NotJson { name, line, text } => {
+                write!(f, "{name}: line {line} is no JSON object, so its key is empty: {text}")
+            }
             Self::MixedEncodings => write!(
                 f,
                 "some keys are UTF-8 and others are not, so equal words may go to different \

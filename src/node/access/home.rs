@@ -5,7 +5,8 @@
 //!   nodes/NAME.…  the cluster and the address of a node; locked by the node as long as it runs
 //! ```
 //!
-//! A file whose lock is free is of a node that has ended, however that happened. The next node to look removes it.
+//! An entry whose lock is free is of a node that has ended, however that happened. The next node to look removes it.
+//! A file is an entry only if its name and its content fit together: the folder may have files of the user, too.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
@@ -64,9 +65,9 @@ impl Home {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(at(&path)(error)),
             }
-            let new = self.folder.join(format!("secret.{}", std::process::id()));
-            let write = || {
-                let mut file = create_private(&new)?;
+            let new = self.folder.join(format!("secret.{:016x}", fastrand::u64(..)));
+            let mut file = create_private(&new).map_err(at(&path))?;
+            let mut write = || {
                 writeln!(file, "{}", Secret::generate())?;
                 file.sync_all()?;
                 // Of two nodes that start at once, the second finds the first one's.
@@ -98,7 +99,7 @@ impl Home {
         let unique = format!("{}.{}", std::process::id(), address.port());
         let path = nodes.join(format!("{file_name}.{unique}"));
         // Other nodes find the file only when it is locked.
-        let new = self.folder.join(format!("node.{unique}"));
+        let new = self.folder.join(format!("node.{:016x}", fastrand::u64(..)));
         let write = || {
             let mut file = create_private(&new)?;
             file.lock()?;
@@ -115,19 +116,10 @@ impl Home {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&nodes).map_err(at(&nodes))? {
             let path = entry.map_err(at(&nodes))?.path();
-            // It may end at any time.
-            let Ok(file) = File::open(&path) else { continue };
+            let Some((file, address, of)) = read_entry(&path) else { continue };
             match file.try_lock_shared() {
                 Ok(()) => drop(std::fs::remove_file(&path)),
-                Err(TryLockError::WouldBlock) => {
-                    let mut text = String::new();
-                    let read = (&file).take(4096).read_to_string(&mut text);
-                    if let (Ok(_), Some((address, of))) = (read, text.trim_end().split_once('\n'))
-                        && of == cluster
-                    {
-                        found.extend(address.parse::<SocketAddr>());
-                    }
-                }
+                Err(TryLockError::WouldBlock) => found.extend((of == cluster).then_some(address)),
                 Err(TryLockError::Error(error)) => return Err(at(&path)(error)),
             }
         }
@@ -142,9 +134,23 @@ impl Drop for Entry {
     }
 }
 
+/// Opens the entry of a node. Returns its address and its cluster, too. None if the file is no entry, or has gone.
+fn read_entry(path: &Path) -> Option<(File, SocketAddr, String)> {
+    let (name, port) = path.file_name()?.to_str()?.rsplit_once('.')?;
+    let _process: u32 = name.rsplit_once('.')?.1.parse().ok()?;
+    // Opening a pipe would block.
+    path.symlink_metadata().ok().filter(|metadata| metadata.is_file())?;
+    let file = File::open(path).ok()?;
+    let text = io::read_to_string((&file).take(4096)).ok()?;
+    let mut lines = text.lines();
+    let address: SocketAddr = lines.next()?.parse().ok()?;
+    let cluster = lines.next()?.to_owned();
+    (port == address.port().to_string()).then_some((file, address, cluster))
+}
+
 fn create_private(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true);
+    options.write(true).create_new(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.open(path)

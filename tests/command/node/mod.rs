@@ -1,5 +1,7 @@
 //! `mainspring publish`, `subscribe`, `members` and `secret`: real processes on the loopback interface.
 
+mod delivery;
+mod files;
 #[cfg(target_os = "linux")]
 mod namespaces;
 mod objects;

@@ -8,6 +8,9 @@ use std::fmt;
 
 use memchr::{memchr, memmem};
 
+/// Stands between two fields of a key, which tells `ab, c` from `a, bc`.
+pub(super) const UNIT_SEPARATOR: u8 = 0x1f;
+
 /// One entry of `--key`.
 #[derive(Clone, Debug)]
 pub(crate) enum Column {
@@ -89,11 +92,11 @@ impl KeyHash {
         Self(0xcbf2_9ce4_8422_2325)
     }
 
-    /// Adds the key's field with this index. A unit separator between two fields tells `ab, c` from `a, bc`.
+    /// Adds the key's field with this index.
     #[inline]
     pub(super) fn add(&mut self, index: usize, field: &[u8]) {
         let step = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        let start = if index == 0 { self.0 } else { step(self.0, &0x1f) };
+        let start = if index == 0 { self.0 } else { step(self.0, &UNIT_SEPARATOR) };
         self.0 = field.iter().fold(start, step);
     }
 

@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 
-use super::key::KeyField;
+use super::key::Column;
 use crate::command::route::error::Error;
 
 /// The argument of `--by`.
@@ -18,15 +18,15 @@ pub(crate) enum By {
 
 /// `--by` and `--key` together.
 #[derive(Debug)]
-pub(crate) enum Rule<Key = KeyField> {
-    Hash(Key),
+pub(crate) enum Rule {
+    Hash(Vec<Column>),
     RoundRobin,
     Broadcast,
 }
 
-impl<Key> Rule<Key> {
+impl Rule {
     /// Without `--by`, a key means `hash`, and no key means `round-robin`.
-    pub(crate) fn new(by: Option<By>, key: Option<Key>) -> Result<Self, Error> {
+    pub(crate) fn new(by: Option<By>, key: Option<Vec<Column>>) -> Result<Self, Error> {
         match (by, key) {
             (None | Some(By::Hash), Some(key)) => Ok(Self::Hash(key)),
             (None | Some(By::RoundRobin), None) => Ok(Self::RoundRobin),

@@ -50,9 +50,9 @@ pub(crate) struct Reader<'a> {
     deferred: Option<Error>,
 }
 
-struct OpenInput {
+pub(super) struct OpenInput {
     stream: TextStream,
-    position: Position,
+    pub(super) position: Position,
     partial_line: Vec<u8>,
     /// No sign of binary data was reported so far.
     is_text: bool,
@@ -172,27 +172,10 @@ impl<'a> Reader<'a> {
             if buffer.is_full() {
                 buffer.grow(self.splitter.max_line + Splitter::LINE_END_MAX);
             }
-            let at = &mut input.position;
-            let failed = |source| Error::Read { name: at.source.name.clone(), source };
-            match input.stream.read(buffer.unfilled()).map_err(failed)? {
-                Piece::Text(read) => {
-                    if input.is_text && memchr(0, &buffer.unfilled()[..read]).is_some() {
-                        input.is_text = false;
-                        self.splitter
-                            .warnings
-                            .print(&Warning::LateNul { name: at.source.name.clone() });
-                    }
-                    buffer.advance(read);
-                }
-                Piece::NotText(read, why) => {
-                    input.is_text = false;
-                    self.splitter.not_text(&at.source, why)?;
-                    buffer.advance(read);
-                }
-                Piece::End => at.is_at_end = true,
-            }
+            let read = input.read(buffer.unfilled(), &self.splitter)?;
+            buffer.advance(read);
             let text = buffer.filled();
-            let used = self.splitter.split(text, at, &mut self.spans)?;
+            let used = self.splitter.split(text, &mut input.position, &mut self.spans)?;
             if used > 0 || text.len() < self.pool.buffer_size() {
                 text[used..].clone_into(&mut input.partial_line);
                 return Ok(());
@@ -203,9 +186,43 @@ impl<'a> Reader<'a> {
 }
 
 impl OpenInput {
-    fn new(Input { source, file, may_block }: Input, counter: Option<ProgressBar>) -> Self {
+    pub(super) fn new(
+        Input { source, file, may_block }: Input,
+        counter: Option<ProgressBar>,
+    ) -> Self {
         let stream = TextStream::new(file, may_block, counter);
         Self { stream, position: Position::new(source), partial_line: Vec::new(), is_text: true }
+    }
+
+    pub(super) fn raw_if(mut self, is_raw: bool) -> Self {
+        if is_raw {
+            self.stream.decode_nothing();
+            self.is_text = false;
+        }
+        self
+    }
+
+    /// Reads once. Returns how many bytes have come, perhaps none.
+    pub(super) fn read(&mut self, buffer: &mut [u8], splitter: &Splitter) -> Result<usize, Error> {
+        let at = &mut self.position;
+        let failed = |source| Error::Read { name: at.source.name.clone(), source };
+        match self.stream.read(buffer).map_err(failed)? {
+            Piece::Text(read) => {
+                if self.is_text && memchr(0, &buffer[..read]).is_some() {
+                    self.is_text = false;
+                    splitter.warnings.print(&Warning::LateNul { name: at.source.name.clone() });
+                }
+                Ok(read)
+            }
+            Piece::NotText(read, why) => {
+                self.is_text = false;
+                splitter.not_text(&at.source, why).map(|()| read)
+            }
+            Piece::End => {
+                at.is_at_end = true;
+                Ok(0)
+            }
+        }
     }
 }
 

@@ -66,6 +66,11 @@ impl TextStream {
         Self { bytes, may_block, head: Some(Vec::new()), decoders: 0 }
     }
 
+    /// Takes the bytes as they are.
+    pub(super) fn decode_nothing(&mut self) {
+        self.head = None;
+    }
+
     /// Reads once. Until the first text has come, `buffer` must have at least [`HEAD`] bytes.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Piece> {
         let Some(mut head) = self.head.take() else {

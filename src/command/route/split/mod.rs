@@ -11,13 +11,17 @@
 //! | `dialect.rs` | which separator and which line end a table has |
 //! | `record.rs` | the fields of one record |
 //! | `table.rs` | what the tables of a run share: the header, and the columns of the key |
+//! | `json_key.rs` | the key of a line of JSON |
 //! | `splitter.rs` | the loops over lines and records |
+//! | `fields.rs` | the options that choose among these |
 
 mod dialect;
+mod fields;
+mod json_key;
 mod record;
 mod splitter;
 mod table;
 
 pub(super) use dialect::Quotes;
-pub(super) use splitter::{Position, Splitter, Syntax};
-pub(super) use table::{Table, TableOptions};
+pub(crate) use fields::{FieldArgs, TableArgs};
+pub(super) use splitter::{Position, Splitter};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use memchr::{memchr, memchr_iter};
 
 use super::dialect::{Quotes, declared_separator, line_end, record_end};
+use super::json_key::JsonKey;
 use super::record::{Record, RecordParser, UnclosedQuote};
 use super::table::Table;
 use crate::command::route::distribute::{KeyField, Selector};
@@ -16,6 +17,7 @@ use crate::command::route::warning::{Warning, Warnings};
 pub(crate) enum Syntax {
     /// Lines, and the fields of their key.
     Lines(Vec<KeyField>),
+    Json(JsonKey),
     Table(Table),
 }
 
@@ -80,7 +82,13 @@ impl Splitter {
         let max_line = self.max_line;
         let mut scan = Scan { text, start: 0, max_line, selector: &mut self.selector, spans };
         let fits = match &mut self.syntax {
-            Syntax::Lines(key) => scan.lines(key, at),
+            Syntax::Lines(key) => scan.lines(at, |scan, line, at| {
+                scan.push(line, at.line, key.iter().map(|field| field.find(line)));
+            }),
+            Syntax::Json(key) => scan.lines(at, |scan, line, at| {
+                let fields = key.find(line, &at.source.name, at.line);
+                scan.push(line, at.line, fields.iter().map(|field| field.as_bytes()));
+            }),
             Syntax::Table(table) => scan.records(table, at)?,
         };
         let used = scan.start.min(text.len());
@@ -104,15 +112,15 @@ impl Splitter {
     /// The header of the run, once the first input has shown it.
     pub(crate) fn header(&self) -> Option<Line<'_>> {
         match &self.syntax {
-            Syntax::Lines(_) => None,
+            Syntax::Lines(_) | Syntax::Json(_) => None,
             Syntax::Table(table) => table.header(),
         }
     }
 
-    pub(crate) fn finish(self) {
+    pub(crate) fn finish(&self) {
         let later_field = match &self.syntax {
             Syntax::Lines(key) => key.iter().find(|key| key.field > 1),
-            Syntax::Table(_) => None,
+            Syntax::Json(_) | Syntax::Table(_) => None,
         };
         self.selector.finish(later_field.and_then(|key| key.delimiter.as_deref()), &self.warnings);
     }
@@ -120,7 +128,11 @@ impl Splitter {
 
 impl Scan<'_> {
     /// Takes the complete lines. Returns false at a line that is too long.
-    fn lines(&mut self, key: &[KeyField], at: &mut Position) -> bool {
+    fn lines(
+        &mut self,
+        at: &mut Position,
+        mut push: impl FnMut(&mut Self, &[u8], &Position),
+    ) -> bool {
         let (text, searched) = (self.text, at.searched);
         let is_unterminated = at.is_at_end && text.last().is_some_and(|&last| last != b'\n');
         let ends = memchr_iter(b'\n', &text[searched..]).map(|end| searched + end);
@@ -129,7 +141,7 @@ impl Scan<'_> {
             if line.len() > self.max_line {
                 return false;
             }
-            self.push(line, at.line, key.iter().map(|field| field.find(line)));
+            push(self, line, at);
             self.start = end + 1;
             at.line += 1;
         }

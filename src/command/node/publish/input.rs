@@ -1,0 +1,82 @@
+//! Reads ahead on a thread of its own: a read may block for ever, and a signal must still end the command.
+
+use std::thread;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use super::undelivered::List;
+use crate::command::node::error::Error;
+use crate::command::route::{Batch, Records};
+
+/// How long a pipe is still read after the command has given up.
+const REST_OF_PIPE: Duration = Duration::from_secs(1);
+
+pub(super) struct Input<'a> {
+    batches: mpsc::Receiver<Result<Option<Batch>, Error>>,
+    undelivered: &'a List,
+    are_files: bool,
+    /// The input and the number of the last line that was taken.
+    last: Option<(String, u64)>,
+    has_ended: bool,
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn start(mut records: Records, undelivered: &'a List) -> Result<Self, Error> {
+        let (are_files, (sender, batches)) = (records.are_files(), mpsc::channel(1));
+        let read = move || {
+            loop {
+                let batch = records.next_batch().map_err(Error::Input);
+                let is_last = !matches!(batch, Ok(Some(_)));
+                if sender.blocking_send(batch).is_err() || is_last {
+                    break;
+                }
+            }
+        };
+        thread::Builder::new().name("input".to_owned()).spawn(read).map_err(Error::System)?;
+        Ok(Self { batches, undelivered, are_files, last: None, has_ended: false })
+    }
+
+    /// Returns the next lines; none at the end. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Batch>, Error> {
+        let crashed = || Err(Error::System(std::io::Error::other("the reader has crashed")));
+        let mut next = self.batches.recv().await.unwrap_or_else(crashed);
+        match &mut next {
+            Ok(Some(batch)) => {
+                if self.last.replace((batch.name().to_owned(), batch.last_line())).is_none() {
+                    self.undelivered.set_header(batch.header.take());
+                }
+            }
+            _ => self.has_ended = true,
+        }
+        next
+    }
+
+    /// Lists the lines that were read ahead as undelivered; `to_end`, the rest of the input, too.
+    pub(super) async fn give_up(mut self, to_end: bool, reason: &str) -> Result<(), Error> {
+        let deadline = Instant::now() + if to_end { REST_OF_PIPE } else { REST_OF_PIPE / 20 };
+        // One batch waits in the channel, and one in front of it. The end may follow.
+        let mut ahead = 0..3;
+        while !self.has_ended {
+            let next = if to_end && self.are_files {
+                Some(self.next().await)
+            } else if (to_end || ahead.next().is_some()) && Instant::now() < deadline {
+                timeout_at(deadline, self.next()).await.ok()
+            } else {
+                None
+            };
+            match next {
+                Some(batch) => {
+                    let batch = batch?;
+                    let lines = batch.iter().flat_map(Batch::lines).map(|(line, _)| line);
+                    self.undelivered.add(lines, reason);
+                }
+                // A silent pipe has no line that waits.
+                None if !to_end && !ahead.is_empty() && !self.are_files => break,
+                None => return Err(Error::Unread { after: self.last }),
+            }
+        }
+        Ok(())
+    }
+}

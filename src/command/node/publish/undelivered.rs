@@ -1,0 +1,146 @@
+//! The lines that may not have been handled: counts them, and writes each of them once.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+use bytes::Bytes;
+use indicatif::ProgressBar;
+use mainspring::Receiver;
+use mainspring::node::Undelivered;
+use parking_lot::Mutex;
+
+use crate::command::node::error::Error;
+use crate::command::route::printable;
+
+/// How many lines are written at once.
+const BATCH: usize = 1024;
+/// So many ranges of sequence numbers are remembered. The oldest ones are long settled at all subscribers.
+const RANGES_MAX: usize = 1 << 20;
+
+pub(super) struct List {
+    /// Warnings are printed above this bar, if there is one.
+    bar: Option<ProgressBar>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    file: Option<(String, File)>,
+    /// The header of the input, until it is written.
+    header: Option<Vec<u8>>,
+    lines: u64,
+    reason: String,
+    /// Why the file is not complete.
+    failure: Option<Error>,
+}
+
+impl List {
+    /// Opens the file, and leaves its content.
+    pub(super) fn open(path: Option<&Path>, bar: Option<ProgressBar>) -> Result<Self, Error> {
+        let open = |path: &Path| {
+            let name = path.display().to_string();
+            match File::options().append(true).create(true).open(path) {
+                Ok(file) => Ok((name, file)),
+                Err(source) => Err(Error::File { name, source }),
+            }
+        };
+        let state = State { file: path.map(open).transpose()?, ..State::default() };
+        Ok(Self { bar, state: Mutex::new(state) })
+    }
+
+    /// The command has its subscribers and its input: empties the file of an earlier run.
+    pub(super) fn begin(&self) {
+        let empty = |file: &File| if file.metadata()?.is_file() { file.set_len(0) } else { Ok(()) };
+        self.state.lock().with_file(empty);
+    }
+
+    pub(super) fn set_header(&self, header: Option<Vec<u8>>) {
+        self.state.lock().header = header;
+    }
+
+    /// Adds lines. They are in the file when the call returns.
+    pub(super) fn add(&self, lines: impl IntoIterator<Item = Bytes>, reason: &str) {
+        let mut state = self.state.lock();
+        let mut text = Vec::new();
+        for line in lines {
+            state.lines += 1;
+            text.extend_from_slice(&line);
+            text.push(b'\n');
+        }
+        if text.is_empty() {
+            return;
+        }
+        let header = state.header.take();
+        state.with_file(|mut file| {
+            if let Some(header) = header
+                && file.metadata()?.len() == 0
+            {
+                file.write_all(&[&header[..], b"\n"].concat())?;
+            }
+            file.write_all(&text)
+        });
+        if std::mem::replace(&mut state.reason, reason.to_owned()) != reason
+            && let Some(bar) = &self.bar
+        {
+            bar.suspend(|| writeln!(io::stderr(), "warning: undelivered lines: {reason}").ok());
+        }
+    }
+
+    /// Adds what the topic reports, until the node has left.
+    pub(super) fn collect(&self, mut reports: Receiver<Undelivered<Bytes>>) {
+        let (mut seen, mut new) = (Ranges::default(), Vec::new());
+        while reports.recv_batch(BATCH, |_, report| new.push(report)).is_ok() {
+            // Each subscriber that lacks a broadcast has a report of it.
+            new.retain(|report| report.seq.is_none_or(|seq| seen.insert(seq.get())));
+            let reason = new.last().map(|last| last.reason.to_string()).unwrap_or_default();
+            self.add(new.drain(..).map(|report| report.message), &printable(&reason));
+        }
+        if reports.missed() > 0 {
+            let mut state = self.state.lock();
+            state.lines += reports.missed();
+            state.with_file(|_| Err(io::Error::other("lines came faster than it was written")));
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.state.lock().failure.is_some()
+    }
+
+    /// Returns what the user has to be told.
+    pub(super) fn finish(&self) -> impl Iterator<Item = Error> + use<> {
+        let State { lines, reason, failure, .. } = std::mem::take(&mut *self.state.lock());
+        failure.into_iter().chain((lines > 0).then_some(Error::Undelivered { lines, reason }))
+    }
+}
+
+impl State {
+    fn with_file(&mut self, work: impl FnOnce(&File) -> io::Result<()>) {
+        if let Some((name, file)) = self.file.take() {
+            match work(&file) {
+                Ok(()) => self.file = Some((name, file)),
+                Err(source) => self.failure = Some(Error::File { name, source }),
+            }
+        }
+    }
+}
+
+/// A set of numbers that mostly come in rising order: from the first of each range to the one behind it.
+#[derive(Default)]
+struct Ranges(BTreeMap<u64, u64>);
+
+impl Ranges {
+    /// Returns whether the number is new.
+    fn insert(&mut self, number: u64) -> bool {
+        match self.0.range_mut(..=number).next_back() {
+            Some((_, end)) if *end > number => return false,
+            Some((_, end)) if *end == number => *end += 1,
+            _ => _ = self.0.insert(number, number + 1),
+        }
+        if self.0.len() > RANGES_MAX {
+            self.0.pop_first();
+        }
+        true
+    }
+}
