@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process;
 use std::sync::Arc;
 use std::thread;
@@ -85,6 +85,12 @@ pub(super) enum OnEarlyEnd {
 }
 
 impl ConnectionArgs {
+    /// The files that these options name.
+    pub(super) fn files(&self) -> Vec<&Path> {
+        let files = [&self.secret_file, &self.cert, &self.cert_key, &self.ca];
+        files.into_iter().filter_map(Option::as_deref).collect()
+    }
+
     /// Starts the node, and a thread that waits for what ends the command early.
     pub(super) fn start(&self, engine: &Engine, on_end: OnEarlyEnd) -> Result<Connection, Error> {
         let mut builder = Node::builder().cluster(&self.cluster).join(&self.join);

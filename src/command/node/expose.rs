@@ -16,7 +16,7 @@ use super::error::Error;
 use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use super::observe::is_json;
 use super::states::States;
-use crate::command::route::{FieldArgs, RecordOptions, Records, TableArgs};
+use crate::command::route::{FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs};
 use crate::command::units::parse_time;
 
 /// Offer each line of the input as the state of a shared object.
@@ -87,7 +87,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         fields: &FieldArgs::without_key(args.table.clone()),
         is_raw: args.raw,
         line_max: state_max.saturating_add(b"\r".len()),
-        output: None,
+        protected: ProtectedFiles::default(),
         bar: (!args.raw).then(ProgressBar::hidden),
     });
     let records = records.map_err(Error::Input)?;

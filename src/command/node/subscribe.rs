@@ -11,7 +11,7 @@ use mainspring::{Engine, Event, Receiver, Seq};
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
-use crate::command::route::printable;
+use crate::command::route::{check_stdout, printable};
 
 /// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
@@ -59,6 +59,7 @@ Exit codes:
   141  the reader of standard output has closed it, as `head` does";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    check_stdout().map_err(Error::Input)?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Close)?;
     let topic = connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;

@@ -114,6 +114,24 @@ fn a_publisher_that_cannot_work_keeps_the_undelivered_file() {
 }
 
 #[test]
+fn the_secret_file_cannot_be_the_undelivered_file() {
+    let user = User::new();
+    let secret = user.run(&["secret"]).stdout;
+    fs::write(user.path("key"), &secret).unwrap();
+    assert!(!user.run(&["publish", "t", "-w0", "-ukey", "--secret-file=key"]).status.success());
+    assert_eq!(fs::read(user.path("key")).unwrap(), secret);
+}
+
+#[test]
+fn a_subscriber_without_standard_output_does_not_start() {
+    let user = User::new();
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", "exec \"$0\" subscribe t --home . >&-", env!("CARGO_BIN_EXE_mainspring")]);
+    let output = shell.current_dir(user.path("")).output().unwrap();
+    assert_ended(&output, 1, "error: standard output is closed\n");
+}
+
+#[test]
 fn an_exposer_takes_a_file_and_json_over_several_lines() {
     const JSON: &str = "{\n  \"limit\": 21\n}\n";
     let files = forms(JSON).map(|form| (form, "in", JSON));

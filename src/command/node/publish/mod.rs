@@ -27,7 +27,7 @@ use mainspring::Engine;
 
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd, runtime};
 use super::error::Error;
-use crate::command::route::{By, FieldArgs, RecordOptions, Records, Rule};
+use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
 use crate::command::units::parse_time;
 use distributor::Distributor;
 use input::Input;
@@ -122,12 +122,13 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let warnings = (!args.quiet).then(|| bar.clone());
 
     // A wrong file is reported before the wait for subscribers.
+    let protected = ProtectedFiles::of(args.undelivered.as_deref(), &args.connection.files());
     let records = Records::open(RecordOptions {
         files: &args.files,
         fields: &args.fields,
         is_raw: args.raw,
         line_max: LINE_MAX,
-        output: args.undelivered.as_deref(),
+        protected: protected.map_err(Error::Input)?,
         bar: warnings.clone(),
     });
     let records = records.map_err(Error::Input)?;

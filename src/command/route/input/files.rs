@@ -107,6 +107,19 @@ impl Inputs {
 }
 
 impl ProtectedFiles {
+    /// Protects an output, if it is a regular file already. It must be none of `inputs`.
+    pub(crate) fn of(output: Option<&Path>, inputs: &[&Path]) -> Result<Self, Error> {
+        let regular = |path: &Path| path.metadata().ok().filter(Metadata::is_file);
+        let mut protected = Self::default();
+        if let Some((path, metadata)) = output.zip(output.and_then(regular)) {
+            protected.add(&metadata, path.to_owned());
+        }
+        for (path, metadata) in inputs.iter().filter_map(|path| Some((path, regular(path)?))) {
+            protected.refuse(path, &metadata)?;
+        }
+        Ok(protected)
+    }
+
     pub(crate) fn add(&mut self, metadata: &Metadata, path: PathBuf) {
         self.0.insert((metadata.dev(), metadata.ino()), path);
     }

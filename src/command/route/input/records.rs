@@ -1,7 +1,6 @@
 //! The lines of inputs, one input after the other, as values that own their bytes: for `publish` and `expose`.
 
-use std::fs::Metadata;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -28,8 +27,8 @@ pub(crate) struct RecordOptions<'a> {
     /// Nothing is decoded.
     pub(crate) is_raw: bool,
     pub(crate) line_max: usize,
-    /// A file that the command writes, and that no input may be.
-    pub(crate) output: Option<&'a Path>,
+    /// The files that the command writes.
+    pub(crate) protected: ProtectedFiles,
     /// Warnings are printed above this bar, if there is one.
     pub(crate) bar: Option<ProgressBar>,
 }
@@ -59,7 +58,7 @@ pub(crate) struct Batch {
 impl Records {
     /// Tries all inputs, and reads nothing.
     pub(crate) fn open(options: RecordOptions<'_>) -> Result<Self, Error> {
-        let RecordOptions { files, fields, is_raw, line_max, output, bar } = options;
+        let RecordOptions { files, fields, is_raw, line_max, protected, bar } = options;
         let warnings = Warnings(bar);
         let syntax = fields.syntax(&warnings)?;
         if fields.reads_csv_as_words(files) {
@@ -73,12 +72,6 @@ impl Records {
             warnings,
         };
 
-        let mut protected = ProtectedFiles::default();
-        if let Some(path) = output
-            && let Some(metadata) = path.metadata().ok().filter(Metadata::is_file)
-        {
-            protected.add(&metadata, path.to_owned());
-        }
         let mut paths = if files.is_empty() { vec!["-".into()] } else { files.to_vec() };
         // Standard input has ended when its turn comes again.
         let mut has_stdin = false;

@@ -32,11 +32,14 @@ extern "C" fn note_closed() {
     WAS_CLOSED.store(flags == -1, Ordering::Relaxed);
 }
 
+/// Fails if the process has started without a standard output.
+pub(crate) fn check_stdout() -> Result<(), Error> {
+    if WAS_CLOSED.load(Ordering::Relaxed) { Err(Error::ClosedStdout) } else { Ok(()) }
+}
+
 /// Returns standard output without a buffer. If it is a file, it must not be an input.
 pub(crate) fn open_stdout(protected: &mut ProtectedFiles) -> Result<File, Error> {
-    if WAS_CLOSED.load(Ordering::Relaxed) {
-        return Err(Error::ClosedStdout);
-    }
+    check_stdout()?;
     let failed = |source| Error::Prepare { path: "standard output".into(), source };
     let file = File::from(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?);
     let metadata = file.metadata().map_err(failed)?;
