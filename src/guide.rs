@@ -55,6 +55,12 @@ pub mod states {}
 #[doc = include_str!("../docs/route.md")]
 pub mod route {}
 
+#[doc = include_str!("../docs/commands.md")]
+pub mod commands {}
+
+#[doc = include_str!("../docs/wire.md")]
+pub mod wire {}
+
 #[doc = pages!()]
 #[doc = include_str!("../docs/performance.md")]
 pub mod performance {}

@@ -8,5 +8,7 @@ mod link;
 mod promises;
 mod refusals;
 mod regressions;
+#[cfg(unix)]
+mod state_folder;
 mod stranger;
 mod support;
