@@ -31,6 +31,7 @@ const UNSAFE: &[&str] = &[
     "benches/slots.rs",
     "tests/allocation.rs",
     "tests/engine/sandbox.rs",
+    "tests/histories/entropy.rs",
 ];
 
 struct File {

@@ -1,0 +1,56 @@
+//! The promises, checked on the log of a history.
+//!
+//! | file | content |
+//! |---|---|
+//! | `facts` | the log, by message, subscription and node |
+//! | `causes` | which steps can explain a loss |
+//! | `account` | each message is handled or reported, and no more than that |
+//! | `streams` | what each subscriber sees: order, gaps, and its end |
+//! | `calls` | what `flush`, `leave`, `drain`, `reached` and the waits return |
+
+/// Leaves the check with a violation of a promise, unless the condition holds.
+macro_rules! demand {
+    ($holds:expr, $promise:literal, $($detail:tt)+) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(super::Violation { promise: $promise, detail: format!($($detail)+) });
+        }
+    };
+}
+
+mod account;
+mod calls;
+mod causes;
+mod facts;
+mod streams;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::log::Log;
+use facts::Facts;
+
+pub struct Violation {
+    promise: &'static str,
+    detail: String,
+}
+
+type Verdict = Result<(), Violation>;
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.promise, self.detail)
+    }
+}
+
+/// Returns the first violation of each promise.
+pub fn violations(log: &Log) -> Vec<Violation> {
+    let facts = match Facts::gather(log) {
+        Ok(facts) => facts,
+        Err(violation) => return vec![violation],
+    };
+    let verdicts = [account::check(&facts), streams::check(&facts), calls::check(&facts)];
+    let mut promises = BTreeSet::new();
+    let violations = verdicts.into_iter().flatten().filter_map(Result::err);
+    violations.filter(|it| promises.insert(it.promise)).collect()
+}

@@ -1,0 +1,154 @@
+//! Datagrams in memory. No socket of the system is opened.
+
+use std::collections::VecDeque;
+use std::io::{self, IoSliceMut};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use parking_lot::Mutex;
+use quinn::udp::{RecvMeta, Transmit};
+use quinn::{AsyncUdpSocket, UdpPoller};
+
+use crate::step::{Fault, Run};
+
+#[derive(Default)]
+pub struct Network {
+    sockets: Vec<Arc<Socket>>,
+    /// What is under way.
+    datagrams: Vec<Datagram>,
+}
+
+#[derive(Clone, Debug)]
+struct Datagram {
+    sender: Run,
+    from: SocketAddr,
+    to: SocketAddr,
+    data: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub struct Socket {
+    node: Run,
+    address: SocketAddr,
+    queues: Mutex<Queues>,
+}
+
+#[derive(Debug, Default)]
+struct Queues {
+    sent: Vec<Datagram>,
+    arrived: VecDeque<Datagram>,
+    reader: Option<Waker>,
+}
+
+pub fn address(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+impl Network {
+    pub fn plug(&mut self, node: Run, port: u16) -> Arc<Socket> {
+        let socket = Arc::new(Socket { node, address: address(port), queues: Mutex::default() });
+        self.sockets.push(socket.clone());
+        socket
+    }
+
+    /// What the node has sent by now still arrives.
+    pub fn unplug(&mut self, node: Run) {
+        self.collect();
+        self.sockets.retain(|socket| socket.node != node);
+    }
+
+    fn collect(&mut self) {
+        for socket in &self.sockets {
+            self.datagrams.append(&mut socket.queues.lock().sent);
+        }
+    }
+
+    /// Delivers what is under way, as far as the faults allow. Returns false if nothing has arrived.
+    pub fn deliver(&mut self, faults: &[Fault]) -> bool {
+        let strikes = || {
+            faults
+                .iter()
+                .any(|it| matches!(it, Fault::Loss { percent } if fastrand::u8(..100) < *percent))
+        };
+        self.collect();
+        let mut has_delivered = false;
+        for datagram in std::mem::take(&mut self.datagrams) {
+            let Some(socket) = self.sockets.iter().find(|it| it.address == datagram.to) else {
+                continue;
+            };
+            if faults.iter().any(|fault| cuts(*fault, datagram.sender, socket.node)) {
+                continue;
+            }
+
+            // A copy comes later. It is a duplicate, or a late datagram if the original is lost.
+            if strikes() {
+                self.datagrams.push(datagram.clone());
+            }
+            if strikes() {
+                continue;
+            }
+
+            let mut queues = socket.queues.lock();
+            queues.arrived.push_back(datagram);
+            if let Some(reader) = queues.reader.take() {
+                reader.wake();
+            }
+            has_delivered = true;
+        }
+        has_delivered
+    }
+}
+
+fn cuts(fault: Fault, from: Run, to: Run) -> bool {
+    let Fault::Cut { node, other, both_ways } = fault else { return false };
+    let is_cut = |from, to| from == node && other.is_none_or(|other| other == to);
+    is_cut(from, to) || both_ways && is_cut(to, from)
+}
+
+impl AsyncUdpSocket for Socket {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Box::pin(AlwaysWritable)
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.queues.lock().sent.push(Datagram {
+            sender: self.node,
+            from: self.address,
+            to: transmit.destination,
+            data: transmit.contents.to_vec(),
+        });
+        Ok(())
+    }
+
+    fn poll_recv(
+        &self,
+        cx: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let mut queues = self.queues.lock();
+        let Some(Datagram { from, data, .. }) = queues.arrived.pop_front() else {
+            queues.reader = Some(cx.waker().clone());
+            return Poll::Pending;
+        };
+        let len = data.len();
+        buffers[0][..len].copy_from_slice(&data);
+        meta[0] = RecvMeta { addr: from, len, stride: len, ..RecvMeta::default() };
+        Poll::Ready(Ok(1))
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(self.address)
+    }
+}
+
+#[derive(Debug)]
+struct AlwaysWritable;
+
+impl UdpPoller for AlwaysWritable {
+    fn poll_writable(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
