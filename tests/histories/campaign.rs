@@ -56,7 +56,7 @@ pub fn print_history(seed: u64) {
 
 /// What the process of one history has printed.
 pub struct Trial {
-    pub text: String,
+    text: String,
     has_passed: bool,
 }
 
@@ -70,6 +70,12 @@ impl Trial {
             .unwrap();
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         Self { has_passed: output.status.success() && text.contains(SEEN), text }
+    }
+
+    /// Returns the log, without the verdict.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    pub fn history(&self) -> &str {
+        self.text.split(SEEN).next().unwrap()
     }
 
     fn lines(&self, prefix: &str) -> impl Iterator<Item = &str> {

@@ -38,7 +38,7 @@ pub enum Entry {
     /// A send has returned its value or, without a reason, was given up.
     Refused {
         node: Run,
-        answer_of: Option<Sub>,
+        answer_of: Option<(Sub, JobId)>,
         reason: Option<Reason>,
     },
     Stamped(Stamp),
@@ -96,7 +96,7 @@ pub struct Sent {
     pub route: Route,
     /// The node of each member of the topic's group at that moment.
     pub members: Vec<Run>,
-    pub answer_of: Option<Sub>,
+    pub answer_of: Option<(Sub, JobId)>,
 }
 
 #[derive(Debug)]

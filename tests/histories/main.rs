@@ -50,8 +50,8 @@ fn every_history_keeps_the_promises() {
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn a_seed_repeats_its_history() {
     for seed in [1, 2] {
-        let first = campaign::Trial::run(seed).text;
-        assert!(first.contains("Received"), "{first}");
-        assert_eq!(first, campaign::Trial::run(seed).text);
+        let first = campaign::Trial::run(seed);
+        assert!(first.history().contains("Received"), "{}", first.history());
+        assert_eq!(first.history(), campaign::Trial::run(seed).history());
     }
 }

@@ -4,6 +4,8 @@ use std::fmt;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use bytes::Bytes;
+use mainspring::node::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 /// Names a message in a history. The messages of one node and topic are sent in the order of their ids.
@@ -63,6 +65,32 @@ impl Job {
         let mut text = format!("{id:07} ").repeat(len.div_ceil(8));
         text.truncate(len);
         Self { id, note: (flaw != Flaw::SkipsField).then_some(id as u8), text, flaw }
+    }
+}
+
+/// The type of a topic. A node keeps a copy of each open `Job`, and restores `Bytes` from what it has sent.
+pub trait Carrier: Message {
+    fn pack(job: &Job) -> Self;
+    fn unpack(&self) -> Job;
+}
+
+impl Carrier for Job {
+    fn pack(job: &Job) -> Self {
+        job.clone()
+    }
+
+    fn unpack(&self) -> Job {
+        self.clone()
+    }
+}
+
+impl Carrier for Bytes {
+    fn pack(job: &Job) -> Self {
+        serde_json::to_vec(job).unwrap().into()
+    }
+
+    fn unpack(&self) -> Job {
+        serde_json::from_slice(self).expect("bytes arrive as they were sent")
     }
 }
 

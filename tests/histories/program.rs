@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::log::{self, Answer, Entry, Line};
-use crate::message::Job;
+use crate::message::Carrier;
 use crate::network::Socket;
 use crate::reader::{Item, Reader};
-use crate::sender::Outlet;
+use crate::sender::{AnyOutlet, with_outlet};
 use crate::step::{Call, Habits, Route, Run, Settings, Sub, TopicName};
 
 pub struct Program {
@@ -24,7 +24,7 @@ pub struct Program {
     pub node: Option<Arc<Node>>,
     pub subscriptions: BTreeMap<Sub, Subscription>,
     run: Run,
-    outlets: Arc<Mutex<BTreeMap<TopicName, Arc<Outlet>>>>,
+    outlets: Arc<Mutex<BTreeMap<TopicName, AnyOutlet>>>,
     /// The tasks that have to end, by the lines of their steps.
     tasks: BTreeMap<Line, JoinHandle<()>>,
     is_leaving: bool,
@@ -100,16 +100,15 @@ impl Program {
     }
 
     /// Opens the topic at its first use. Returns none if the node has ended before that.
-    pub fn outlet(&self, name: TopicName) -> Option<Arc<Outlet>> {
+    pub fn outlet(&self, name: TopicName) -> Option<AnyOutlet> {
         if let Some(outlet) = self.outlets.lock().get(&name) {
             return Some(outlet.clone());
         }
         let node = self.node.as_ref()?;
         let Settings { message_max, capacity, .. } = self.settings;
         let options = node.topic_options().message_max(message_max).capacity(capacity);
-        let topic = options.open(&format!("{name:?}"));
-        assert!(topic.is_ok() || self.is_leaving, "{topic:?}");
-        let outlet = Arc::new(Outlet::new(self.run, name, topic.ok()?, node.engine()));
+        let opened = AnyOutlet::open(node, name, options);
+        let outlet = opened.inspect_err(|error| assert!(self.is_leaving, "{error}")).ok()?;
         self.outlets.lock().insert(name, outlet.clone());
         Some(outlet)
     }
@@ -119,13 +118,17 @@ impl Program {
     }
 
     pub fn subscribe(&mut self, sub: Sub, name: TopicName, habits: Habits) {
-        let topic = self.outlet(name).unwrap().topic.clone();
         let answers = habits.answers.and_then(|_| self.outlet(TopicName::Answers));
         let reader = Arc::new(Reader::new(sub, habits, answers));
-        let subscription = match habits.with_origin {
-            true => Subscription::new(topic.subscribe_with_origin().unwrap(), name, topic, reader),
-            false => Subscription::new(topic.subscribe().unwrap(), name, topic, reader),
-        };
+        let subscription = with_outlet!(self.outlet(name).unwrap(), |outlet| {
+            let topic = outlet.topic.clone();
+            match habits.with_origin {
+                true => {
+                    Subscription::new(topic.subscribe_with_origin().unwrap(), name, topic, reader)
+                }
+                false => Subscription::new(topic.subscribe().unwrap(), name, topic, reader),
+            }
+        });
         self.subscriptions.insert(sub, subscription);
         log::add(Entry::Subscribed { node: self.run, topic: name, sub, habits });
     }
@@ -155,7 +158,7 @@ impl Program {
             let outlets = outlets.lock().clone();
             match call {
                 Call::Flush { topic } => outlets[&topic].read_reports(),
-                Call::Leave { .. } => outlets.values().for_each(|outlet| outlet.read_reports()),
+                Call::Leave { .. } => outlets.values().for_each(AnyOutlet::read_reports),
                 _ => {}
             }
             let known =
@@ -169,9 +172,9 @@ impl Program {
 
     fn begin(&mut self, line: Line, call: Call, ids: &Ids) -> Option<BoxFuture<'static, Answer>> {
         Some(match call {
-            Call::Flush { topic } => {
-                self.outlet(topic)?.topic.flush().map(|()| Answer::Yes).boxed()
-            }
+            Call::Flush { topic } => with_outlet!(self.outlet(topic)?, |it| it.topic.flush())
+                .map(|()| Answer::Yes)
+                .boxed(),
             Call::Leave { within_ms, exits } => {
                 let leaving = self.node.as_ref()?.leave(Duration::from_millis(within_ms));
                 self.is_leaving = true;
@@ -180,7 +183,9 @@ impl Program {
             }
             Call::Running { topic, within_ms } => {
                 let within = Duration::from_millis(within_ms);
-                let waiting = self.outlet(topic)?.topic.wait_for_running_subscribers(within);
+                let waiting = with_outlet!(self.outlet(topic)?, |it| {
+                    it.topic.wait_for_running_subscribers(within)
+                });
                 waiting.map(|result| result.is_ok().into()).boxed()
             }
             Call::Drain { sub } | Call::Attached { sub, .. } | Call::Reached { sub, .. } => {
@@ -190,7 +195,7 @@ impl Program {
     }
 
     pub fn read_reports(&self) {
-        self.outlets.lock().values().for_each(|outlet| outlet.read_reports());
+        self.outlets.lock().values().for_each(AnyOutlet::read_reports);
     }
 }
 
@@ -198,7 +203,7 @@ impl Subscription {
     fn new(
         receiver: Receiver<impl Item>,
         name: TopicName,
-        topic: Topic<Job>,
+        topic: Topic<impl Carrier>,
         reader: Arc<Reader>,
     ) -> Self {
         let address = receiver.address();

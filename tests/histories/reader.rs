@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::log::{self, Entry, Receipt};
-use crate::message::{Flaw, Job};
-use crate::sender::Outlet;
+use crate::message::{Carrier, Flaw, Job};
+use crate::sender::AnyOutlet;
 use crate::step::{Habits, Run, Style, Sub};
 
 const WORKERS: usize = 3;
@@ -21,13 +21,13 @@ const BATCH_MAX: usize = 5;
 
 /// What a subscription yields.
 pub trait Item: Send + Sync + 'static {
-    fn job(&self) -> &Job;
+    fn job(&self) -> Job;
     fn origin(&self) -> Option<(Run, Seq)>;
 }
 
-impl Item for Job {
-    fn job(&self) -> &Job {
-        self
+impl<M: Carrier> Item for M {
+    fn job(&self) -> Job {
+        self.unpack()
     }
 
     fn origin(&self) -> Option<(Run, Seq)> {
@@ -35,9 +35,9 @@ impl Item for Job {
     }
 }
 
-impl Item for Received<Job> {
-    fn job(&self) -> &Job {
-        &self.message
+impl<M: Carrier> Item for Received<M> {
+    fn job(&self) -> Job {
+        self.message.unpack()
     }
 
     fn origin(&self) -> Option<(Run, Seq)> {
@@ -49,12 +49,12 @@ pub struct Reader {
     pub is_stalled: watch::Sender<bool>,
     sub: Sub,
     habits: Habits,
-    answers: Option<Arc<Outlet>>,
+    answers: Option<AnyOutlet>,
     missed: AtomicU64,
 }
 
 impl Reader {
-    pub fn new(sub: Sub, habits: Habits, answers: Option<Arc<Outlet>>) -> Self {
+    pub fn new(sub: Sub, habits: Habits, answers: Option<AnyOutlet>) -> Self {
         Self {
             is_stalled: watch::Sender::new(false),
             sub,
@@ -86,7 +86,7 @@ impl Reader {
                 Err(error) => return assert_eq!(error, RecvError::Closed),
             };
             self.note_received(seq, &item);
-            self.work().await;
+            self.work(&item.job()).await;
             log::add(Entry::Handled { sub: self.sub, job: item.job().id });
         }
     }
@@ -112,7 +112,7 @@ impl Reader {
             match next {
                 Some(Event::Message(seq, item)) => {
                     self.note_received(seq, &item);
-                    self.work().await;
+                    self.work(&item.job()).await;
                     batch.push((seq, item.job().id));
                 }
                 Some(Event::Notice(_, notice)) => {
@@ -160,7 +160,7 @@ impl Reader {
                 self.note_received(loan.seq(), &*loan);
             }
 
-            self.work().await;
+            self.work(&loan.job()).await;
             if let (Flaw::WorkerFailsAlways, _) | (Flaw::WorkerFailsOnce, 0) =
                 (loan.job().flaw, loan.repeats())
             {
@@ -170,19 +170,18 @@ impl Reader {
         }
     }
 
-    async fn work(&self) {
+    async fn work(&self, job: &Job) {
         if self.habits.work_ms > 0 {
             sleep(Duration::from_millis(fastrand::u64(..=self.habits.work_ms))).await;
         }
         self.is_stalled.subscribe().wait_for(|is_stalled| !is_stalled).await.unwrap();
         if let (Some(answers), Some(route)) = (&self.answers, self.habits.answers) {
-            answers.send_one(route, Some(self.sub)).await;
+            answers.send_one(route, Some((self.sub, job.id))).await;
         }
     }
 
     fn note_received(&self, seq: Seq, item: &impl Item) {
-        let receipt =
-            Receipt { sub: self.sub, job: item.job().clone(), seq, origin: item.origin() };
+        let receipt = Receipt { sub: self.sub, job: item.job(), seq, origin: item.origin() };
         log::add(Entry::Received(receipt));
     }
 

@@ -42,7 +42,7 @@ const KINDS: &[(Kind, u8, usize)] = &[
     (|_, node| Some(Step::Kill { node }), 30, 1),
     (|script, node| script.sub(node).and_then(|sub| script.fault(Fault::Stall { sub })), 50, 2),
     (|script, node| script.fault(Fault::Pause { node }), 20, 2),
-    (Script::cut, 30, 2),
+    (Script::cut, 35, 3),
     (Script::lose, 20, 2),
 ];
 
@@ -71,6 +71,10 @@ pub fn play(seed: u64) {
     for _ in 0..script.rng.usize(15..70) {
         let kind = script.pick(kinds.iter().copied());
         script.take(kind);
+        if script.world.members().len() < 2 {
+            script.take(|script, _| script.start());
+            script.take(Script::subscribe);
+        }
         script.wait();
     }
     script.end();
@@ -81,7 +85,7 @@ impl Script {
         for _ in 0..self.pick([2, 2, 3]) {
             self.take(|script, _| script.start());
         }
-        for _ in 0..self.rng.usize(..4) {
+        for _ in 0..self.rng.usize(1..5) {
             self.take(Self::subscribe);
         }
         if self.rng.u8(..4) > 0 {
@@ -132,6 +136,8 @@ impl Script {
 
     fn wait(&mut self) {
         let ms_max = match self.rng.u8(..100) {
+            // Without time, a fault would seldom break a connection.
+            0..15 if self.world.has_fault() => 8000,
             0..30 => return,
             30..65 => 10,
             65..88 => 100,
@@ -188,15 +194,18 @@ impl Script {
 
     fn send(&mut self, node: Run) -> Option<Step> {
         let route = self.pick(ROUTES);
+        let topic = self.topic();
+        let flaw = self.pick(self.flaws.clone());
+        let needs_serde = flaw.stops_encoding() || flaw.stops_decoding();
         let burst = Burst {
             route,
             count: self.pick([1, 1, 3, 3, 10, 10, 20, 60]),
-            pause_ms: self.pick([0, 0, 0, 1, 5, 50]),
+            pause_ms: self.pick([0, 0, 0, 0, 1, 5, 50, 500]),
             odd_len: self.pick(self.lens.clone()),
-            odd_flaw: self.pick(self.flaws.clone()),
+            odd_flaw: if needs_serde && topic == TopicName::Answers { Flaw::None } else { flaw },
             is_stamped: route == Route::Broadcast && self.rng.bool(),
         };
-        Some(Step::Send { node, topic: self.topic(), burst })
+        Some(Step::Send { node, topic, burst })
     }
 
     fn remove(&mut self, node: Run) -> Option<Step> {

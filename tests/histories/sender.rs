@@ -1,7 +1,7 @@
 //! The sending side of a topic on one node.
 //!
 //! The log has to tell the order of the sequence numbers. So one message is sent at a time, and earlier messages get
-//! their numbers before the route changes. Otherwise the checker asks for no number that the step does not ask for.
+//! their numbers before the handle changes. Otherwise the checker asks for no number that the step does not ask for.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -9,46 +9,100 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mainspring::node::{Publisher, Topic, Undelivered};
+use bytes::Bytes;
+use mainspring::node::{Node, Publisher, Topic, TopicError, TopicOptions, Undelivered};
 use mainspring::{Address, Broadcaster, Engine, GroupTarget, Outbox, Reason, Receiver};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::log::{self, Entry, Report, Sent};
-use crate::message::{Flaw, Job, JobId};
+use crate::message::{Carrier, Flaw, Job, JobId};
 use crate::step::{Burst, Route, Run, Stamp, Sub, TopicName};
 
 /// How long a `Publisher` waits before the program cancels the send.
 const PATIENCE: Duration = Duration::from_secs(1);
+const KEYS: u64 = 5;
 
-pub struct Outlet {
-    pub topic: Topic<Job>,
+#[derive(Clone)]
+pub enum AnyOutlet {
+    Jobs(Arc<Outlet<Job>>),
+    Answers(Arc<Outlet<Bytes>>),
+}
+
+/// Evaluates an expression with the outlet of either type.
+macro_rules! with_outlet {
+    ($any:expr, |$outlet:ident| $body:expr) => {
+        match $any {
+            $crate::sender::AnyOutlet::Jobs($outlet) => $body,
+            $crate::sender::AnyOutlet::Answers($outlet) => $body,
+        }
+    };
+}
+pub(crate) use with_outlet;
+
+impl AnyOutlet {
+    pub fn open(
+        node: &Node,
+        name: TopicName,
+        options: TopicOptions<'_>,
+    ) -> Result<Self, TopicError> {
+        Ok(match name {
+            TopicName::Jobs => Self::Jobs(Outlet::new(node, name, options.open("Jobs")?).into()),
+            TopicName::Answers => {
+                Self::Answers(Outlet::new(node, name, options.open("Answers")?).into())
+            }
+        })
+    }
+
+    /// Sends a short and sound message.
+    pub async fn send_one(&self, route: Route, answer_of: Option<(Sub, JobId)>) {
+        with_outlet!(self, |outlet| {
+            let mut handles = outlet.handles.lock().await;
+            outlet.send(&mut handles, route, Job::new(8, Flaw::None), answer_of).await;
+        });
+    }
+
+    pub fn read_reports(&self) {
+        with_outlet!(self, |outlet| outlet.read_reports());
+    }
+}
+
+pub struct Outlet<M: Carrier> {
+    pub topic: Topic<M>,
     node: Run,
     name: TopicName,
-    handles: tokio::sync::Mutex<Handles>,
-    undelivered: Mutex<Receiver<Undelivered<Job>>>,
+    handles: tokio::sync::Mutex<Handles<M>>,
+    undelivered: Mutex<Receiver<Undelivered<M>>>,
     /// The node of each member of the group, by the id of its address.
     homes: Mutex<BTreeMap<u64, Run>>,
 }
 
-struct Handles {
+struct Handles<M: Carrier> {
     engine: Engine,
-    broadcaster: Broadcaster<Job>,
-    publisher: Publisher<Job>,
+    broadcaster: Broadcaster<M>,
+    publisher: Publisher<M>,
     outbox: Outbox,
-    target: GroupTarget<Job>,
+    target: GroupTarget<M>,
     last_route: Route,
 }
 
-impl Handles {
-    fn change_route(&mut self, route: Route) {
-        if std::mem::replace(&mut self.last_route, route) != route {
+impl<M: Carrier> Handles<M> {
+    async fn change_route(&mut self, route: Route) {
+        let last = std::mem::replace(&mut self.last_route, route);
+        if last != route && !(last.uses_outbox() && route.uses_outbox()) {
             self.engine.run_until_idle();
+            // A message to one subscriber also waits for an entry in its inbox.
+            while !self.outbox.is_empty() {
+                sleep(Duration::from_millis(5)).await;
+                self.engine.run_until_idle();
+            }
         }
     }
 
     /// The error has no reason if the time is up.
-    async fn send(&mut self, route: Route, job: Job) -> Result<(), Option<Reason>> {
+    async fn send(&mut self, route: Route, job: &Job) -> Result<(), Option<Reason>> {
+        let key = job.id % KEYS;
+        let job = M::pack(job);
         let sent = match route {
             Route::Broadcast => self.broadcaster.send_async(job).await,
             Route::Publish => {
@@ -56,15 +110,17 @@ impl Handles {
             }
             Route::PublishOrReturn => self.publisher.send_or_return_async(job).await,
             Route::All => self.outbox.send_all_async(self.target, job).await,
-            Route::Keyed => self.outbox.send_keyed_async(self.target, &(job.id % 5), job).await,
+            Route::Keyed => self.outbox.send_keyed_async(self.target, &key, job).await,
             Route::Turn => self.outbox.send_next_async(self.target, job).await,
         };
         sent.map_err(|error| Some(error.reason))
     }
 }
 
-impl Outlet {
-    pub fn new(node: Run, name: TopicName, topic: Topic<Job>, engine: &Engine) -> Self {
+impl<M: Carrier> Outlet<M> {
+    fn new(node: &Node, name: TopicName, topic: Topic<M>) -> Self {
+        let engine = node.engine();
+        let node = node.id().life();
         log::add(Entry::Opened { node, topic: name, subscribers: topic.group().len() });
         let mut outbox = engine.outbox();
         let handles = Handles {
@@ -80,7 +136,7 @@ impl Outlet {
     }
 
     /// Returns the node of a member. Asks once only, because the statistics behind `subscribers` may run a pass.
-    fn home(&self, member: &Address<Job>) -> Run {
+    fn home(&self, member: &Address<M>) -> Run {
         *self.homes.lock().entry(member.id()).or_insert_with(|| {
             let subscribers = self.topic.subscribers();
             subscribers.iter().find(|it| it.address == *member).unwrap().node.life()
@@ -89,17 +145,17 @@ impl Outlet {
 
     async fn send(
         &self,
-        handles: &mut Handles,
+        handles: &mut Handles<M>,
         route: Route,
         job: Job,
-        answer_of: Option<Sub>,
+        answer_of: Option<(Sub, JobId)>,
     ) -> Option<JobId> {
         let Self { node, name: topic, .. } = *self;
-        handles.change_route(route);
+        handles.change_route(route).await;
 
         // A send takes effect in its last poll, and no other task runs during a poll.
         let mut members = Vec::new();
-        let mut sending = pin!(handles.send(route, job.clone()));
+        let mut sending = pin!(handles.send(route, &job));
         let sent = poll_fn(|cx| {
             members = self.topic.group().members().iter().map(|it| self.home(it)).collect();
             sending.as_mut().poll(cx)
@@ -108,15 +164,8 @@ impl Outlet {
             log::add(Entry::Refused { node, answer_of, reason });
             return None;
         }
-        let id = job.id;
-        log::add(Entry::Sent(Sent { job, node, topic, route, members, answer_of }));
-        Some(id)
-    }
-
-    /// Sends a short and sound message.
-    pub async fn send_one(&self, route: Route, answer_of: Option<Sub>) {
-        let mut handles = self.handles.lock().await;
-        self.send(&mut handles, route, Job::new(8, Flaw::None), answer_of).await;
+        log::add(Entry::Sent(Sent { job: job.clone(), node, topic, route, members, answer_of }));
+        Some(job.id)
     }
 
     /// Sends the messages of a burst, until one is refused.
@@ -157,8 +206,13 @@ impl Outlet {
     /// Logs what is undelivered by now, and the topic's counts.
     pub fn read_reports(&self) {
         while let Ok((_, report)) = self.undelivered.lock().try_recv() {
-            let Undelivered { message: job, node, reason, seq, .. } = report;
-            log::add(Entry::Undelivered(Report { job, to: node.life(), reason, seq }));
+            let Undelivered { message, node, reason, seq, .. } = report;
+            log::add(Entry::Undelivered(Report {
+                job: message.unpack(),
+                to: node.life(),
+                reason,
+                seq,
+            }));
         }
         let stats = self.topic.stats();
         log::add(Entry::Counted {

@@ -14,7 +14,9 @@ pub const AMPLE_MS: u64 = 200_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TopicName {
+    /// Carries a struct.
     Jobs,
+    /// Carries bytes.
     Answers,
 }
 
@@ -127,13 +129,17 @@ pub enum Route {
     Broadcast,
     Publish,
     PublishOrReturn,
-    /// Through an outbox, as the next two.
+
     All,
     Keyed,
     Turn,
 }
 
 impl Route {
+    pub fn uses_outbox(self) -> bool {
+        matches!(self, Self::All | Self::Keyed | Self::Turn)
+    }
+
     pub fn is_to_all(self) -> bool {
         !matches!(self, Self::Keyed | Self::Turn)
     }

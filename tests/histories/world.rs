@@ -12,6 +12,7 @@ use tokio::runtime::Runtime;
 use crate::log::{self, Entry, Line};
 use crate::network::{Network, address};
 use crate::program::{Ids, Program};
+use crate::sender::with_outlet;
 use crate::step::{AMPLE_MS, Call, Fault, Run, Settings, Step, Sub};
 
 /// Ticks grow up to this length while no datagram arrives.
@@ -64,6 +65,10 @@ impl World {
     /// Returns the nodes that have not begun to end.
     pub fn members(&self) -> Vec<Run> {
         self.programs.iter().filter(|(_, it)| it.is_member()).map(|(node, _)| *node).collect()
+    }
+
+    pub fn has_fault(&self) -> bool {
+        self.faults.iter().any(|(fault, _)| !matches!(fault, Fault::Stall { .. }))
     }
 
     pub fn is_paused(&self, node: Run) -> bool {
@@ -120,12 +125,12 @@ impl World {
             Step::Unsubscribe { sub, .. } => program.subscriptions[&sub].task.abort(),
             Step::Remove { topic, nth, through_group, .. } => {
                 if let Some(outlet) = program.outlet(topic) {
-                    outlet.remove(nth, through_group);
+                    with_outlet!(outlet, |it| it.remove(nth, through_group));
                 }
             }
             Step::Send { topic, burst, .. } => {
                 if let Some(outlet) = program.outlet(topic) {
-                    program.spawn(line, outlet.send_burst(burst));
+                    with_outlet!(outlet, |it| program.spawn(line, it.send_burst(burst)));
                 }
             }
             Step::Noise { ms, .. } => program.make_noise(line, ms),

@@ -26,7 +26,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Verdict> {
 
 /// Whether a message is handled or reported before a line, for all of its subscribers on other nodes.
 pub fn is_accounted_for(facts: &Facts<'_>, message: &Message<'_>, before: Line) -> bool {
-    let Sent { node: home, topic, route, members, .. } = message.sent;
+    let Sent { node: home, route, members, .. } = message.sent;
     let outcomes = |node: Run| {
         let handled = message.handled.iter().map(|(sub, line)| (facts.subs[sub].node, *line));
         let reported = message.reports.iter().map(|(line, report)| (report.to, *line));
@@ -37,17 +37,8 @@ pub fn is_accounted_for(facts: &Facts<'_>, message: &Message<'_>, before: Line) 
         return others.all(|&node| outcomes(node) >= message.members_on(node));
     }
 
-    // The one subscriber may be on the publisher's node, and may have ended before it came to the message.
-    let window = facts.window(message.line, facts.settled_after(message.line));
-    let is_local = match message.received.keys().next() {
-        Some(sub) => facts.subs[sub].node == *home,
-        None => {
-            message.reports.is_empty()
-                && members.contains(home)
-                && facts.subs_on(*home, *topic).any(|sub| window.contains(&facts.aborted(sub)))
-        }
-    };
-    is_local || others.any(|&node| outcomes(node) > 0)
+    let is_local = message.received.keys().any(|sub| facts.subs[sub].node == *home);
+    is_local || facts.may_be_abandoned(message) || others.any(|&node| outcomes(node) > 0)
 }
 
 fn rule(facts: &Facts<'_>, message: &Message<'_>) -> Verdict {

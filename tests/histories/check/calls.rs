@@ -9,6 +9,7 @@ use super::Verdict;
 use super::account::is_accounted_for;
 use super::facts::{Facts, Message, Subscription};
 use crate::log::{Answer, Entry, Line};
+use crate::message::JobId;
 use crate::step::{AMPLE_MS, Call, Run, Stamp, Sub, TopicName};
 
 /// The lines from a call to its return.
@@ -28,8 +29,11 @@ pub fn check(facts: &Facts<'_>) -> Vec<Verdict> {
                 "line {line}: {reports} were reported"
             );
             let alone = sent().filter(|it| it.sent.members.is_empty()).count();
+            // A receiver of this node that is dropped also takes no broadcast that has yet to get its number.
+            let abandoned =
+                sent().filter(|it| it.sent.route.is_to_all() && facts.may_be_abandoned(it)).count();
             demand!(
-                unheard == alone as u64,
+                (alone..=alone + abandoned).contains(&(unheard as usize)),
                 "unheard count",
                 "line {line}: {alone} had no subscriber"
             );
@@ -88,18 +92,18 @@ fn flush(facts: &Facts<'_>, node: Run, topic: TopicName, during: During) -> Verd
     Ok(())
 }
 
-/// Finds a message that a subscription has received after `during` began, and has not handled when that ends.
+/// Finds the messages that a subscription has received after `during` began, and has not handled when that ends.
 fn unfinished<'a>(
     facts: &'a Facts<'a>,
     sub: &Subscription<'_>,
     during: During,
-) -> Option<&'a Message<'a>> {
+) -> impl Iterator<Item = &'a Message<'a>> {
     let received = sub.received.iter().map(|(line, it)| (*line, &facts.messages[&it.job.id]));
-    let mut open = received.filter(|(line, message)| match message.handled.get(&sub.id) {
+    let open = received.filter(move |(line, message)| match message.handled.get(&sub.id) {
         Some(handled) => *handled > during.end,
         None => *line > during.start,
     });
-    open.next().map(|(_, message)| message)
+    open.map(|(_, message)| message)
 }
 
 /// Whether a subscription may have lost a message while it was draining.
@@ -146,7 +150,10 @@ fn leave(facts: &Facts<'_>, node: Run, end: Line, answer: &Answer) -> Verdict {
         return Ok(());
     }
     for sub in subs.filter(|sub| sub.dropped.min(sub.removed()) > life.ending) {
-        let open = unfinished(facts, sub, life.ending..end).map(|it| &it.sent.job);
+        // A subscriber keeps the messages of its own node after the end, and `streams` checks that it gets them.
+        let open = unfinished(facts, sub, life.ending..end)
+            .find(|it| it.sent.node != node)
+            .map(|it| &it.sent.job);
         demand!(
             open.is_none(),
             "leave",
@@ -160,7 +167,7 @@ fn leave(facts: &Facts<'_>, node: Run, end: Line, answer: &Answer) -> Verdict {
 fn drain(facts: &Facts<'_>, sub: &Subscription<'_>, during: During, answer: &Answer) -> Verdict {
     let Range { start, end } = during;
     if *answer == Answer::Yes {
-        let open = unfinished(facts, sub, during).map(|it| &it.sent.job);
+        let open = unfinished(facts, sub, during).next().map(|it| &it.sent.job);
         demand!(open.is_none(), "drain", "line {end}: true, and job {open:?} is not handled");
     } else {
         let has_cause = facts.ending(sub) < start || may_lose(facts, sub, during);
@@ -203,14 +210,16 @@ fn reached(
     Ok(())
 }
 
-/// A topic closes only at the end of its node, and after the subscribers there have sent their answers.
-fn closed(facts: &Facts<'_>, node: Run, answer_of: Option<Sub>, line: Line) -> Verdict {
+/// A topic closes only at the end of its node, and after the subscribers there have answered the other nodes.
+fn closed(facts: &Facts<'_>, node: Run, answer_of: Option<(Sub, JobId)>, line: Line) -> Verdict {
     demand!(
         facts.nodes[&node].ending < line,
         "stays open",
         "line {line}: a running node refuses a send"
     );
-    let is_late = answer_of.is_none_or(|sub| facts.aborted(&facts.subs[&sub]) < line);
+    let is_late = answer_of.is_none_or(|(sub, job)| {
+        facts.aborted(&facts.subs[&sub]) < line || facts.messages[&job].sent.node == node
+    });
     demand!(is_late, "leave", "line {line}: an answer is refused during a leave in order");
     Ok(())
 }

@@ -5,11 +5,12 @@
 
 use std::ops::RangeInclusive;
 
+use mainspring::node::Undeliverable;
+
 use super::facts::{Facts, Message, NEVER, Subscription};
-use crate::log::Line;
+use crate::log::{Line, Sent};
 use crate::message::Flaw;
 use crate::step::Run;
-use mainspring::node::Undeliverable;
 
 impl Facts<'_> {
     /// The lines whose steps can affect what happens between two lines.
@@ -52,6 +53,21 @@ impl Facts<'_> {
                 .attached
                 .iter()
                 .any(|&(line, at)| at == message.sent.node && line <= message.line)
+    }
+
+    /// Whether a message may have been only for a subscriber on its own node that stopped reading before it came to it.
+    pub fn may_be_abandoned(&self, message: &Message<'_>) -> bool {
+        let Sent { node, topic, ref members, .. } = *message.sent;
+        let later = message.line..self.settled_after(message.line);
+        let window = self.window(later.start, later.end);
+        let stops = |sub: &Subscription<'_>| {
+            window.contains(&self.aborted(sub))
+                || sub.closed == NEVER && later.contains(&self.nodes[&node].exited)
+        };
+        message.received.is_empty()
+            && message.reports.is_empty()
+            && members.contains(&node)
+            && self.subs_on(node, topic).any(stops)
     }
 
     /// Whether the message itself gives this reason not to arrive at a node.
