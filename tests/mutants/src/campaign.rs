@@ -113,7 +113,7 @@ fn judge<'a>(
             let Some(program) = workshop.build(test, log)? else {
                 return Ok(Verdict::DoesNotCompile);
             };
-            if is_built.insert(test.is_model) && !program.is_new {
+            if is_built.insert(test.suite) && !program.is_new {
                 let name = &mutant.name;
                 let why =
                     format!("{name}: cargo has built nothing, though {} is another", mutant.file);

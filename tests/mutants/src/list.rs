@@ -1,4 +1,4 @@
-//! The mutants, as data: one file for each part of the engine.
+//! The mutants, as data: one file for each part of the engine, and one for the nodes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,13 +38,21 @@ pub(crate) struct Mutant {
     pub(crate) part: String,
 }
 
-/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`.
+/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`; or `histories::test`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Test {
-    pub(crate) is_model: bool,
+    pub(crate) suite: Suite,
     /// The path of the test within it, or the name of the model.
     pub(crate) name: String,
+}
+
+/// The program of a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Suite {
+    Engine,
+    Loom,
+    Histories,
 }
 
 #[derive(Deserialize)]
@@ -133,16 +141,24 @@ impl Mutant {
 impl Test {
     /// The program that it is part of.
     pub(crate) fn program(&self) -> &'static str {
-        if self.is_model { "loom" } else { "engine" }
+        match self.suite {
+            Suite::Engine => "engine",
+            Suite::Loom => "loom",
+            Suite::Histories => "histories",
+        }
+    }
+
+    pub(crate) fn is_model(&self) -> bool {
+        self.suite == Suite::Loom
     }
 
     /// Whether it stands in the source.
     fn exists(&self, root: &Path) -> bool {
-        if self.is_model {
+        if self.is_model() {
             return has_line(&root.join("loom-tests"), &format!("fn {}()", self.name));
         }
         let (module, test) = self.name.rsplit_once("::").unwrap_or(("main", &self.name));
-        let file = format!("tests/engine/{}.rs", module.replace("::", "/"));
+        let file = format!("tests/{}/{}.rs", self.program(), module.replace("::", "/"));
         has_line(&root.join(file), &format!("fn {test}("))
     }
 }
@@ -161,19 +177,24 @@ impl TryFrom<String> for Test {
     fn try_from(text: String) -> Result<Self, String> {
         match text.split_once("::") {
             Some(("loom", model)) if !model.is_empty() => {
-                Ok(Self { is_model: true, name: model.to_owned() })
+                Ok(Self { suite: Suite::Loom, name: model.to_owned() })
+            }
+            Some(("histories", test)) if !test.is_empty() => {
+                Ok(Self { suite: Suite::Histories, name: test.to_owned() })
             }
             Some((file, test)) if !file.is_empty() && !test.is_empty() => {
-                Ok(Self { is_model: false, name: text })
+                Ok(Self { suite: Suite::Engine, name: text })
             }
-            _ => Err(format!("`{text}` is not a test: file::test or loom::model")),
+            _ => Err(format!("`{text}` is not a test: file::test, loom::model or histories::test")),
         }
     }
 }
 
 impl fmt::Display for Test {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_model { "loom::" } else { "" })?;
+        if self.suite != Suite::Engine {
+            write!(f, "{}::", self.program())?;
+        }
         f.write_str(&self.name)
     }
 }
@@ -221,7 +242,8 @@ mod tests {
         let crowd = test("fairness::crowd::an_idle_lane_ends").unwrap();
         assert_eq!(crowd.name, "fairness::crowd::an_idle_lane_ends");
         assert_eq!(crowd.program(), "engine");
-        assert!(test("loom::o5_clock_safety").unwrap().is_model);
+        assert!(test("loom::o5_clock_safety").unwrap().is_model());
+        assert_eq!(test("histories::all").unwrap().program(), "histories");
         assert!(test("promises").is_err() && test("::x").is_err());
     }
 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use wait_timeout::ChildExt;
 
 use crate::failure::Failure;
-use crate::list::Test;
+use crate::list::{Suite, Test};
 use crate::tree::Tree;
 
 /// As many times as long as without the mutant: it hangs.
@@ -23,6 +23,9 @@ const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Without any mutant it may take so long.
 pub(crate) const FOREVER: Duration = Duration::from_secs(600);
+
+/// So many histories of nodes may be needed to find a mutant. The first one that fails ends the test.
+const HISTORIES: &str = "100";
 
 /// Words of a model that has found nothing, but was not able to go on: they prove nothing.
 const UNDECIDED: [&str; 3] = ["maximum number of branches", "executions only", "never reached"];
@@ -96,12 +99,17 @@ impl Workshop {
             "--message-format",
             "json-render-diagnostics",
         ]);
-        let folder = if test.is_model {
+        let folder = if test.is_model() {
             // As `cargo loom` does; but the engine itself is built quickly, and what it stands on once.
             command.args(["--config", "build.rustflags=['--cfg=loom']"]);
             command.args(["--config", "profile.loom.opt-level=1"]);
             command.args(["--config", "profile.loom.package.'*'.opt-level=3", "--profile", "loom"]);
             "loom"
+        } else if test.suite == Suite::Histories {
+            // As `cargo histories` does; but the crate itself is built quickly.
+            command.args(["--config", "profile.histories.package.mainspring.opt-level=0"]);
+            command.args(["--features", "net,tokio", "--profile", "histories"]);
+            "histories"
         } else {
             "tests"
         };
@@ -138,11 +146,12 @@ impl Workshop {
         log: &str,
     ) -> Result<(Outcome, Duration), Failure> {
         let mut command = Command::new(&program.path);
-        match test.is_model {
+        match test.is_model() {
             true => command.args(["--model", &test.name]),
             false => command.args(["--exact", &test.name]),
         };
         command.current_dir(self.tree.folder()).env("RUST_BACKTRACE", "0").stdin(Stdio::null());
+        command.env("MAINSPRING_HISTORIES", HISTORIES);
         command.stdout(self.log(log)?).stderr(self.log(log)?);
         let fails = |error| Failure::Program(program.path.display().to_string(), error);
         let began = Instant::now();
@@ -179,10 +188,10 @@ impl Workshop {
 fn outcome(ended: Option<ExitStatus>, said: &str, test: &Test) -> Outcome {
     let Some(status) = ended else { return Outcome::Hung };
     if status.success() {
-        let is_there = test.is_model || said.contains("running 1 test\n");
+        let is_there = test.is_model() || said.contains("running 1 test\n");
         return if is_there { Outcome::Passed } else { Outcome::Absent };
     }
-    if test.is_model && UNDECIDED.iter().any(|words| said.contains(words)) {
+    if test.is_model() && UNDECIDED.iter().any(|words| said.contains(words)) {
         return Outcome::Undecided;
     }
     if status.code().is_some() { Outcome::Failed } else { Outcome::Crashed }
