@@ -3,49 +3,109 @@
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use mainspring::Engine;
-use mainspring::node::{Node, Secret};
+use mainspring::node::{Message, Node, Secret};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{BATCH, Ends, Figures, ROUND_TRIPS, SIZE, median_time};
 
+/// A message of about [`SIZE`] bytes.
+pub(super) trait Payload: Message {
+    fn with_mark(mark: u8) -> Self;
+
+    fn mark(&self) -> u8;
+}
+
+impl Payload for Bytes {
+    fn with_mark(mark: u8) -> Self {
+        Self::copy_from_slice(&[mark; SIZE])
+    }
+
+    fn mark(&self) -> u8 {
+        self[0]
+    }
+}
+
+/// A plain struct with derived implementations.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Order {
+    mark: u8,
+    id: u64,
+    time_ns: u64,
+    pieces: u32,
+    price: f64,
+    discount: Option<u32>,
+    is_paid: bool,
+    item: String,
+}
+
+impl Payload for Order {
+    fn with_mark(mark: u8) -> Self {
+        Self {
+            mark,
+            id: 4_000_000_000 + u64::from(mark),
+            time_ns: 1_800_000_000_000_000_000,
+            pieces: 250,
+            price: 12.5,
+            discount: Some(10),
+            is_paid: true,
+            item: "A large bag of roasted coffee beans".to_owned(),
+        }
+    }
+
+    fn mark(&self) -> u8 {
+        self.mark
+    }
+}
+
 /// A message that is copied as a whole, and not byte by byte.
 #[derive(Clone, Copy)]
-struct Message([u8; SIZE]);
+pub(super) struct Block([u8; SIZE]);
 
-impl Serialize for Message {
+impl Payload for Block {
+    fn with_mark(mark: u8) -> Self {
+        Self([mark; SIZE])
+    }
+
+    fn mark(&self) -> u8 {
+        self.0[0]
+    }
+}
+
+impl Serialize for Block {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Message {
+impl<'de> Deserialize<'de> for Block {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Bytes;
-        impl Visitor<'_> for Bytes {
-            type Value = Message;
+        struct Whole;
+        impl Visitor<'_> for Whole {
+            type Value = Block;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 write!(f, "{SIZE} bytes")
             }
 
-            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Message, E> {
-                bytes.try_into().map(Message).map_err(|_| E::invalid_length(bytes.len(), &self))
+            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Block, E> {
+                bytes.try_into().map(Block).map_err(|_| E::invalid_length(bytes.len(), &self))
             }
         }
-        deserializer.deserialize_bytes(Bytes)
+        deserializer.deserialize_bytes(Whole)
     }
 }
 
-pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
+pub(super) fn measure<T: Payload>(ends: &Ends, time: Duration) -> Figures {
     let secret = Secret::generate();
     let builder = || Node::builder().secret(secret.clone()).listen("127.0.0.1:0");
     let far = builder().runtime(ends.far.clone()).start(&Engine::new()).expect("a socket");
     let join = [far.address().to_string()];
     let near = builder().join(join).runtime(ends.near.clone());
     let near = near.start(&Engine::new()).expect("a socket");
-    let open = |node: &Node, name| node.topic::<Message>(name).expect("a valid name");
+    let open = |node: &Node, name| node.topic::<T>(name).expect("a valid name");
     let (messages, answers) = (open(&near, "messages"), open(&far, "answers"));
     let mut received = open(&far, "messages").subscribe().expect("the node runs");
     let mut answered = open(&near, "answers").subscribe().expect("the node runs");
@@ -56,8 +116,8 @@ pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
     ends.far.spawn(async move {
         let mut to_answer = Vec::new();
         while received
-            .recv_batch_async(usize::MAX, |_, message: Message| {
-                if message.0[0] == 0xff {
+            .recv_batch_async(usize::MAX, |_, message: T| {
+                if message.mark() == 0xff {
                     to_answer.push(message);
                 }
             })
@@ -73,17 +133,17 @@ pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
     ends.near.spawn(async move {
         let (began, mut sent) = (Instant::now(), 0);
         while began.elapsed() < time {
-            let batch = (0..BATCH).map(|number| Message([number as u8 & 0x7f; SIZE]));
+            let batch = (0..BATCH).map(|number| T::with_mark(number as u8 & 0x7f));
             sent += sender.send_batch_async(batch).await.expect("the engine is open");
         }
-        let last = Message([0xff; SIZE]);
-        sender.send_async(last).await.expect("the engine is open");
+        let last = T::with_mark(0xff);
+        sender.send_async(last.clone()).await.expect("the engine is open");
         answered.recv_async().await.expect("the far end answers");
         let rate = sent as f64 / began.elapsed().as_secs_f64();
         let mut times = Vec::with_capacity(ROUND_TRIPS);
         for _ in 0..ROUND_TRIPS {
             let began = Instant::now();
-            sender.send_async(last).await.expect("the engine is open");
+            sender.send_async(last.clone()).await.expect("the engine is open");
             answered.recv_async().await.expect("the far end answers");
             times.push(began.elapsed());
         }

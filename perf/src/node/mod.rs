@@ -47,11 +47,16 @@ pub(crate) struct Contender {
     pub(crate) measure: fn(&Ends, Duration) -> Figures,
 }
 
-const CONTENDERS: [Contender; 3] = [
-    Contender { name: "mainspring", measure: mainspring::measure },
+const CONTENDERS: [Contender; 5] = [
+    Contender { name: "mainspring", measure: mainspring::measure::<mainspring::Block> },
+    Contender { name: "mainspring, Bytes", measure: mainspring::measure::<bytes::Bytes> },
+    Contender { name: "mainspring, a struct", measure: mainspring::measure::<mainspring::Order> },
     Contender { name: "quinn, a stream", measure: quinn::measure },
     Contender { name: "TCP with rustls", measure: tcp::measure },
 ];
+
+/// The index of the bare stream in [`CONTENDERS`].
+const QUINN: usize = 3;
 
 /// Runs so many rounds, and prints a table. `others` take part, too.
 pub(crate) fn run(
@@ -75,6 +80,7 @@ pub(crate) fn run(
     table.set_header([
         "",
         "million messages/s",
+        "beside quinn",
         "mainspring has",
         "round trip",
         "mainspring takes",
@@ -85,6 +91,7 @@ pub(crate) fn run(
     for (contender, figures) in contenders.iter().zip(&found) {
         let rate = median(figures.iter().map(|it| it.rate));
         let round_trip = median(figures.iter().map(|it| it.round_trip.as_secs_f64()));
+        let shares = figures.iter().zip(&found[QUINN]).map(|(it, quinn)| it.rate / quinn.rate);
         let pairs = || found[0].iter().zip(figures);
         let rates = median(pairs().map(|(ours, theirs)| ours.rate / theirs.rate));
         let times =
@@ -94,6 +101,7 @@ pub(crate) fn run(
         table.add_row([
             contender.name.to_owned(),
             format!("{:.2}", rate / 1e6),
+            format!("{:.3} ×", median(shares)),
             format!("{rates:.2} ×"),
             format!("{:.0} µs", round_trip * 1e6),
             format!("{times:.2} ×"),
