@@ -70,10 +70,10 @@ pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::UNKNOWN_STREAM}
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// use mainspring::{Engine, node::Node};
-/// # let home = tempfile::tempdir()?;
+/// # let folder = tempfile::tempdir()?;
 /// let (london, paris) = (Engine::new(), Engine::new());
-/// let here = Node::builder().home(home.path()).start(&london)?;
-/// let there = Node::builder().home(home.path()).start(&paris)?; // finds the other one
+/// let here = Node::builder().state_dir(folder.path()).start(&london)?;
+/// let there = Node::builder().state_dir(folder.path()).start(&paris)?; // finds the other one
 ///
 /// let mut prices = there.topic::<f64>("prices")?.subscribe()?;
 /// let topic = here.topic::<f64>("prices")?;
@@ -120,7 +120,7 @@ impl Node {
         if leaves.is_some() {
             layer.end();
         } else {
-            self.core.topics.layer.send_replace(Some(layer.clone()));
+            self.core.topics.set_layer(layer.clone());
             self.core.peers.all().iter().for_each(|peer| layer.clone().meet(peer));
         }
         layer
@@ -147,7 +147,7 @@ impl Node {
 
     /// Returns the address at which the other nodes reach this one.
     pub fn address(&self) -> SocketAddr {
-        self.core.address
+        self.core.transport.address()
     }
 
     /// Returns the engine.
@@ -178,7 +178,7 @@ impl Node {
         let core = self.core.clone();
         Waiting::new(async move {
             let peers = core.peers.all().into_iter().filter_map(|peer| peer.connection());
-            let ask = |connection| core.runtime.spawn(connect::ask_for_stats(connection));
+            let ask = |connection| core.tasks.spawn_detached(connect::ask_for_stats(connection));
             let asked: Vec<_> = peers.map(ask).collect();
             let mut found = vec![core.stats()];
             for answer in asked {
@@ -207,7 +207,7 @@ impl Node {
     pub fn leave(&self, within: Duration) -> Waiting<bool> {
         drop(self.entry.lock().take());
         *self.leaves_within.lock() = Some(within);
-        let leaving = self.core.runtime.spawn(core::leave(self.core.clone(), within));
+        let leaving = self.core.tasks.spawn_detached(core::leave(self.core.clone(), within));
         Waiting::new(async move { leaving.await.unwrap_or(false) })
     }
 }
@@ -217,15 +217,13 @@ impl Drop for Node {
         drop(self.entry.get_mut().take());
         let leaves_within = *self.leaves_within.get_mut();
         if leaves_within.is_none() {
-            self.core.runtime.spawn(core::abort(self.core.clone()));
+            self.core.tasks.spawn_detached(core::abort(self.core.clone()));
         }
         // A runtime of the program's own goes on.
         if let Some(thread) = self.thread.take() {
-            let mut has_ended = self.core.ended.subscribe();
-            let ended = async move { has_ended.wait_for(|has_ended| *has_ended).await.is_ok() };
             // Takes milliseconds: the other nodes are told.
             let most = leaves_within.unwrap_or_default().saturating_add(3 * GRACE);
-            Waiting::new(ended).wait_timeout(most);
+            Waiting::new(self.core.tasks.ended()).wait_timeout(most);
             thread.stop();
         }
     }
@@ -235,7 +233,7 @@ impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Node")
             .field("id", &self.core.id)
-            .field("address", &self.core.address)
+            .field("address", &self.core.transport.address())
             .finish_non_exhaustive()
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::task::{Poll, ready};
 
 use parking_lot::Mutex;
@@ -106,12 +106,18 @@ pub(super) struct Registry {
     stage: Mutex<Stage>,
     /// Something that this node had accepted was not delivered.
     has_lost: AtomicBool,
-    pub(super) layer: watch::Sender<Option<Arc<dyn Layer>>>,
+    layer: watch::Sender<Option<Arc<dyn Layer>>>,
+    last_stats: OnceLock<Vec<TopicStats>>,
 }
 
 impl Registry {
     pub(super) fn layer(&self) -> Option<Arc<dyn Layer>> {
         self.layer.borrow().clone()
+    }
+
+    #[cfg(feature = "object")]
+    pub(super) fn set_layer(&self, layer: Arc<dyn Layer>) {
+        self.layer.send_replace(Some(layer));
     }
 
     /// Waits until there is a layer.
@@ -218,8 +224,16 @@ impl Registry {
         self.topics.lock().values().cloned().collect()
     }
 
-    /// Forgets all topics, so that they can end.
-    pub(super) fn clear(&self) {
+    /// Returns the statistics of all topics. After the end, they stay as they were.
+    pub(super) fn stats(&self) -> Vec<TopicStats> {
+        let present = || self.all().iter().map(|topic| topic.stats()).collect();
+        self.last_stats.get().cloned().unwrap_or_else(present)
+    }
+
+    /// The links have ended: ends all topics, and forgets them.
+    pub(super) fn end(&self) {
+        self.last_stats.set(self.stats()).ok();
+        self.all().iter().for_each(|topic| topic.end());
         self.parked.lock().clear();
         self.topics.lock().clear();
     }

@@ -1,11 +1,11 @@
 //! Who may be in a cluster.
 //!
 //! - `tls`: certificates, and the secret from which they are made.
-//! - `home`: the folder in which the nodes of one user find each other.
+//! - `state_dir`: the folder in which the nodes of one user find each other.
 
-mod home;
+mod state_dir;
 mod tls;
 
-pub(super) use home::{Entry, Home, HomeError, default_folder};
+pub(super) use state_dir::{Entry, StateDir, StateDirError, default_folder};
 pub(super) use tls::{CertificateFiles, Credentials, CredentialsError};
 pub use tls::{Secret, SecretError};

@@ -56,10 +56,10 @@ pub(in crate::node) fn wait_for_all(
 ) -> Waiting<Result<(), Unreached>> {
     let (mut done, result) = tokio::sync::oneshot::channel();
     let node = core.clone();
-    core.spawn(async move {
+    core.tasks.spawn(async move {
         let mut missing = BTreeSet::new();
         let asking = async {
-            node.joining.closed().await;
+            node.transport.first_dials_ended().await;
             let mut pause = PAUSE_MIN;
             while goes_on() {
                 if ask_all(&node, &holds, &mut missing).await {

@@ -18,10 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, Incoming};
-use tokio::sync::{Semaphore, mpsc, watch};
+use rustls::AlertDescription as Alert;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
-use crate::node::core::Core;
+use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
 use crate::node::identity::{Contact, NodeId};
 use crate::node::peers::{Established, Peer};
@@ -40,8 +41,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How many connections may be in their handshake or greeting: all nodes of the largest cluster may dial at once.
 const GREETINGS_MAX: usize = 512;
 
-/// The name in the certificates, which is not checked.
-const SERVER_NAME: &str = "node.mainspring";
+/// QUIC reports an alert of TLS as this code plus the alert.
+const TLS_ALERTS: u64 = 0x100;
 
 /// Why there is no connection.
 enum DialError {
@@ -80,12 +81,16 @@ fn refusal_by_tls(error: &ConnectionError) -> Option<Refusal> {
         ConnectionError::VersionMismatch => return Some(Refusal::OtherProtocol),
         _ => return None,
     };
-    // 0x100 and the alert of TLS.
-    match code.checked_sub(0x100)? {
-        48 | 51 => Some(Refusal::OtherSecret),
-        120 => Some(Refusal::OtherProtocol),
-        45 => Some(Refusal::Certificate("it has expired".to_owned())),
-        42..=46 | 116 => Some(Refusal::Certificate(reason)),
+    let alert = u8::try_from(code.checked_sub(TLS_ALERTS)?).ok()?;
+    match Alert::from(alert) {
+        Alert::UnknownCA | Alert::DecryptError => Some(Refusal::OtherSecret),
+        Alert::NoApplicationProtocol => Some(Refusal::OtherProtocol),
+        Alert::CertificateExpired => Some(Refusal::Certificate("it has expired".to_owned())),
+        Alert::BadCertificate
+        | Alert::UnsupportedCertificate
+        | Alert::CertificateRevoked
+        | Alert::CertificateUnknown
+        | Alert::CertificateRequired => Some(Refusal::Certificate(reason)),
         _ => None,
     }
 }
@@ -102,15 +107,18 @@ fn jitter(pause: Duration) -> Duration {
 pub(super) async fn keep_joined(
     core: Arc<Core>,
     address: String,
-    joining: watch::Receiver<()>,
+    first_dial: FirstDial,
     is_there: impl Fn() -> bool + Send,
 ) {
-    let (mut pause, mut silent_since, mut told) = (PAUSE_MIN, now(), None);
-    let mut joining = Some(joining);
+    let mut pause = PAUSE_MIN;
+    let mut silent_since = now();
+    // The last failure that was an event. The same one is no event again.
+    let mut told = None;
+    let mut first_dial = Some(first_dial);
     loop {
-        let mut dialled = core.address;
+        let mut dialled = core.transport.address();
         let result = dial_any(&core, &address, &mut dialled).await;
-        drop(joining.take());
+        drop(first_dial.take());
         match result {
             Ok(id) | Err(DialError::Connected(id)) => {
                 if let Some(peer) = core.peers.get(&id.name) {
@@ -170,7 +178,7 @@ pub(super) async fn dial_members(core: Arc<Core>, mut wanted: mpsc::UnboundedRec
             && let Some(dialling) = core.peers.begin_dialling(&contact.name)
         {
             let dialler = core.clone();
-            core.spawn(async move {
+            core.tasks.spawn(async move {
                 // The membership asks again if this fails.
                 drop(dial(&dialler, contact.address).await);
                 drop(dialling);
@@ -196,7 +204,7 @@ async fn reconnect(core: Arc<Core>, peer: Arc<Peer>) {
 
 async fn dial(core: &Arc<Core>, address: SocketAddr) -> Result<NodeId, DialError> {
     let number = core.peers.next_dial();
-    let connecting = core.endpoint.connect(address, SERVER_NAME);
+    let connecting = core.transport.connect(address);
     let connecting = connecting.map_err(|error| DialError::NoAnswer(error.to_string()))?;
     let no_answer = |_| DialError::NoAnswer("no answer".to_owned());
     let connection = timeout(GREETING, connecting).await.map_err(no_answer)??;
@@ -214,8 +222,8 @@ async fn dial(core: &Arc<Core>, address: SocketAddr) -> Result<NodeId, DialError
 
 async fn greet(core: &Arc<Core>, connection: &Connection, dial: u64) -> Result<NodeId, DialError> {
     let (mut send, mut recv) = connection.open_bi().await?;
-    let (id, cluster, address) = (core.id.clone(), core.cluster.clone(), core.address);
-    write_frame(&mut send, &(Hello { cluster, id, address, dial }, Abilities::OWN)).await?;
+    let hello = core.transport.hello(core.id.clone(), dial);
+    write_frame(&mut send, &(hello, Abilities::OWN)).await?;
     let (welcome, abilities) = read_extended(&mut recv).await?;
     let abilities = abilities.unwrap_or_default();
     let (id, address) = match welcome {
@@ -238,7 +246,7 @@ async fn greet(core: &Arc<Core>, connection: &Connection, dial: u64) -> Result<N
 /// Accepts connections for as long as the node runs.
 pub(super) async fn accept(core: Arc<Core>) {
     let greetings = Arc::new(Semaphore::new(GREETINGS_MAX));
-    while let Some(incoming) = core.endpoint.accept().await {
+    while let Some(incoming) = core.transport.accept().await {
         // Under load, a dialler first proves its address. So forged addresses cannot take all places.
         if greetings.available_permits() < GREETINGS_MAX / 2 && incoming.may_retry() {
             incoming.retry().ok();
@@ -249,7 +257,7 @@ pub(super) async fn accept(core: Arc<Core>) {
             continue;
         };
         let accepting = core.clone();
-        core.spawn(async move {
+        core.tasks.spawn(async move {
             let address = incoming.remote_address();
             if let Err(reason) = welcome(&accepting, incoming).await {
                 accepting.events.send(&Event::Refused { address, has_asked: false, reason });
@@ -309,7 +317,7 @@ async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), Gre
         connection.closed().await; // the other side has read it
         return Err(GreetingError::Refused(reason));
     }
-    let welcome = Welcome::Accepted { id: core.id.clone(), address: core.address };
+    let welcome = Welcome::Accepted { id: core.id.clone(), address: core.transport.address() };
     write_frame(&mut send, &(welcome, Abilities::OWN)).await?;
     let ready: Ready = read_frame(&mut recv).await?;
     let new =
@@ -322,12 +330,11 @@ async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), Gre
 }
 
 async fn find_refusal(core: &Core, hello: &Hello) -> Option<Refusal> {
-    if hello.cluster != core.cluster {
-        let (expected, found) = (core.cluster.clone(), hello.cluster.clone());
-        return Some(Refusal::OtherCluster { expected, found });
+    if let Err(refusal) = core.transport.check_cluster(hello) {
+        return Some(refusal);
     }
     let owner = if hello.id.name == core.id.name {
-        (hello.id != core.id).then_some(core.address)
+        (hello.id != core.id).then_some(core.transport.address())
     } else {
         // A process that was killed and started again gets in at once: its old life does not answer.
         let old = core.peers.get(&hello.id.name).filter(|peer| peer.id.life != hello.id.life);
@@ -352,7 +359,7 @@ fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
         layer.meet(&peer);
     }
     let server = core.clone();
-    core.spawn(async move {
+    core.tasks.spawn(async move {
         let reason = serve(&server, &peer, &connection).await;
         if !peer.remove_connection(&connection) {
             return; // another one has replaced it

@@ -39,7 +39,7 @@ pub(super) async fn serve(
     let messages = async {
         while let Ok(mut stream) = connection.accept_uni().await {
             let server = core.clone();
-            core.spawn(async move {
+            core.tasks.spawn(async move {
                 if let Ok(Ok(data)) = timeout(REQUEST_TIMEOUT, stream.read_to_end(STATE_MAX)).await
                 {
                     server.gossip.handle_data(&data);
@@ -50,7 +50,7 @@ pub(super) async fn serve(
     let requests = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
             let (server, peer, connection) = (core.clone(), peer.clone(), connection.clone());
-            core.spawn(async move {
+            core.tasks.spawn(async move {
                 if let Err(FrameError::Malformed) = answer(&server, &peer, send, recv).await {
                     connection.close(Close::Malformed.into(), b"malformed");
                 }

@@ -17,7 +17,6 @@ use tokio::time::timeout;
 use super::{Core, GOODBYE, GRACE};
 use crate::node::registry::Stage;
 use crate::node::waiting::now;
-use crate::node::wire::Close;
 use crate::{Progress, Seq};
 
 /// The time for step 3 if step 1 has taken all that there was.
@@ -35,7 +34,7 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
     async move {
         let began = now();
         let rest = || within.saturating_sub(now() - began);
-        let mut drained = core.runtime.spawn(async {
+        let mut drained = core.tasks.spawn_detached(async {
             let mut is_whole = true;
             for drain in drains {
                 is_whole &= drain.await;
@@ -117,7 +116,7 @@ async fn deliver(core: &Core, within: Duration) -> bool {
             closed.await.ok();
             topic.end_links(false);
         }
-        core.links_ended().await;
+        core.tasks.links_ended().await;
     };
     let is_in_time = timeout(within, delivered).await.is_ok();
     layer.is_none_or(|layer| is_in_time && layer.has_delivered())
@@ -126,25 +125,20 @@ async fn deliver(core: &Core, within: Duration) -> bool {
 async fn end_links(core: &Core) {
     core.topics.all().iter().for_each(|topic| topic.end_links(true));
     core.topics.end_layer();
-    timeout(GOODBYE, core.links_ended()).await.ok();
+    timeout(GOODBYE, core.tasks.links_ended()).await.ok();
 }
 
 /// Ends the links whose other ends do not answer.
 async fn end_peers(core: &Core) {
     core.peers.end_all();
-    if timeout(GRACE, core.links_ended()).await.is_err() {
+    if timeout(GRACE, core.tasks.links_ended()).await.is_err() {
         core.topics.note_loss();
     }
 }
 
 async fn shut_down(core: &Core) {
-    let topics = core.topics.all();
-    core.last_stats.set(topics.iter().map(|topic| topic.stats()).collect()).ok();
-    topics.iter().for_each(|topic| topic.end());
-    core.topics.clear();
+    core.topics.end();
     core.events.end();
-    core.endpoint.close(Close::Left.into(), b"the node has left");
-    // The last packets have to go out. The node does not wait for the answers.
-    timeout(GRACE / 20, core.endpoint.wait_idle()).await.ok();
-    core.ended.send_replace(true);
+    core.transport.close().await;
+    core.tasks.end();
 }

@@ -1,16 +1,19 @@
-//! What all parts of a node share. `leave` ends them.
+//! `Core`: the parts of a node, which its handles and its tasks share.
+//!
+//! `tasks` and `transport` are two of the parts. `leave` ends them all.
 
 mod leave;
+mod tasks;
+mod transport;
 
 pub(super) use leave::{abort, leave};
+pub(super) use tasks::Tasks;
+pub(super) use transport::{FirstDial, Transport};
 
-use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{Endpoint, SendStream};
-use tokio::runtime::Handle;
-use tokio::sync::watch;
+use quinn::SendStream;
 
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
@@ -18,7 +21,7 @@ use super::identity::NodeId;
 use super::peers::{Peer, Peers};
 use super::reason::Refusal;
 use super::registry::Registry;
-use super::stats::{NodeStats, PeerStats, TopicStats};
+use super::stats::{NodeStats, PeerStats};
 use super::wire::{LinkEnd, Subscribed, write_frame};
 use crate::Engine;
 
@@ -36,51 +39,20 @@ pub(super) struct Limits {
     pub(super) unhandled_bytes: usize,
 }
 
+/// Each part keeps its own state, and has its own locks.
 pub(crate) struct Core {
     pub(crate) id: NodeId,
-    pub(super) cluster: String,
-    /// Where the other nodes reach this one.
-    pub(super) address: SocketAddr,
     pub(super) engine: Engine,
-    pub(crate) runtime: Handle,
-    pub(super) endpoint: Endpoint,
     pub(super) limits: Limits,
+    pub(crate) tasks: Tasks,
+    pub(crate) transport: Transport,
     pub(super) peers: Arc<Peers>,
     pub(super) gossip: Arc<Gossip>,
     pub(super) topics: Registry,
     pub(super) events: Arc<Feed<Event>>,
-    /// The statistics of the topics, once these have ended.
-    pub(super) last_stats: OnceLock<Vec<TopicStats>>,
-    /// How many links have yet to end.
-    pub(super) links: watch::Sender<usize>,
-    /// Each address to join holds a receiver of this until it has been dialled once.
-    pub(crate) joining: watch::Sender<()>,
-    /// The node has ended.
-    pub(super) ended: watch::Sender<bool>,
 }
 
 impl Core {
-    /// Runs a task until it is done, or the node ends.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut ended = self.ended.subscribe();
-        self.runtime.spawn(async move {
-            tokio::select! {
-                biased;
-                _ = ended.wait_for(|ended| *ended) => {}
-                () = task => {}
-            }
-        });
-    }
-
-    /// Runs the task of a link. It ends by itself, after the connections.
-    pub(crate) fn spawn_link(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
-        let running = Running::new(self.clone());
-        self.runtime.spawn(async move {
-            task.await;
-            drop(running);
-        });
-    }
-
     pub(crate) fn tell(&self, event: &Event) {
         self.events.send(event);
     }
@@ -108,15 +80,10 @@ impl Core {
     }
 
     fn answer(&self, mut stream: SendStream, answer: Subscribed) {
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             drop(write_frame(&mut stream, &answer).await);
             stream.finish().ok();
         });
-    }
-
-    /// Waits until no link is left.
-    async fn links_ended(&self) {
-        drop(self.links.subscribe().wait_for(|links| *links == 0).await);
     }
 
     pub(super) fn stats(&self) -> NodeStats {
@@ -125,28 +92,11 @@ impl Core {
             address: peer.address,
             round_trip: peer.connection().map(|connection| connection.rtt()),
         };
-        let topics = || self.topics.all().iter().map(|topic| topic.stats()).collect();
         NodeStats {
             id: self.id.clone(),
-            address: self.address,
+            address: self.transport.address(),
             peers: self.peers.all().into_iter().map(peer).collect(),
-            topics: self.last_stats.get().cloned().unwrap_or_else(topics),
+            topics: self.topics.stats(),
         }
-    }
-}
-
-/// Counts a link as long as it runs, also if its task panics.
-struct Running(Arc<Core>);
-
-impl Running {
-    fn new(core: Arc<Core>) -> Self {
-        core.links.send_modify(|links| *links += 1);
-        Self(core)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.links.send_modify(|links| *links -= 1);
     }
 }

@@ -42,8 +42,8 @@ impl NodeStats {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let home = tempfile::tempdir()?;
-    /// # let node = mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new())?;
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
     /// let orders = node.topic::<u32>("orders")?;
     /// let _receiver = orders.subscribe()?;
     /// let text = node.stats().to_open_metrics();

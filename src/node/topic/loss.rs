@@ -104,8 +104,8 @@ impl Undeliverable {
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// use mainspring::{Event, node::Gap};
-/// # let home = tempfile::tempdir()?;
-/// # let start = || mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new());
+/// # let folder = tempfile::tempdir()?;
+/// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
 /// # let (here, there) = (start()?, start()?);
 /// let mut notes = there.topic_options().message_max(10).open::<String>("notes")?.subscribe()?;
 /// here.topic("notes")?.publisher().send("longer than the subscriber allows".to_owned())?;

@@ -177,7 +177,7 @@ impl<T: Message> Topic<T> {
             return Err(TopicError::Left);
         }
         // Ends with the subscription, which removes `local` from the group, or with the receiver.
-        state.core.runtime.spawn(async move {
+        state.core.tasks.spawn_detached(async move {
             while let Ok((seq, message)) = local.recv_async().await {
                 let received = Received { node: node.clone(), seq, message };
                 // The message has its new number before it counts as handled: `reached` relies on that.
@@ -224,8 +224,8 @@ impl<T: Message> Topic<T> {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let home = tempfile::tempdir()?;
-    /// # let start = || mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new());
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
     /// # let (boss, worker) = (start()?, start()?);
     /// let jobs = worker.topic::<u32>("jobs")?;
     /// let mut inbox = jobs.subscribe()?;
@@ -307,11 +307,11 @@ impl<T: Message> Topic<T> {
     /// [`Left`](TopicError::Left) if this node has left, or was dropped.
     pub fn wait_for_subscribers(&self, count: usize) -> Waiting<Result<(), TopicError>> {
         let mut subscribers = self.state.subscribers.subscribe();
-        let mut has_ended = self.state.core.ended.subscribe();
+        let ended = self.state.core.tasks.ended();
         Waiting::new(async move {
             tokio::select! {
                 Ok(_) = subscribers.wait_for(|&now| now >= count) => Ok(()),
-                _ = has_ended.wait_for(|has_ended| *has_ended) => Err(TopicError::Left),
+                () = ended => Err(TopicError::Left),
             }
         })
     }

@@ -24,8 +24,8 @@ const SCHEMA_MAX: usize = 200;
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let home = tempfile::tempdir()?;
-/// # let node = mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new())?;
+/// # let folder = tempfile::tempdir()?;
+/// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
 /// let orders = node.topic_options().schema("order/2").message_max(4096).open::<String>("orders")?;
 /// assert_eq!(orders.name(), "orders");
 /// # Ok(()) }

@@ -18,8 +18,8 @@ use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySe
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let home = tempfile::tempdir()?;
-/// # let node = mainspring::node::Node::builder().home(home.path()).start(&mainspring::Engine::new())?;
+/// # let folder = tempfile::tempdir()?;
+/// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
 /// let orders = node.topic::<u32>("orders")?;
 /// let mut publisher = orders.publisher();
 /// assert_eq!(publisher.send_or_return(7).unwrap_err().value, 7);

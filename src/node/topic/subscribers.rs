@@ -73,7 +73,7 @@ impl<T: Message> TopicState<T> {
         // A node that comes now finds the subscription, or is found here.
         self.core.peers.all().iter().for_each(|peer| local.meet(peer));
         let topic = self.clone();
-        self.core.spawn(async move {
+        self.core.tasks.spawn(async move {
             // A dropped receiver counts as infinitely far. An error says the same of a stage, and of a closed engine.
             dropped.await.ok();
             topic.end_subscription(member_id, Ended::Dropped);
@@ -169,7 +169,7 @@ impl<T: Message> AnyTopic for TopicState<T> {
         let answer = encode_frame(&(Subscribed::Accepted { joined_at }, terms));
         let answer = answer.expect("an offer fits into a frame").into();
         let publishing = Publishing::new(self.clone(), remote, account, answer, commands, place);
-        self.core.spawn_link(publishing.run());
+        self.core.tasks.spawn_link(publishing.run());
     }
 
     fn meet(&self, peer: &Arc<Peer>) {

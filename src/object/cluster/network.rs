@@ -99,7 +99,7 @@ impl Network {
                 peers_heard: watch::Sender::new(0),
                 has_left: watch::Sender::new(false),
             });
-            core.spawn(network.clone().keep_time());
+            core.tasks.spawn(network.clone().keep_time());
             network
         })
     }
@@ -120,7 +120,7 @@ impl Network {
 
     async fn keep_time(self: Arc<Self>) {
         // The discovery does not end while a node that may be the home has yet to answer.
-        self.core.joining.closed().await;
+        self.core.transport.first_dials_ended().await;
         let mut peers_heard = self.peers_heard.subscribe();
         let all_heard = async {
             while self.neighbours.lock().len() > *peers_heard.borrow_and_update() {
@@ -152,7 +152,7 @@ impl Network {
         });
         neighbours.insert(new.clone());
         let (network, neighbour) = (self.clone(), new.clone());
-        self.core.spawn(async move {
+        self.core.tasks.spawn(async move {
             tokio::select! {
                 _ = neighbour.peer.over() => {}
                 () = network.keep_link(&neighbour, opened) => {}
@@ -280,7 +280,8 @@ impl Network {
                 }
             }
         };
-        let asked = self.core.runtime.spawn(async move { timeout(SNAPSHOT_TIMEOUT, asking).await });
+        let asked =
+            self.core.tasks.spawn_detached(async move { timeout(SNAPSHOT_TIMEOUT, asking).await });
         Waiting::new(async move { asked.await.ok()?.ok() })
     }
 
@@ -313,13 +314,13 @@ impl Layer for Network {
 
     fn serve(self: Arc<Self>, peer: &Arc<Peer>, streams: Streams) {
         let (network, neighbour) = (self.clone(), self.neighbour(peer));
-        self.core.spawn(async move { _ = network.answer(&neighbour, streams).await });
+        self.core.tasks.spawn(async move { _ = network.answer(&neighbour, streams).await });
     }
 
     fn leave(&self) {
         self.with(Site::leave);
         let mut has_left = self.has_left.subscribe();
-        self.core.spawn_link(async move { _ = has_left.wait_for(|it| *it).await });
+        self.core.tasks.spawn_link(async move { _ = has_left.wait_for(|it| *it).await });
     }
 
     fn has_delivered(&self) -> bool {

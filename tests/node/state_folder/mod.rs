@@ -4,7 +4,7 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use mainspring::Engine;
-use mainspring::node::{Node, Secret};
+use mainspring::node::{Node, Secret, StartError};
 use tempfile::TempDir;
 
 use crate::support::connect;
@@ -69,4 +69,13 @@ fn a_node_writes_its_entry_in_version_1_and_deletes_only_those_of_ended_nodes() 
         assert_eq!(fs::read_to_string(path("nodes").join(name)).unwrap(), text);
     }
     assert_eq!(fs::read_to_string(path("secret")).unwrap(), SECRET);
+}
+
+#[test]
+fn a_secret_that_links_to_no_file_is_an_error() {
+    let folder = tempfile::tempdir().unwrap();
+    let secret = folder.path().join("secret");
+    std::os::unix::fs::symlink(folder.path().join("missing"), &secret).unwrap();
+    let error = Node::builder().state_dir(folder.path()).start(&Engine::new()).unwrap_err();
+    assert!(matches!(error, StartError::File { path, .. } if path == secret));
 }

@@ -67,7 +67,7 @@ pub(super) fn follow<T: Message, U: Send + 'static>(to: &Arc<Destination<T, U>>,
     let phase = to.subscription.watch_phase();
     let Some(from) = to.subscription.follow(peer) else { return };
     let (core, to) = (to.topic.core.clone(), to.clone());
-    core.spawn_link(async move {
+    core.tasks.spawn_link(async move {
         let origin = from.origin.clone();
         let history = &mut *origin.history.lock().await;
         let link_id = fastrand::u64(..);

@@ -17,14 +17,14 @@ use super::tls::Secret;
 
 /// A folder cannot be used.
 #[derive(Debug)]
-pub(in crate::node) struct HomeError {
+pub(in crate::node) struct StateDirError {
     pub(in crate::node) path: PathBuf,
     pub(in crate::node) error: io::Error,
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> HomeError {
+fn at(path: &Path) -> impl FnOnce(io::Error) -> StateDirError {
     let path = path.to_path_buf();
-    move |error| HomeError { path, error }
+    move |error| StateDirError { path, error }
 }
 
 /// The folder that users have for the state of programs.
@@ -34,7 +34,7 @@ pub(in crate::node) fn default_folder() -> Option<PathBuf> {
     Some(state.or_else(|| Some(from("HOME")?.join(".local/state")))?.join("mainspring"))
 }
 
-pub(in crate::node) struct Home {
+pub(in crate::node) struct StateDir {
     folder: PathBuf,
 }
 
@@ -44,9 +44,9 @@ pub(in crate::node) struct Entry {
     _locked: File,
 }
 
-impl Home {
+impl StateDir {
     /// Opens the folder, and makes it if there is none.
-    pub(in crate::node) fn open(folder: &Path) -> Result<Self, HomeError> {
+    pub(in crate::node) fn open(folder: &Path) -> Result<Self, StateDirError> {
         let nodes = folder.join("nodes");
         let mut builder = DirBuilder::new();
         builder.recursive(true);
@@ -57,30 +57,32 @@ impl Home {
     }
 
     /// Returns this user's secret. The first node makes it.
-    pub(in crate::node) fn secret(&self) -> Result<Secret, HomeError> {
+    pub(in crate::node) fn secret(&self) -> Result<Secret, StateDirError> {
         let path = self.folder.join("secret");
-        loop {
-            match File::open(&path) {
-                Ok(file) => return read_secret(file).map_err(at(&path)),
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => return Err(at(&path)(error)),
+        let file = match File::open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                self.create_secret(&path)?;
+                File::open(&path)
             }
-            let new = self.folder.join(format!("secret.{:016x}", fastrand::u64(..)));
-            let mut file = create_private(&new).map_err(at(&path))?;
-            let mut write = || {
-                writeln!(file, "{}", Secret::generate())?;
-                file.sync_all()?;
-                // Of two nodes that start at once, the second finds the first one's.
-                std::fs::hard_link(&new, &path)
-            };
-            let written = write();
-            let removed = std::fs::remove_file(&new);
-            match written {
-                Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-                    return Err(at(&path)(error));
-                }
-                _ => removed.map_err(at(&new))?,
-            }
+            opened => opened,
+        };
+        file.and_then(read_secret).map_err(at(&path))
+    }
+
+    /// Writes a new secret, unless `path` exists by then. Of two nodes that start at once, the first one wins.
+    fn create_secret(&self, path: &Path) -> Result<(), StateDirError> {
+        let new = self.folder.join(format!("secret.{:016x}", fastrand::u64(..)));
+        let mut file = create_private(&new).map_err(at(path))?;
+        let mut write = || {
+            writeln!(file, "{}", Secret::generate())?;
+            file.sync_all()?;
+            std::fs::hard_link(&new, path)
+        };
+        let written = write();
+        let removed = std::fs::remove_file(&new);
+        match written {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(at(path)(error)),
+            _ => removed.map_err(at(&new)),
         }
     }
 
@@ -90,7 +92,7 @@ impl Home {
         name: &str,
         cluster: &str,
         address: SocketAddr,
-    ) -> Result<Entry, HomeError> {
+    ) -> Result<Entry, StateDirError> {
         // Any text can be a name, but not a file's.
         let safe = |c: char| if c.is_alphanumeric() || "-_.@".contains(c) { c } else { '_' };
         let file_name: String = name.chars().map(safe).collect();
@@ -111,7 +113,7 @@ impl Home {
     }
 
     /// Returns the addresses of the nodes of a cluster that run now, this one included.
-    pub(in crate::node) fn living(&self, cluster: &str) -> Result<Vec<SocketAddr>, HomeError> {
+    pub(in crate::node) fn living(&self, cluster: &str) -> Result<Vec<SocketAddr>, StateDirError> {
         let nodes = self.folder.join("nodes");
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&nodes).map_err(at(&nodes))? {

@@ -1,0 +1,78 @@
+//! `Transport`: the QUIC endpoint of a node, and what the node says of itself on each connection.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quinn::{ConnectError, Connecting, Endpoint, Incoming};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::node::identity::NodeId;
+use crate::node::reason::Refusal;
+use crate::node::wire::{Close, Hello};
+
+/// The name in the certificates, which is not checked.
+const SERVER_NAME: &str = "node.mainspring";
+/// How long the last packets may take to go out. The node does not wait for the answers.
+const LAST_PACKETS: Duration = Duration::from_millis(50);
+
+pub(crate) struct Transport {
+    endpoint: Endpoint,
+    cluster: String,
+    address: SocketAddr,
+    /// Has a receiver for each [`FirstDial`].
+    first_dials: watch::Sender<()>,
+}
+
+/// An address to join has yet to be dialled, until this is dropped.
+pub(in crate::node) struct FirstDial {
+    _counted: watch::Receiver<()>,
+}
+
+impl Transport {
+    pub(in crate::node) fn new(endpoint: Endpoint, cluster: String, address: SocketAddr) -> Self {
+        Self { endpoint, cluster, address, first_dials: watch::Sender::new(()) }
+    }
+
+    /// Returns the address at which the other nodes reach this one.
+    pub(in crate::node) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(in crate::node) fn connect(&self, address: SocketAddr) -> Result<Connecting, ConnectError> {
+        self.endpoint.connect(address, SERVER_NAME)
+    }
+
+    /// Waits until another node dials. None after the end.
+    pub(in crate::node) async fn accept(&self) -> Option<Incoming> {
+        self.endpoint.accept().await
+    }
+
+    /// Returns the first frame for a connection that this node has dialled.
+    pub(in crate::node) fn hello(&self, id: NodeId, dial: u64) -> Hello {
+        Hello { cluster: self.cluster.clone(), id, address: self.address, dial }
+    }
+
+    /// Refuses a dialler of another cluster.
+    pub(in crate::node) fn check_cluster(&self, hello: &Hello) -> Result<(), Refusal> {
+        if hello.cluster == self.cluster {
+            return Ok(());
+        }
+        Err(Refusal::OtherCluster { expected: self.cluster.clone(), found: hello.cluster.clone() })
+    }
+
+    pub(in crate::node) fn add_first_dial(&self) -> FirstDial {
+        FirstDial { _counted: self.first_dials.subscribe() }
+    }
+
+    /// Waits until each address to join has been dialled once.
+    pub(crate) async fn first_dials_ended(&self) {
+        self.first_dials.closed().await;
+    }
+
+    /// Closes all connections, and tells the other nodes that this one has left.
+    pub(super) async fn close(&self) {
+        self.endpoint.close(Close::Left.into(), b"the node has left");
+        timeout(LAST_PACKETS, self.endpoint.wait_idle()).await.ok();
+    }
+}
