@@ -58,6 +58,10 @@ pub mod route {}
 #[doc = include_str!("../docs/commands.md")]
 pub mod commands {}
 
+#[cfg(feature = "net")]
+#[doc = include_str!("../docs/codecs.md")]
+pub mod codecs {}
+
 #[doc = include_str!("../docs/wire.md")]
 pub mod wire {}
 
