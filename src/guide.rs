@@ -1,82 +1,64 @@
 //! The pages of the manual under `docs/`, each as a module of the documentation.
 //!
-//! A page links to other pages by names that it defines at its end, as files. Here the same names are defined before
-//! the page, as modules: of two definitions Markdown takes the first.
+//! `build.rs` prepares the pages for rustdoc. The `mod.rs` of each layer includes that layer's page.
 
 // The pages link to the public items by their names.
 #[cfg(doc)]
 use crate::*;
 
-macro_rules! pages {
-    () => {
-        "[engine]: crate::how_it_works
-[embedding]: crate::embedding
-[groups]: crate::groups
-[progress]: crate::progress
-[events]: crate::own_events
-[states]: crate::states
-[performance]: crate::performance
-[verification]: crate::verification
-[journal_first]: crate::journal_first
-[from_crossbeam]: crate::from_crossbeam
-[from_clocked_dispatch]: crate::from_clocked_dispatch
-"
-    };
-}
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/choosing.md"))]
+pub mod choosing {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/engine.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/engine.md"))]
 pub mod how_it_works {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/embedding.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/embedding.md"))]
 pub mod embedding {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/groups.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/groups.md"))]
 pub mod groups {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/progress.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/progress.md"))]
 pub mod progress {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/journal_first.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/journal_first.md"))]
 pub mod journal_first {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/events.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/events.md"))]
 pub mod own_events {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/states.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/states.md"))]
 pub mod states {}
 
-#[doc = include_str!("../docs/route.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/route.md"))]
 pub mod route {}
 
-#[doc = include_str!("../docs/commands.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/commands.md"))]
 pub mod commands {}
 
 #[cfg(feature = "net")]
-#[doc = include_str!("../docs/codecs.md")]
-pub mod codecs {}
+#[cfg_attr(docsrs, doc(cfg(feature = "net")))]
+pub mod codecs {
+    #![doc = include_str!(concat!(env!("OUT_DIR"), "/codecs.md"))]
 
-#[doc = include_str!("../docs/wire.md")]
+    #[cfg(doc)]
+    use crate::node::*;
+}
+
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/wire.md"))]
 pub mod wire {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/performance.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/performance.md"))]
 pub mod performance {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/verification.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/verification.md"))]
 pub mod verification {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/from_crossbeam.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/from_crossbeam.md"))]
 pub mod from_crossbeam {}
 
-#[doc = pages!()]
-#[doc = include_str!("../docs/from_clocked_dispatch.md")]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/from_clocked_dispatch.md"))]
 pub mod from_clocked_dispatch {}
+
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/contributing.md"))]
+pub mod contributing {}

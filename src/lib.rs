@@ -2,7 +2,7 @@
 //!
 //! Each message gets the next sequence number of its [`Engine`], whichever channel carries it. Every receiver can read
 //! the clock, which says: "you have received everything for you up to number t". So each part of a program knows how
-//! far the others have come.
+//! far the others have come. Supervisors, topics between machines, shared objects and sockets stand on that clock.
 //!
 //! ```
 //! use mainspring::{Engine, Event};
@@ -41,22 +41,27 @@
 //!
 //! | page | topic |
 //! |---|---|
+//! | [Which do I take](choosing) | channel, group, topic, object or socket, and when another product |
 //! | [How it works](how_it_works) | the path of a message, the words, the promises |
 //! | [Groups](groups) | many receivers, one order; choice by key; slow members |
 //! | [Progress](mod@progress) | waiting for others, stages, merges, followers |
 //! | [Events](own_events) | marks, gates, fences, notices, replies |
 //! | [States](states) | latest values, and cuts through many of them |
 //! | [Supervision](supervise) | tasks and threads that learn of each other's end, and are restarted |
-//! | `node`, with the feature `net` | topics that span processes and machines |
+//! | [Journal first](journal_first) | a service that acts only on what is on the disk |
+//! | `node` and `codecs`, with the feature `net` | topics that span processes and machines, and their types |
+//! | [Commands](commands) | lines and files to topics and objects |
+//! | [Wire and state folder](wire) | what nodes send and store |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
-//! | `sp`, with the feature `net` | sockets that talk to nanomsg and nng |
+//! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |
 //! | [Route](route) | the command that splits lines by a key |
 //! | [Clusters](cluster) | which processes of a cluster are there |
 //! | [Embedding](embedding) | threads, tasks, blocking, capacities, closing, statistics |
-//! | [Performance](performance) | figures beside other channels |
+//! | [Performance](performance) | figures beside other libraries |
 //! | [Verification](verification) | models, sanitizers, mutants, platforms |
 //! | [From crossbeam-channel](from_crossbeam) | what replaces each of its items, and what differs |
 //! | [From clocked-dispatch](from_clocked_dispatch) | what replaces each of its items |
+//! | [Contributing](contributing) | the map of the source, the checks, what is released |
 //!
 //! # Features
 //!
@@ -69,7 +74,8 @@
 //! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
 //! | `openmetrics` | statistics as text for Prometheus |
 //! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
-//! | `net` | nodes, which connect programs over QUIC, and sockets; brings tokio and quinn |
+//! | `sp` | sockets, without tokio and quinn; needs Unix |
+//! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn, and includes `sp` |
 //! | `object` | shared objects; with `net` also across nodes |
 //! | `cli` | the `mainspring` command; not for libraries |
 

@@ -6,6 +6,8 @@
 mod imports;
 #[path = "tidy/layout.rs"]
 mod layout;
+#[path = "tidy/manual.rs"]
+mod manual;
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -40,6 +42,10 @@ struct File {
 }
 
 impl File {
+    fn read(path: &str) -> Self {
+        Self { path: path.to_owned(), text: fs::read_to_string(root().join(path)).unwrap() }
+    }
+
     fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         self.text.lines().enumerate().map(|(index, line)| (index + 1, line))
     }
@@ -80,6 +86,7 @@ fn files() -> Vec<File> {
     for folder in ["src", "tests", "loom-tests", "benches", "perf"] {
         collect(&root().join(folder), &mut files);
     }
+    files.push(File::read("build.rs"));
     assert!(files.len() > 20, "found {} files only", files.len());
     files
 }
@@ -252,11 +259,8 @@ fn sentences_name_their_subject() {
             complain(number, line.trim());
         }
     });
-    let pages = fs::read_dir(root().join("docs")).unwrap().map(|page| page.unwrap().path());
-    for page in pages.chain([root().join("README.md")]) {
-        let text = fs::read_to_string(&page).unwrap();
-        let found = text.lines().find(|line| says(line));
-        assert_eq!(found, None, "in {}", page.display());
+    for page in manual::pages() {
+        assert_eq!(page.text.lines().find(|line| says(line)), None, "in {}", page.path);
     }
 }
 
@@ -282,67 +286,6 @@ fn words_and_names_that_say_nothing_are_absent() {
             }
         }
     });
-}
-
-/// `docs/engine.md` names tests as `file::test`, such as `promises::o1_dense` and `loom::o5_clock_safety`, and files by
-/// their paths in `src/engine/`.
-#[test]
-fn every_test_that_the_manual_names_exists() {
-    let page = fs::read_to_string(root().join("docs/engine.md")).unwrap();
-    let files = files();
-    let mut named = 0;
-    for quoted in page.split('`').skip(1).step_by(2) {
-        if quoted.ends_with(".rs") {
-            let path = format!("src/engine/{quoted}");
-            let exists = files.iter().any(|file| file.path == path);
-            assert!(exists, "docs/engine.md names {path}, which does not exist");
-        }
-        let Some((place, test)) = quoted.split_once("::") else { continue };
-        let is_name = |word: &str| {
-            word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
-        };
-        if !is_name(place) || !is_name(test) {
-            continue;
-        }
-        named += 1;
-        let exists = files.iter().any(|file| match place {
-            // Some models have another name than their function.
-            "loom" => {
-                file.path.starts_with("loom-tests/")
-                    && [format!("\"{test}\""), format!("fn {test}(")]
-                        .iter()
-                        .any(|name| file.text.contains(name))
-            }
-            _ => {
-                let path = file.path.strip_prefix("tests/").unwrap_or("");
-                let rest = path.strip_prefix("engine/").unwrap_or(path).strip_prefix(place);
-                let is_there = rest.is_some_and(|rest| rest.starts_with(['.', '/']));
-                is_there && file.text.contains(&format!("fn {test}("))
-            }
-        });
-        assert!(exists, "docs/engine.md names {quoted}, which does not exist");
-    }
-    assert!(named >= 50, "docs/engine.md names {named} tests only");
-}
-
-/// A registry shows the README without the files beside it. So each link is a whole address, and what it names exists.
-#[test]
-fn links_of_the_readme_work_on_a_registry() {
-    let text = |path: &str| fs::read_to_string(root().join(path)).unwrap();
-    let (readme, guide) = (text("README.md"), text("src/guide.rs") + &text("src/lib.rs"));
-    let (inline, defined) = (readme.split("](").skip(1), readme.split("]: ").skip(1));
-    let mut pages = 0;
-    for link in inline.chain(defined).map(|rest| rest.split([')', '\n']).next().unwrap()) {
-        assert!(link.starts_with("https://"), "README.md has the relative link {link}");
-        if let Some((_, page)) = link.split_once("/latest/mainspring/") {
-            let name = page.split('/').next().unwrap();
-            assert!(guide.contains(&format!("pub mod {name}")), "there is no page {name}");
-            pages += 1;
-        } else if let Some((_, path)) = link.split_once("/latest/source/") {
-            assert!(root().join(path).is_file(), "there is no {path}");
-        }
-    }
-    assert!(pages >= 10, "README.md names {pages} pages only");
 }
 
 /// Each figure in the tables of speeds stands in `perf/RESULTS.md`, which `cargo perf all` has written.

@@ -23,7 +23,7 @@
 //! | `exchange` | telling everything |
 //! | `join` | joining and leaving |
 //!
-#![doc = include_str!("../../docs/cluster.md")]
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/cluster.md"))]
 
 mod config;
 mod exchange;

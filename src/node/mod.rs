@@ -16,7 +16,7 @@
 //! | `topic` | groups that span nodes |
 //! | `builder` | settings, and the start |
 //!
-#![doc = include_str!("../../docs/node.md")]
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/node.md"))]
 
 mod access;
 mod builder;

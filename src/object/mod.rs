@@ -15,7 +15,7 @@
 //! | `exchange` | the entry point |
 //! -->
 //!
-#![doc = include_str!("../../docs/object.md")]
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/object.md"))]
 #![cfg_attr(not(feature = "net"), expect(dead_code, reason = "the table's part in a cluster"))]
 
 mod cell;

@@ -9,6 +9,7 @@ mod support;
 mod tests {
     mod actor;
     mod ask;
+    mod hello;
     mod market_data;
     mod membership;
     #[cfg(feature = "net")]

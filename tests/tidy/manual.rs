@@ -1,0 +1,246 @@
+//! The manual reads well on a git host, and rustdoc has all of it. `docs/contributing.md` describes the form of a page.
+
+use std::fs;
+use std::path::Path;
+
+use pulldown_cmark::{
+    BrokenLink, CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd,
+};
+
+use super::{File, check, files, root};
+
+/// The names of the pages in `docs/`, with `.md`.
+fn names_in_docs() -> Vec<String> {
+    let entries = fs::read_dir(root().join("docs")).unwrap();
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<String> = names.filter(|name| name.ends_with(".md")).collect();
+    names.sort();
+    assert!(names.len() >= 20, "found {} pages only", names.len());
+    names
+}
+
+pub(super) fn pages() -> Vec<File> {
+    let in_docs = names_in_docs().into_iter().map(|name| format!("docs/{name}"));
+    let readmes = ["README.md", "loom-tests/README.md"].map(String::from);
+    in_docs.chain(readmes).map(|path| File::read(&path)).collect()
+}
+
+/// What a git host makes of a page.
+#[derive(Default)]
+struct Rendered {
+    headings: Vec<(HeadingLevel, String)>,
+    /// The targets of links and pictures.
+    targets: Vec<String>,
+    /// What stands in brackets and leads nowhere.
+    undefined: Vec<String>,
+    /// The code of the examples in Rust.
+    examples: Vec<String>,
+}
+
+impl Rendered {
+    fn of(markdown: &str) -> Self {
+        let mut undefined = Vec::new();
+        let note_undefined = |link: BrokenLink<'_>| {
+            undefined.push(link.reference.to_string());
+            None
+        };
+        let options = Options::ENABLE_TABLES;
+        let parser = Parser::new_with_broken_link_callback(markdown, options, Some(note_undefined));
+
+        let mut page = Self::default();
+        let mut text = String::new();
+        let mut is_rust = false;
+        for event in parser {
+            match event {
+                Event::Text(part) | Event::Code(part) => text.push_str(&part),
+                Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+                    page.targets.push(dest_url.to_string());
+                }
+                Event::Start(Tag::Heading { .. }) => text.clear(),
+                Event::End(TagEnd::Heading(level)) => page.headings.push((level, text.clone())),
+                Event::Start(Tag::CodeBlock(kind)) => {
+                    // Rustdoc takes a block without a language for Rust.
+                    is_rust = match kind {
+                        CodeBlockKind::Fenced(info) => info.is_empty() || info.starts_with("rust"),
+                        CodeBlockKind::Indented => true,
+                    };
+                    text.clear();
+                }
+                Event::End(TagEnd::CodeBlock) if is_rust => page.examples.push(text.clone()),
+                _ => {}
+            }
+        }
+        Self { undefined, ..page }
+    }
+
+    fn has_anchor(&self, anchor: &str) -> bool {
+        self.headings.iter().any(|(_, heading)| anchor_of(heading) == anchor)
+    }
+}
+
+/// Git hosts and rustdoc agree on this rule.
+fn anchor_of(heading: &str) -> String {
+    let is_kept = |c: &char| c.is_alphanumeric() || ['-', '_'].contains(c);
+    heading.to_lowercase().replace(' ', "-").chars().filter(is_kept).collect()
+}
+
+/// Returns what a reader of the page would find wrong.
+fn faults(page: &File) -> Vec<String> {
+    let rendered = Rendered::of(&page.text);
+    let mut faults = Vec::new();
+
+    let titles = rendered.headings.iter().filter(|(level, _)| *level == HeadingLevel::H1);
+    if !page.text.starts_with("# ") || titles.count() != 1 {
+        faults.push("needs one title, in the first line".to_owned());
+    }
+
+    for name in &rendered.undefined {
+        faults.push(format!("[{name}] leads nowhere"));
+    }
+
+    let folder = root().join(Path::new(&page.path).parent().unwrap());
+    for target in rendered.targets.iter().filter(|target| !target.starts_with("https://")) {
+        let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+        let path = folder.join(file);
+        let has_anchor = || match file {
+            "" => rendered.has_anchor(anchor),
+            _ => Rendered::of(&fs::read_to_string(&path).unwrap()).has_anchor(anchor),
+        };
+        if file.starts_with('/') || !path.exists() {
+            faults.push(format!("{target} is no file"));
+        } else if !anchor.is_empty() && !has_anchor() {
+            faults.push(format!("{target} is no heading"));
+        }
+    }
+
+    for example in &rendered.examples {
+        if example.lines().any(|line| line.split_whitespace().next() == Some("#")) {
+            faults.push("an example has a line that only rustdoc hides".to_owned());
+        }
+        if !example.contains("fn ") {
+            faults.push("an example is no whole function".to_owned());
+        }
+    }
+    faults
+}
+
+#[test]
+fn pages_read_well_on_a_git_host() {
+    let mut complaints = Vec::new();
+    for page in pages() {
+        complaints.extend(faults(&page).iter().map(|fault| format!("{}: {fault}", page.path)));
+    }
+    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+}
+
+#[test]
+fn each_kind_of_fault_in_a_page_is_found() {
+    let cases = [
+        ("Text.", "needs one title"),
+        ("# A\n\n# B", "needs one title"),
+        ("# A\n\n[`Engine`]", "leads nowhere"),
+        ("# A\n\n[text][name]", "leads nowhere"),
+        ("# A\n\n[text](crate::Engine)", "is no file"),
+        ("# A\n\n![text](absent.svg)", "is no file"),
+        ("# A\n\n[text](#b)", "is no heading"),
+        ("# A\n\n[text](engine.md#absent)", "is no heading"),
+        ("# A\n\n```rust\n# use std::fs;\nfn main() {}\n```", "only rustdoc hides"),
+        ("# A\n\n```rust\nlet a = 1;\n```", "no whole function"),
+    ];
+    for (text, fault) in cases {
+        let found = faults(&File { path: "docs/a.md".to_owned(), text: text.to_owned() });
+        assert!(found.iter().any(|found| found.contains(fault)), "{text:?} has {found:?}");
+    }
+}
+
+#[test]
+fn the_readme_lists_each_page_and_rustdoc_includes_it() {
+    let listed = Rendered::of(&File::read("README.md").text).targets;
+    let files = files();
+    for name in names_in_docs() {
+        assert!(listed.contains(&format!("docs/{name}")), "README.md does not list {name}");
+
+        let inclusion = format!("include_str!(concat!(env!(\"OUT_DIR\"), \"/{name}\"))");
+        let includes = |file: &File| file.is_library() && file.text.contains(&inclusion);
+        assert!(files.iter().any(includes), "no module includes {name}");
+    }
+}
+
+/// Rustdoc checks the links to modules and items. It would pass over a link to a file.
+#[test]
+fn pages_for_rustdoc_have_the_same_examples_and_no_link_to_a_file() {
+    for name in names_in_docs() {
+        let written = Rendered::of(&File::read(&format!("docs/{name}")).text);
+        let built = fs::read_to_string(Path::new(env!("OUT_DIR")).join(&name)).unwrap();
+        let built = Rendered::of(&built);
+
+        assert_eq!(built.examples, written.examples, "in {name}");
+        for target in built.targets {
+            let forms = ["#", "https://", "data:", "crate::", "mod@crate::"];
+            assert!(forms.iter().any(|form| target.starts_with(form)), "{name} has {target}");
+        }
+    }
+}
+
+/// Rustdoc does not check the anchor of a link such as `crate::embedding#drives`.
+#[test]
+fn doc_comments_link_to_headings_that_exist() {
+    check(|file, complain| {
+        for (number, line) in file.lines().filter(|_| file.is_library()) {
+            for link in line.split("crate::").skip(1) {
+                let link = link.split(')').next().unwrap();
+                let Some((module, anchor)) = link.split_once('#') else { continue };
+                let page = match module {
+                    "how_it_works" => "engine",
+                    "own_events" => "events",
+                    module => module,
+                };
+                let page = fs::read_to_string(root().join(format!("docs/{page}.md")));
+                if page.is_ok_and(|page| !Rendered::of(&page).has_anchor(anchor)) {
+                    complain(number, "links to a heading that the page does not have");
+                }
+            }
+        }
+    });
+}
+
+/// `docs/engine.md` names tests as `file::test`, such as `promises::o1_dense` and `loom::o5_clock_safety`, and files by
+/// their paths in `src/engine/`.
+#[test]
+fn every_test_that_the_manual_names_exists() {
+    let page = fs::read_to_string(root().join("docs/engine.md")).unwrap();
+    let files = files();
+    let mut named = 0;
+    for quoted in page.split('`').skip(1).step_by(2) {
+        if quoted.ends_with(".rs") {
+            let path = format!("src/engine/{quoted}");
+            let exists = files.iter().any(|file| file.path == path);
+            assert!(exists, "docs/engine.md names {path}, which does not exist");
+        }
+        let Some((place, test)) = quoted.split_once("::") else { continue };
+        let is_name = |word: &str| {
+            word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+        };
+        if !is_name(place) || !is_name(test) {
+            continue;
+        }
+        named += 1;
+        let exists = files.iter().any(|file| match place {
+            // Some models have another name than their function.
+            "loom" => {
+                file.path.starts_with("loom-tests/")
+                    && [format!("\"{test}\""), format!("fn {test}(")]
+                        .iter()
+                        .any(|name| file.text.contains(name))
+            }
+            _ => {
+                let path = file.path.strip_prefix("tests/").unwrap_or("");
+                let rest = path.strip_prefix("engine/").unwrap_or(path).strip_prefix(place);
+                let is_there = rest.is_some_and(|rest| rest.starts_with(['.', '/']));
+                is_there && file.text.contains(&format!("fn {test}("))
+            }
+        });
+        assert!(exists, "docs/engine.md names {quoted}, which does not exist");
+    }
+    assert!(named >= 50, "docs/engine.md names {named} tests only");
+}
