@@ -3,13 +3,14 @@
 #
 #   perf/route.sh make DIR [MEGABYTES]   writes 300 files to DIR/in; the default is 2000 MB
 #   perf/route.sh time DIR [RECEIVERS]   user and system time of both; the default is "8 1000"
+#   perf/route.sh once DIR route|peer RECEIVERS FORMAT   the CPU seconds of one run, for `cargo perf route`
 #   perf/route.sh check DIR [RECEIVERS]  is every line there: numbered, whole, in order, and with its key's other lines?
 #
 # MAINSPRING is the program; the default is target/release/mainspring. FORMATS are timed; the default is "tsv plain".
 set -euo pipefail
 export LC_ALL=C
 program=$(realpath "${MAINSPRING:-$(dirname "$0")/../target/release/mainspring}")
-usage="usage: perf/route.sh make|time|check DIR"
+usage="usage: perf/route.sh make|time|once|check DIR"
 mkdir -p "${2:?$usage}/in"
 cd "$2"
 ulimit -n 2048
@@ -66,6 +67,7 @@ check() {
 case $1 in
     make) make_logs "${3:-2000}" ;;
     time) for n in ${3:-8 1000}; do for format in ${FORMATS:-tsv plain}; do compare "$n" "$format"; done; done ;;
+    once) cpu_seconds "${3:?$usage}" "${4:?$usage}" "${5:?$usage}" ;;
     check) for n in ${3:-8 1000}; do check "$n"; done ;;
     *) echo "$usage" >&2 && exit 2 ;;
 esac

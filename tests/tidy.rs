@@ -7,7 +7,7 @@ mod imports;
 #[path = "tidy/layout.rs"]
 mod layout;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -343,35 +343,4 @@ fn links_of_the_readme_work_on_a_registry() {
         }
     }
     assert!(pages >= 10, "README.md names {pages} pages only");
-}
-
-/// Each figure in the tables of speeds stands in `perf/RESULTS.md`, which `cargo perf all` has written.
-#[test]
-fn every_speed_that_the_manual_names_was_measured() {
-    let text = |path| fs::read_to_string(root().join(path)).unwrap();
-    let results = text("perf/RESULTS.md").replace('\\', "");
-    let cells = |line: &str| -> Vec<String> {
-        line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect()
-    };
-    let measured: HashSet<Vec<String>> =
-        results.lines().map(|line| cells(line).into_iter().take(3).collect()).collect();
-    let pages = [("docs/performance.md", "\n# Figures\n", 40), ("README.md", "\n## How fast\n", 8)];
-    for (path, heading, least) in pages {
-        let page = text(path);
-        let (_, section) = page.split_once(heading).expect("the section is there");
-        let table = section.lines().take_while(|line| !line.starts_with('#'));
-        let mut named = 0;
-        for line in table.filter(|line| line.starts_with("| `")) {
-            let [scenario, _, beside, forms @ ..] = &cells(line)[..] else { panic!("{line}") };
-            // `name`, p50: the form stands between the two.
-            let (name, rest) = scenario[1..].split_once('`').expect("the name ends");
-            for (form, figure) in ["single", "in 32s"].into_iter().zip(forms) {
-                let row = [format!("{name}, {form}{rest}"), beside.clone(), figure.clone()];
-                let is_there = figure.is_empty() || measured.contains(&row[..]);
-                assert!(is_there, "{path}: perf/RESULTS.md has no {row:?}");
-                named += usize::from(!figure.is_empty());
-            }
-        }
-        assert!(named >= least, "{path} names {named} figures only");
-    }
 }

@@ -6,16 +6,15 @@
 use std::env;
 use std::process::Command;
 
-use serde::{Deserialize, Serialize};
+use gauge::{Figure, Interval, Probe, digits};
 
 use crate::child::Job;
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
-use crate::results::{Document, Samples};
-use crate::stats::Quartiles;
+use crate::results::{Ablation, Document, Samples};
 use crate::suite::Interrupt;
 use crate::trial::{Case, Effort, case};
-use crate::{progress, tables};
+use crate::{format, progress};
 
 /// Each mechanism, and the cases in which it should matter.
 #[rustfmt::skip]
@@ -37,18 +36,9 @@ const WITHOUT: &str = "MAINSPRING_WITHOUT";
 const MARGIN: f64 = 1.03;
 
 pub(crate) const LEGEND: &str = "\
-Ratio: the time without the mechanism divided by the time with it, the median of the rounds. A mechanism
-pays, or costs, if the 95 % interval of that median is more than 3 % away from 1. A verdict needs 9 rounds.
-docs/performance.md describes the mechanisms.";
-
-/// The results of one mechanism in one case.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Ablation {
-    pub(crate) mechanism: String,
-    case: String,
-    with: Samples,
-    without: Samples,
-}
+Ratio: the time without the mechanism divided by the time with it, the median of the rounds in one placement
+of the cores. A mechanism pays, or costs, if the 95 % interval of that median is more than 3 % away from 1.
+A verdict needs 9 rounds. ~: void. docs/performance.md describes the mechanisms.";
 
 /// Measures these mechanisms, or all if none is named, and adds the results to the document.
 pub(crate) fn run(
@@ -72,21 +62,22 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
     let (mut messages, mut rounds) = (trial.load.messages, trial.rounds);
     if case.scenario == "idle-wakeup" && !effort.quick {
         // The time of a wake-up drifts within a second. Many short runs keep the two sides close together.
-        (messages, rounds) = (messages / 3, rounds * 40);
+        (messages, rounds) = (messages / 3, rounds * 17);
     }
     let job = Job::new(&trial, ContenderId::Mainspring, vec![messages.div_ceil(10), messages]);
     let (mut with, mut without) = (Samples::default(), Samples::default());
     let switch = if mechanism == "membarrier" { (BARRIER, "fence") } else { (WITHOUT, mechanism) };
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
+    let mut probe = Probe::default();
     for _ in 0..rounds {
         for (samples, switch) in &mut sides {
             let mut command = Command::new(env::current_exe()?);
             command.env_remove(BARRIER).env_remove(WITHOUT).envs(*switch);
-            let answer = job.spawn(command);
+            let (answer, line_ns) = probe.around(|| job.spawn(command));
             // Ctrl-C also ends the child, which is no failure of its own.
             interrupt.check()?;
             let missing = || Failure::Child(format!("{} has no {}", case.scenario, case.per));
-            samples.push(*answer?.figures.get(case.per).ok_or_else(missing)?);
+            samples.push(*answer?.figures.get(case.per).ok_or_else(missing)?, line_ns);
         }
         sides.reverse();
     }
@@ -95,38 +86,40 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
 
 /// The table of all ablations. `None` if there are none.
 pub(crate) fn table(document: &Document) -> Option<String> {
-    let rows =
-        document.ablations.iter().cloned().map(|Ablation { mechanism, case, with, without }| {
-            let ratio =
-                interval(Quartiles::of_ratios(&without.runs_ns, &with.runs_ns), with.runs_ns.len());
-            let verdict =
-                if document.is_too_short(&with) { "too short" } else { verdict(ratio) }.into();
-            let [with, without] = [with, without].map(|side| tables::digits(side.ns.median));
-            [
-                mechanism,
-                case,
-                with,
-                without,
-                tables::times(ratio.median),
-                tables::middle(ratio),
-                verdict,
-            ]
-        });
-    let header =
-        ["mechanism", "scenario", "with, ns", "without, ns", "ratio", "95 % interval", "verdict"];
-    (!document.ablations.is_empty()).then(|| tables::markdown(header, rows))
+    let row = |ablation: &Ablation, figure: Figure| {
+        let ratio = figure.ratio.filter(|_| !document.is_too_short(&figure));
+        [
+            ablation.mechanism.clone(),
+            ablation.case.clone(),
+            figure.placement.name().into(),
+            digits(figure.ours.median),
+            digits(figure.theirs.median),
+            format::signed(&figure),
+            format::interval(&figure),
+            ratio.map_or("too short", verdict).into(),
+        ]
+    };
+    let rows = document.ablations.iter().flat_map(|it| {
+        let figures = it.without.over(&it.with, &document.placements);
+        figures.into_iter().map(move |figure| row(it, figure))
+    });
+    let header = [
+        "mechanism",
+        "scenario",
+        "cores",
+        "with, ns",
+        "without, ns",
+        "ratio",
+        "95 % interval",
+        "verdict",
+    ];
+    (!document.ablations.is_empty()).then(|| gauge::markdown(header, rows))
 }
 
-/// The 95 % interval of the median, in place of the middle half: the notch of a box plot (McGill and others, 1978).
-fn interval(Quartiles { low, median, high }: Quartiles, rounds: usize) -> Quartiles {
-    let half = 1.58 * (high - low) / (rounds as f64).sqrt();
-    Quartiles { low: median - half, median, high: median + half }
-}
-
-fn verdict(ratio: Quartiles) -> &'static str {
+fn verdict(ratio: Interval) -> &'static str {
     match ratio {
-        Quartiles { low, .. } if low > MARGIN => "pays",
-        Quartiles { high, .. } if high < MARGIN.recip() => "costs",
+        Interval { low, .. } if low > MARGIN => "pays",
+        Interval { high, .. } if high < MARGIN.recip() => "costs",
         _ => "noise",
     }
 }
@@ -138,8 +131,8 @@ mod tests {
     #[test]
     fn a_verdict_needs_the_whole_interval_beyond_the_margin() {
         let ratios = [[1.1; 3], [0.9; 3], [1.01; 3], [0.7, 1.2, 1.3]];
-        let after = |rounds| ratios.map(|it| verdict(interval(Quartiles::of(it), rounds)));
-        assert_eq!(after(3), ["pays", "costs", "noise", "noise"]);
-        assert_eq!(after(100), ["pays", "costs", "noise", "pays"]);
+        let verdicts = ratios.map(|it| verdict(Interval::of(it)));
+        assert_eq!(verdicts, ["pays", "costs", "noise", "noise"]);
+        assert_eq!(verdict(Interval::of(ratios[3].repeat(33))), "pays");
     }
 }

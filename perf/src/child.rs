@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
+use crate::load::{CAPACITY, Load};
 use crate::message::Payload;
-use crate::scenario::{self, CAPACITY, Load};
+use crate::scenario;
 use crate::trial::Trial;
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -8,12 +8,12 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand, value_parser};
 
 use crate::contenders::ContenderId;
+use crate::load::CAPACITY;
 use crate::message::Payload;
 use crate::report::{self, Folder};
 use crate::results::Document;
-use crate::scenario::{self, CAPACITY};
 use crate::trial::{Effort, Trial};
-use crate::{ablation, targets};
+use crate::{ablation, scenario, targets};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,6 +32,10 @@ Examples:
   cargo perf all --full --report out            all scenarios, peers and payloads, which takes long
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf membership                         clusters of foca and of mainspring, simulated
+
+perf/figures measures what docs/performance.md shows. For engine, node, sp, objects, supervise,
+membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no round after N
+seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -90,6 +94,8 @@ pub(crate) enum Command {
     All(AllArgs),
     /// Writes the report again from saved results.
     Report(ReportArgs),
+    /// Measures the engine's figures of the manual, in rounds that each pass over all scenarios.
+    Engine(Effort),
     /// Compares the membership of clusters with foca's, on a simulated network.
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
@@ -100,19 +106,21 @@ pub(crate) enum Command {
     Sp(NodeArgs),
     /// Compares shared objects with hakuban's. Needs OpenSSL installed.
     Objects {
-        #[arg(default_value_t = 5, help = "How often each library has its turn")]
+        #[arg(default_value_t = 15, help = "How often each library has its turn")]
         rounds: u32,
     },
+    /// Compares the CPU time of `mainspring route` with mawk's, by perf/route.sh.
+    Route(crate::route::Args),
 }
 
 /// Arguments of `cargo perf node` and `cargo perf sp`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// How often each contender has its turn.
-    #[arg(long, value_name = "N", default_value_t = 15, value_parser = value_parser!(u32).range(1..=1000))]
+    #[arg(long, value_name = "N", default_value_t = 31, value_parser = value_parser!(u32).range(1..=1000))]
     pub(crate) rounds: u32,
     /// How long a contender sends, each time.
-    #[arg(long, value_name = "MS", default_value_t = 500, value_parser = value_parser!(u64).range(1..=60_000))]
+    #[arg(long, value_name = "MS", default_value_t = 150, value_parser = value_parser!(u64).range(1..=60_000))]
     pub(crate) millis: u64,
 }
 
@@ -120,7 +128,7 @@ pub(crate) struct NodeArgs {
 #[derive(Debug, Args)]
 pub(crate) struct MembershipArgs {
     /// Runs of each scenario, with a seed each.
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = value_parser!(u32).range(1..=100))]
+    #[arg(long, value_name = "N", default_value_t = 9, value_parser = value_parser!(u32).range(1..=100))]
     pub(crate) seeds: u32,
 }
 

@@ -36,8 +36,8 @@ use std::time::Instant;
 pub(crate) use self::ends::{Closed, OrderedReceiver, Receiver, Router, Sender};
 pub(crate) use self::id::{ContenderId, types};
 use crate::failure::Result;
+use crate::load::Load;
 use crate::message::Message;
-use crate::scenario::Load;
 
 /// One way to carry messages. Each run opens its own value, and keeps it until the run is over.
 pub(crate) trait Contender: Sized + Send + Sync + 'static {

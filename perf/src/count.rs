@@ -12,7 +12,7 @@ use crate::child::Job;
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
 use crate::trial::{Case, Effort, case};
-use crate::{progress, scenario, tables, targets};
+use crate::{progress, scenario, targets};
 
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
@@ -42,11 +42,11 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
         let is_wanted = |id: &_| more.contains(id) || peers.iter().any(|(peer, _)| peer == id);
         for peer in scenario::Scenario::named(counted.scenario).contenders().filter(is_wanted) {
             let theirs = count(counted, peer)?;
-            let [ours, theirs, ratio] = [ours, theirs, theirs / ours].map(tables::digits);
+            let [ours, theirs, ratio] = [ours, theirs, theirs / ours].map(gauge::digits);
             rows.push([target.label(), peer.name().into(), ours, theirs, ratio]);
         }
     }
-    let table = tables::markdown(["target", "peer", "ours", "the peer's", "ratio"], rows);
+    let table = gauge::markdown(["target", "peer", "ours", "the peer's", "ratio"], rows);
     Ok(writeln!(out, "{table}\n\n{LEGEND}")?)
 }
 

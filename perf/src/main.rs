@@ -11,35 +11,38 @@
 //! crates. A *trial* runs the contenders of one form of one scenario in turn, round by round. Some
 //! scenarios have *settings*: the same stream alone, and beside a disturbance.
 //!
-//! Compare only the ratios within one run of this program, never the figures of different runs. The
-//! virtual machine moves its cores, which changes the distance of every cache line.
+//! Compare only the ratios within one run of this program, never the figures of different runs. A
+//! virtual machine moves its cores, so the crate `gauge` sorts the rounds into near and far.
 //!
 //! Reading order:
 //!
-//! 1. [`scenario`] and [`contenders`]: what is measured. [`message`] is what they send.
+//! 1. [`scenario`] and [`contenders`]: what is measured. [`message`] and [`load`] are what they send.
 //! 2. [`thread_group`] and [`task_group`]: the threads or tasks of one run, and its duration.
-//! 3. [`trial`], [`machine`], [`stats`] and [`results`]: the rounds of a trial, and its figures.
+//! 3. [`results`] and [`trial`]: the figures of a trial, and its rounds. [`versions`]: of the peers.
 //! 4. [`suite`], [`progress`] and [`failure`]: all trials.
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
-//! 6. [`tables`] and [`report`]: the output. [`cli`]: the options.
-//! 7. [`membership`]: clusters, which are simulated and not timed. [`mod@node`]: nodes beside plain
-//!    connections. [`supervise`]: devices and restarts.
+//! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
+//! 7. The parts of the manual: [`engine`], [`mod@node`], [`supervise`], [`route`], and
+//!    [`membership`], whose clusters are simulated.
 
 mod ablation;
 mod child;
 mod cli;
 mod contenders;
 mod count;
+mod engine;
 mod failure;
-mod machine;
+mod format;
+mod load;
 mod membership;
 mod message;
 mod node;
+mod pictures;
 mod progress;
 mod report;
 mod results;
+mod route;
 mod scenario;
-mod stats;
 mod suite;
 mod supervise;
 mod tables;
@@ -47,6 +50,7 @@ mod targets;
 mod task_group;
 mod thread_group;
 mod trial;
+mod versions;
 
 use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
@@ -96,9 +100,18 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             let document = args.document();
             writeln!(out, "{}", args.output.open().write(&document)?.display())?;
         }
+        Command::Engine(effort) => engine::run(effort, out)?,
+        Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,
         Command::Node(args) => {
-            node::run(args.rounds as usize, Duration::from_millis(args.millis), &[], out)?;
+            let time = Duration::from_millis(args.millis);
+            node::run(
+                args.rounds as usize,
+                time,
+                &[],
+                |peer| versions::of(peer).map(Into::into),
+                out,
+            )?;
         }
         Command::Supervise(args) => supervise::run(&args, out)?,
         Command::Sp(args) => run_apart(

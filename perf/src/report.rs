@@ -2,19 +2,19 @@
 //!
 //! ```text
 //!  DIR/results.json     every run
-//!      results.csv      the medians and quartiles ── plot.py ──▶ pictures/*.svg
-//!      RESULTS.md       the tables, in the form of perf/RESULTS.md
+//!      results.csv      the medians and quartiles
+//!      pictures/*.svg   the same as bars
+//!      RESULTS.md       the tables
 //! ```
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::{fs, io};
+
+use gauge::{Figure, Placement, Quartiles, digits, markdown as table};
 
 use crate::message::Payload;
 use crate::results::{Comparison, Document, Row};
-use crate::stats::Quartiles;
-use crate::tables::{self, digits, middle};
-use crate::{ablation, progress, targets};
+use crate::{ablation, format, pictures, tables, targets};
 
 const JSON: &str = "results.json";
 const CSV: &str = "results.csv";
@@ -59,24 +59,19 @@ impl Folder {
         fs::rename(self.0.join(PARTIAL), self.0.join(JSON))
     }
 
-    /// Writes the whole report, and returns the path of its tables. The pictures need Python.
+    /// Writes the whole report, and returns the path of its tables.
     pub(crate) fn write(&self, document: &Document) -> io::Result<PathBuf> {
         self.save(document)?;
         fs::write(self.0.join(CSV), csv(document))?;
         fs::write(self.0.join(MARKDOWN), markdown(document, &self.reasons()))?;
-        let mut plot = Command::new("python3");
-        plot.args(["-I", "-c", include_str!("../plot.py")]).arg(&self.0);
-        if !plot.status().is_ok_and(|status| status.success()) {
-            progress::print_line(
-                "warning: no pictures, because python3 could not run perf/plot.py",
-            );
-        }
+        pictures::write(document, &self.0.join(PICTURES))?;
         Ok(self.0.join(MARKDOWN))
     }
 
-    /// The edited section, from the repository's file or from this folder's, whichever is newer.
+    /// The edited section, from `perf/TARGETS.md` or from this folder's report, whichever is newer.
     fn reasons(&self) -> String {
-        let files = [Path::new(env!("CARGO_MANIFEST_DIR")), &self.0].map(|it| it.join(MARKDOWN));
+        let files =
+            [Path::new(env!("CARGO_MANIFEST_DIR")).join("TARGETS.md"), self.0.join(MARKDOWN)];
         let sections = files.iter().filter_map(|file| {
             let text = fs::read_to_string(file).ok()?;
             let section = text.split_once(REASONS)?.1.split("\n## ").next()?;
@@ -88,25 +83,32 @@ impl Folder {
 
 /// Reads saved results.
 pub(crate) fn read(path: &Path) -> io::Result<Document> {
-    Ok(serde_json::from_slice(&fs::read(path)?)?)
+    let mut document: Document = serde_json::from_slice(&fs::read(path)?)?;
+    document.derive();
+    Ok(document)
 }
 
 fn rows(document: &Document) -> impl Iterator<Item = (&Comparison, &Row)> {
     document.trials.iter().flat_map(|trial| trial.results.iter().map(move |row| (trial, row)))
 }
 
+/// The last three columns have the peer's time divided by mainspring's, unless that figure is void.
 fn csv(document: &Document) -> String {
     let mut csv = String::from(
-        "scenario,setting,per,contender,bytes,batch,low_ns,median_ns,high_ns,peer_over_ours,void\n",
+        "scenario,setting,per,contender,bytes,batch,low_ns,median_ns,high_ns,near,far,one_placement\n",
     );
     for (Comparison { scenario, bytes, batch, .. }, row) in rows(document) {
         for text in [scenario, &row.setting, &row.per, &row.contender] {
             csv += &format!("\"{}\",", text.replace('"', "\"\""));
         }
         let Quartiles { low, median, high } = row.samples.ns;
-        let ratio =
-            row.peer_over_ours.map(|it| it.of_rounds.median.to_string()).unwrap_or_default();
-        csv += &format!("{bytes},{batch},{low},{median},{high},{ratio},{}\n", row.void);
+        let [near, far, only] =
+            [Placement::Near, Placement::Far, Placement::Only].map(|placement| {
+                let figure =
+                    row.peer_over_ours.iter().find(|it| it.placement == placement && !it.is_void());
+                figure.and_then(|it| it.ratio).map(|it| it.median.to_string()).unwrap_or_default()
+            });
+        csv += &format!("{bytes},{batch},{low},{median},{high},{near},{far},{only}\n");
     }
     csv
 }
@@ -129,16 +131,14 @@ fn markdown(document: &Document, reasons: &str) -> String {
 fn facts(document: &Document) -> Vec<String> {
     let Document { command, machine, began, took_s, trials, planned, .. } = document;
     let rounds = trials.iter().map(Comparison::rounds).min().unwrap_or(0);
-    let line = Quartiles::of(trials.iter().flat_map(|trial| trial.line_ns.runs_ns.clone()));
     let mut facts = vec![
         format!("Command: `{command}`, started {began}, took {took_s:.0} s"),
         format!("Machine: {machine}"),
     ];
     if !trials.is_empty() {
-        let (median, middle) = (digits(line.median), middle(line));
         facts.extend([
             format!("Trials: {} of {planned}, each of at least {rounds} rounds", trials.len()),
-            format!("Round trip of a cache line: {median} ns (middle half {middle})"),
+            format!("Round trip of a cache line: {}", document.placements),
             format!("Versions: {}", tables::versions(document)),
         ]);
     }
@@ -151,26 +151,31 @@ fn facts(document: &Document) -> Vec<String> {
 }
 
 fn label(trial: &Comparison, row: &Row) -> String {
-    let label = tables::label(&trial.scenario, trial.batch, &row.setting, &row.per);
+    let label = format::label(&trial.scenario, trial.batch, &row.setting, &row.per);
     if trial.bytes == Payload::Word.bytes() { label } else { format!("{label}, {} B", trial.bytes) }
+}
+
+/// The placement, the ratio and its interval.
+fn cells(figure: &Figure) -> [String; 3] {
+    [figure.placement.name().into(), format::signed(figure), format::interval(figure)]
 }
 
 fn ratios(document: &Document) -> String {
     let rows = document.trials.iter().flat_map(|trial| {
         trial.pairings().filter(|it| !DETAILS.contains(&it.peer.per.as_str())).map(|it| {
-            let (label, peer) = (label(trial, it.peer), it.peer.contender.clone());
-            let [ours, theirs] = [it.ours, it.peer].map(|row| digits(row.samples.ns.median));
-            [label, peer, tables::signed(&it), middle(it.ratio), ours, theirs]
+            let [cores, ratio, interval] = cells(&it.figure);
+            let [ours, theirs] = [it.figure.ours, it.figure.theirs].map(|ns| digits(ns.median));
+            [label(trial, it.peer), it.peer.contender.clone(), ratio, cores, interval, ours, theirs]
         })
     });
-    tables::markdown(["scenario", "peer", "ratio", "middle half", "ours, ns", "peer, ns"], rows)
+    table(["scenario", "peer", "ratio", "cores", "95 % interval", "ours, ns", "peer, ns"], rows)
 }
 
 fn rates(document: &Document) -> String {
-    let ours = rows(document).filter(|(_, row)| row.peer_over_ours.is_none());
-    let rows = ours.filter_map(|(trial, row)| {
-        let rate = row.rate_to_alone?.of_rounds;
-        Some([label(trial, row), digits(rate.median), middle(rate)])
+    let ours = rows(document).filter(|(_, row)| row.peer_over_ours.is_empty());
+    let rows = ours.flat_map(|(trial, row)| {
+        let cells = row.rate_to_alone.iter().map(cells);
+        cells.map(|[cores, rate, interval]| [label(trial, row), rate, cores, interval])
     });
-    tables::markdown(["scenario", "rate to alone", "middle half"], rows)
+    table(["scenario", "rate to alone", "cores", "95 % interval"], rows)
 }

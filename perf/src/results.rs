@@ -2,20 +2,13 @@
 
 use std::time::Instant;
 
+use gauge::{Better, Facts, Figure, Interval, Placements, Quartiles, ROUNDS_MIN, Sample};
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 
-use crate::ablation::Ablation;
 use crate::contenders::ContenderId;
 use crate::failure::Result;
-use crate::machine::{self, Facts, Placement};
 use crate::scenario::ALONE;
-use crate::stats::Quartiles;
-use crate::tables::digits;
-use crate::trial::Trial;
-
-/// A row is void if the middle half of its runs is wider than this part of the median.
-const SPREAD_MAX: f64 = 0.35;
 
 /// The results of one run of this program, or of several on one machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,6 +22,9 @@ pub(crate) struct Document {
     /// The time of day in UTC.
     pub(crate) began: String,
     pub(crate) took_s: f64,
+    /// The distances between the cores, over all runs.
+    #[serde(skip_deserializing)]
+    pub(crate) placements: Placements,
     pub(crate) contenders: Vec<Contender>,
     pub(crate) trials: Vec<Comparison>,
     #[serde(default)]
@@ -57,17 +53,25 @@ pub(crate) struct Comparison {
     pub(crate) capacity: usize,
     /// The messages of a run. Very slow contenders get fewer ([`ContenderId::shorten`]).
     pub(crate) messages: u64,
-    /// The round trip of one cache line.
-    pub(crate) line_ns: Samples,
-    /// The distance of the cores. `None` if it changed during the trial.
-    pub(crate) placement: Option<Placement>,
-    pub(crate) doubts: Vec<String>,
     pub(crate) results: Vec<Row>,
 }
 
+/// The results of one mechanism in one case.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Ablation {
+    pub(crate) mechanism: String,
+    pub(crate) case: String,
+    pub(crate) with: Samples,
+    pub(crate) without: Samples,
+}
+
+/// One run in each round.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Samples {
     pub(crate) runs_ns: Vec<f64>,
+    /// The round trip of a cache line before and after each run.
+    #[serde(default)]
+    pub(crate) lines_ns: Vec<[f64; 2]>,
     pub(crate) ns: Quartiles,
 }
 
@@ -81,27 +85,18 @@ pub(crate) struct Row {
     pub(crate) per: String,
     #[serde(flatten)]
     pub(crate) samples: Samples,
-    /// Whether the runs spread too far for a comparison.
-    pub(crate) void: bool,
-    /// The peer's time divided by mainspring's, in the same setting.
-    pub(crate) peer_over_ours: Option<Ratio>,
-    /// The rate in this setting divided by the rate of the same contender alone.
-    pub(crate) rate_to_alone: Option<Ratio>,
-}
-
-/// The time of one row divided by the time of another.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Ratio {
-    /// The ratio of the two medians.
-    pub(crate) of_medians: f64,
-    /// The quartiles of the ratios in each round.
-    pub(crate) of_rounds: Quartiles,
+    /// The peer's time divided by mainspring's, in the same setting, for each placement.
+    #[serde(skip_deserializing)]
+    pub(crate) peer_over_ours: Vec<Figure>,
+    /// The rate in this setting divided by the rate of the same contender alone, for each placement.
+    #[serde(skip_deserializing)]
+    pub(crate) rate_to_alone: Vec<Figure>,
 }
 
 impl Document {
-    /// Whether these runs are too short or too few for a verdict.
-    pub(crate) fn is_too_short(&self, samples: &Samples) -> bool {
-        self.quick || samples.runs_ns.len() < 9
+    /// Whether the runs of a figure are too short or too few for a verdict.
+    pub(crate) fn is_too_short(&self, figure: &Figure) -> bool {
+        self.quick || figure.rounds < ROUNDS_MIN
     }
 
     /// A document without results, for a run that begins now.
@@ -109,10 +104,11 @@ impl Document {
         let now = OffsetDateTime::now_utc();
         Self {
             command,
-            machine: machine::facts(),
+            machine: gauge::facts(),
             load_after: None,
             began: format!("{} {:02}:{:02} UTC", now.date(), now.hour(), now.minute()),
             took_s: 0.0,
+            placements: Placements::default(),
             contenders: Vec::new(),
             trials: Vec::new(),
             ablations: Vec::new(),
@@ -127,16 +123,27 @@ impl Document {
         let began = Instant::now();
         let result = measure(self);
         self.took_s = began.elapsed().as_secs_f64();
-        self.load_after = machine::load();
+        self.load_after = gauge::load();
+        self.derive();
         result.inspect_err(|failure| self.failure = Some(failure.to_string()))
     }
 
     pub(crate) fn push(&mut self, comparison: Comparison) {
         for id in comparison.results.iter().filter_map(|row| ContenderId::named(&row.contender)) {
-            let (name, version) = (id.name().into(), machine::version(id.package()).into());
+            let (name, version) = (id.name().into(), id.version().into());
             self.introduce(Contender { name, version, about: id.about().into() });
         }
         self.trials.push(comparison);
+        self.derive();
+    }
+
+    /// Finds the placements among all runs so far, and derives every ratio from them.
+    pub(crate) fn derive(&mut self) {
+        let rows = self.trials.iter().flat_map(|trial| &trial.results).map(|row| &row.samples);
+        let sides = self.ablations.iter().flat_map(|it| [&it.with, &it.without]);
+        let lines_ns = rows.chain(sides).flat_map(|samples| samples.lines_ns.as_flattened());
+        self.placements = Placements::find(lines_ns.copied());
+        self.trials.iter_mut().for_each(|trial| trial.derive(&self.placements));
     }
 
     fn introduce(&mut self, contender: Contender) {
@@ -169,43 +176,25 @@ impl Document {
         self.quick |= other.quick;
         self.planned = self.planned.max(self.trials.len());
         self.failure = self.failure.take().or(other.failure);
+        self.derive();
     }
 }
 
 impl Comparison {
-    /// Derives the ratios and the doubts from the runs.
-    pub(crate) fn new(trial: &Trial, mut rows: Vec<Row>, line_ns: Samples) -> Self {
-        let mut doubts = Vec::new();
-        let (nearest, farthest) = line_ns.range();
-        let placement = Some(Placement::of(nearest)).filter(|it| *it == Placement::of(farthest));
-        if placement.is_none() {
-            let (nearest, farthest) = (digits(nearest), digits(farthest));
-            doubts.push(format!("the cores moved: a cache line took {nearest} to {farthest} ns"));
-        }
-        let all = rows.clone();
-        for (row, this) in rows.iter_mut().zip(&all) {
-            let Row { contender, setting, per, .. } = this;
-            let ours = all.iter().find(|it| it.is(ContenderId::Mainspring.name(), setting, per));
-            let alone = all.iter().find(|it| it.is(contender, ALONE, per));
-            row.peer_over_ours = ours.and_then(|ours| this.over(ours));
-            row.rate_to_alone = alone.and_then(|alone| alone.over(this));
-            row.void = this.samples.ns.spread() > SPREAD_MAX;
-            if row.void {
-                let percent = 100.0 * this.samples.ns.spread();
-                doubts.push(format!("{contender}'s {per} ({setting}) spreads {percent:.0} %"));
-            }
-        }
-        Self {
-            scenario: trial.scenario.name.into(),
-            about: trial.scenario.about.into(),
-            bytes: trial.payload.bytes(),
-            batch: trial.load.batch,
-            capacity: trial.load.capacity,
-            messages: trial.load.messages,
-            line_ns,
-            placement,
-            doubts,
-            results: rows,
+    fn derive(&mut self, placements: &Placements) {
+        let all = self.results.clone();
+        for (row, this) in self.results.iter_mut().zip(&all) {
+            let Row { contender, setting, per, samples, .. } = this;
+            let other = |contender: &str, setting: &str| {
+                let found = all.iter().find(|it| it.is(contender, setting, per));
+                found.filter(|it| !std::ptr::eq(*it, this)).map(|it| &it.samples)
+            };
+            let ours = other(ContenderId::Mainspring.name(), setting);
+            row.peer_over_ours =
+                ours.map(|ours| samples.over(ours, placements)).unwrap_or_default();
+            let alone = other(contender, ALONE);
+            row.rate_to_alone =
+                alone.map(|alone| alone.over(samples, placements)).unwrap_or_default();
         }
     }
 
@@ -218,66 +207,51 @@ impl Comparison {
         self.results.first().map_or(0, |row| row.samples.runs_ns.len())
     }
 
-    /// Each row of a peer, beside mainspring's row in the same setting and measure.
+    /// Each row of a peer, in each placement.
     pub(crate) fn pairings(&self) -> impl Iterator<Item = Pairing<'_>> {
-        self.results.iter().filter_map(|peer| {
-            let is_ours =
-                |row: &&Row| row.is(ContenderId::Mainspring.name(), &peer.setting, &peer.per);
-            let ours = self.results.iter().find(is_ours)?;
-            Some(Pairing { ours, peer, ratio: peer.peer_over_ours?.of_rounds })
+        self.results.iter().flat_map(|peer| {
+            let pairing =
+                move |&figure: &Figure| Some(Pairing { peer, figure, ratio: figure.ratio? });
+            peer.peer_over_ours.iter().filter_map(pairing)
         })
     }
 }
 
-/// Mainspring and one peer in one figure.
+/// Mainspring and one peer in one placement.
 pub(crate) struct Pairing<'a> {
-    pub(crate) ours: &'a Row,
     pub(crate) peer: &'a Row,
+    pub(crate) figure: Figure,
     /// The peer's time divided by mainspring's, round by round.
-    pub(crate) ratio: Quartiles,
-}
-
-impl Pairing<'_> {
-    /// Whether mainspring is faster (▲), slower (▼) or even (=), or the comparison is void (~).
-    pub(crate) fn sign(&self) -> char {
-        match self.ratio {
-            _ if self.ours.void || self.peer.void => '~',
-            Quartiles { low, .. } if low > 1.0 => '▲',
-            Quartiles { high, .. } if high < 1.0 => '▼',
-            _ => '=',
-        }
-    }
+    pub(crate) ratio: Interval,
 }
 
 impl Samples {
-    pub(crate) fn push(&mut self, ns: f64) {
+    pub(crate) fn push(&mut self, ns: f64, line_ns: [f64; 2]) {
         self.runs_ns.push(ns);
+        self.lines_ns.push(line_ns);
         self.ns = Quartiles::of(self.runs_ns.iter().copied());
     }
 
-    /// The shortest and the longest time.
-    pub(crate) fn range(&self) -> (f64, f64) {
-        self.runs_ns.iter().fold((f64::INFINITY, 0.0), |(min, max), &ns| (ns.min(min), ns.max(max)))
+    /// These times divided by others, for each placement.
+    pub(crate) fn over(&self, below: &Self, placements: &Placements) -> Vec<Figure> {
+        Figure::by_placement(&below.samples(), &self.samples(), Better::Less, placements)
+    }
+
+    pub(crate) fn samples(&self) -> Vec<Sample> {
+        let sample =
+            |(round, &value)| Sample { value, line_ns: self.lines_ns.get::<usize>(round).copied() };
+        self.runs_ns.iter().enumerate().map(sample).collect()
     }
 }
 
 impl Row {
     pub(crate) fn new(id: ContenderId, setting: &str, per: &str) -> Self {
-        let (contender, version) = (id.name().into(), machine::version(id.package()).into());
+        let (contender, version) = (id.name().into(), id.version().into());
         Self { contender, version, setting: setting.into(), per: per.into(), ..Self::default() }
     }
 
     pub(crate) fn is(&self, contender: &str, setting: &str, per: &str) -> bool {
         self.contender == contender && self.setting == setting && self.per == per
-    }
-
-    /// This time divided by another one. `None` for the same row, and for a time of zero.
-    fn over(&self, other: &Self) -> Option<Ratio> {
-        let (above, below) = (&self.samples, &other.samples);
-        (!std::ptr::eq(self, other) && !below.runs_ns.contains(&0.0)).then(|| Ratio {
-            of_medians: above.ns.median / below.ns.median,
-            of_rounds: Quartiles::of_ratios(&above.runs_ns, &below.runs_ns),
-        })
     }
 }
 
@@ -285,43 +259,62 @@ impl Row {
 pub(crate) mod tests {
     use super::*;
     use crate::contenders::ContenderId::{Crossbeam, Mainspring};
+    use crate::load::CAPACITY;
     use crate::scenario::MESSAGE;
-    use crate::trial::{Effort, case};
 
     /// The document of a trial with these runs, between which the cores did not move.
     pub(crate) fn document<const ROUNDS: usize>(
         scenario: &'static str,
         runs: &[(ContenderId, &str, [f64; ROUNDS])],
     ) -> Document {
-        let samples = |ns: [f64; ROUNDS]| Samples { runs_ns: ns.into(), ns: Quartiles::of(ns) };
-        let row =
-            |&(id, setting, ns)| Row { samples: samples(ns), ..Row::new(id, setting, MESSAGE) };
-        let trial = case(scenario).trial(Effort::default());
+        let row = |&(id, setting, runs_ns): &(_, _, [f64; ROUNDS])| {
+            let mut row = Row::new(id, setting, MESSAGE);
+            runs_ns.into_iter().for_each(|ns| row.samples.push(ns, [100.0; 2]));
+            row
+        };
         let mut document = Document::new("cargo perf".into(), false);
-        document.push(Comparison::new(
-            &trial,
-            runs.iter().map(row).collect(),
-            samples([100.0; ROUNDS]),
-        ));
+        document.push(Comparison {
+            scenario: scenario.into(),
+            about: String::new(),
+            bytes: 8,
+            batch: 1,
+            capacity: CAPACITY,
+            messages: 1,
+            results: runs.iter().map(row).collect(),
+        });
         document
     }
 
+    /// Moves the cores apart in the second half of the rounds.
+    pub(crate) fn move_cores(document: &mut Document) {
+        for row in &mut document.trials[0].results {
+            let rounds = row.samples.lines_ns.len();
+            row.samples.lines_ns[rounds / 2..].fill([500.0; 2]);
+        }
+        document.derive();
+    }
+
     #[test]
-    fn a_win_needs_the_whole_middle_half_and_calm_runs() {
-        let sign = |peer| {
-            let runs = [(Mainspring, ALONE, [8.0; 3]), (Crossbeam, ALONE, peer)];
-            let trial = &document("one-to-one", &runs).trials[0];
-            (trial.pairings().next().unwrap().sign(), trial.doubts.len())
+    fn a_peer_has_a_ratio_for_each_placement() {
+        let peer = std::array::from_fn(|round| if round < 9 { 16.0 } else { 4.0 });
+        let runs = [(Mainspring, ALONE, [8.0; 18]), (Crossbeam, ALONE, peer)];
+        let mut document = document("one-to-one", &runs);
+        let signs = |document: &Document| -> Vec<_> {
+            document.trials[0]
+                .pairings()
+                .map(|it| (it.figure.placement.name(), it.figure.sign()))
+                .collect()
         };
-        let signs = [[9.0; 3], [7.0; 3], [7.0, 8.5, 9.0], [10.0, 20.0, 30.0]].map(sign);
-        assert_eq!(signs, [('▲', 0), ('▼', 0), ('=', 0), ('~', 1)]);
+        assert_eq!(signs(&document), [("", '~')]);
+        move_cores(&mut document);
+        assert_eq!(signs(&document), [("near", '▲'), ("far", '▼')]);
     }
 
     #[test]
     fn a_disturbed_rate_is_compared_with_the_rate_alone() {
         let runs = [(Mainspring, ALONE, [10.0, 12.0, 10.0]), (Mainspring, "churning", [20.0; 3])];
-        let rate = document("churn", &runs).trials[0].results[1].rate_to_alone.unwrap();
-        assert_eq!(rate.of_rounds, Quartiles { low: 0.5, median: 0.5, high: 0.55 });
+        let rate = document("churn", &runs).trials[0].results[1].rate_to_alone[0].ratio;
+        assert_eq!(rate, Some(Interval { low: 0.5, median: 0.5, high: 0.6 }));
     }
 
     #[test]

@@ -26,16 +26,13 @@ mod wakeups;
 
 use std::time::Duration;
 
-use mainspring::Idle;
-
 pub(crate) use self::table::ALL;
 pub(crate) use self::trips::warm_up;
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
+use crate::load::Load;
 use crate::message::Payload;
 
-/// Messages that a channel holds, unless `--capacity` says otherwise.
-pub(crate) const CAPACITY: usize = 1024;
 /// Messages sent at once in the batched form.
 pub(crate) const BATCH: usize = 32;
 /// Messages received at once in the batched form, at most.
@@ -87,45 +84,6 @@ impl Scenario {
         let run = run.ok_or_else(|| Failure::set_up("the contender does not support this"))?;
         let messages = if self.has_tasks { load.messages } else { id.shorten(load.messages) };
         run(&Load { messages, thread: id.thread(), spins: id.spins(), ..*load })
-    }
-}
-
-/// The number and the form of the messages of a run.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
-    /// Messages that each channel holds.
-    pub(crate) capacity: usize,
-    /// The messages of all senders together.
-    pub(crate) messages: u64,
-    /// Messages sent at once; 1 for single messages.
-    pub(crate) batch: usize,
-    /// The index of the scenario's setting.
-    pub(crate) setting: usize,
-    /// What mainspring's dispatcher thread does when idle. `None` for `Drive::Callers`, which has
-    /// no such thread. [`Scenario::run`] sets this for each contender.
-    pub(crate) thread: Option<Idle>,
-    /// Whether a channel's ends poll before they block. [`Scenario::run`] sets this, too.
-    pub(crate) spins: bool,
-    /// How long the threads spin before the start, so that the system spreads them over the cores.
-    pub(crate) spin_up: Duration,
-}
-
-impl Load {
-    /// One message over channels of this capacity, in the first setting.
-    pub(crate) fn of(capacity: usize) -> Self {
-        let spin_up = Duration::ZERO;
-        Self { capacity, messages: 1, batch: 1, setting: 0, thread: None, spins: false, spin_up }
-    }
-
-    /// The messages of each sender.
-    fn messages_each(&self, senders: usize) -> u64 {
-        (self.messages / senders as u64).max(1)
-    }
-
-    /// The time after which a run counts as hung. It allows 10 µs a message, a thousand times the
-    /// usual.
-    fn timeout(&self) -> Duration {
-        Duration::from_secs(30) + Duration::from_micros(10 * self.messages)
     }
 }
 

@@ -6,10 +6,10 @@
 use crate::contenders::ContenderId::{
     self, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire, Rtrb,
 };
+use crate::format;
+use crate::load::CAPACITY;
 use crate::message::Payload;
 use crate::results::{Document, Pairing};
-use crate::scenario::CAPACITY;
-use crate::tables;
 use crate::trial::{Case, Effort, Trial, case};
 
 /// Each case, with its peers and the wanted ratios.
@@ -44,9 +44,10 @@ pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
 pub(crate) const RIVALS: [&[ContenderId]; 2] = [&[Crossfire, CrossfireSpin], &[Rapidfire]];
 
 pub(crate) const LEGEND: &str = "\
-Wanted and measured: the peer's time divided by mainspring's, the median of the rounds. crossfire and
-rapidfire have a row where their median is the better one, or where they are the only peers. They are
-level if the middle half reaches 1. A verdict needs 9 rounds. That of a void comparison (~) has a question mark.";
+Wanted and measured: the peer's time divided by mainspring's, the median of the rounds in one placement of
+the cores. crossfire and rapidfire have a row where their median is the better one, or where they are the
+only peers. They are level if the interval reaches 1. A verdict needs 9 rounds. That of a void figure (~)
+has a question mark.";
 
 /// Whether the targets need this peer in this trial.
 pub(crate) fn need(trial: &Trial, id: ContenderId) -> bool {
@@ -76,7 +77,7 @@ pub(crate) fn table(document: &Document) -> Option<String> {
     let (mut rows, mut reached, mut unmeasured) = (Vec::new(), 0, 0);
     for &(case, peers) in ALL {
         let mut judge = |found: &Pairing<'_>, wanted, is_reached| {
-            let is_short = document.is_too_short(&found.peer.samples);
+            let is_short = document.is_too_short(&found.figure);
             let is_reached = is_reached && !is_short;
             reached += usize::from(is_reached);
             let verdict = match is_reached {
@@ -84,50 +85,56 @@ pub(crate) fn table(document: &Document) -> Option<String> {
                 false if is_short => "too short",
                 false => "missed",
             };
-            let doubt = if !is_short && found.sign() == '~' { "?" } else { "" };
-            let (peer, measured) = (found.peer.contender.clone(), tables::signed(found));
+            let doubt = if !is_short && found.figure.is_void() { "?" } else { "" };
+            let (peer, measured) = (found.peer.contender.clone(), format::signed(&found.figure));
             rows.push([
                 case.label(),
                 peer,
+                found.figure.placement.name().into(),
                 wanted,
                 measured,
-                tables::middle(found.ratio),
+                format::interval(&found.figure),
                 format!("{verdict}{doubt}"),
             ]);
         };
         for &(peer, wanted) in peers {
-            match fastest(document, case, &[peer]) {
-                Some(found) => judge(&found, format!("{wanted:.1}"), found.ratio.median >= wanted),
-                None => unmeasured += 1,
+            let placed = fastest(document, case, &[peer]);
+            unmeasured += usize::from(placed.is_empty());
+            for found in placed {
+                judge(&found, format!("{wanted:.1}"), found.ratio.median >= wanted);
             }
         }
-        let rivals = RIVALS.iter().filter_map(|forms| fastest(document, case, forms));
+        let rivals = RIVALS.iter().flat_map(|forms| fastest(document, case, forms));
         for found in rivals.filter(|found| found.ratio.median < 1.0 || peers.is_empty()) {
             judge(&found, "level".into(), found.ratio.high >= 1.0);
         }
     }
     let (header, measured) =
-        (["target", "peer", "wanted", "measured", "middle half", "verdict"], rows.len());
-    let table = tables::markdown(header, rows);
+        (["target", "peer", "cores", "wanted", "measured", "95 % interval", "verdict"], rows.len());
+    let table = gauge::markdown(header, rows);
     (measured > 0).then(|| {
         format!("{table}\n\nReached: {reached} of {measured}. Not measured: {unmeasured}.")
     })
 }
 
-/// Mainspring beside the fastest of these peers.
-fn fastest<'a>(document: &'a Document, case: Case, peers: &[ContenderId]) -> Option<Pairing<'a>> {
+/// Mainspring beside the fastest of these peers, for each placement.
+fn fastest<'a>(document: &'a Document, case: Case, peers: &[ContenderId]) -> Vec<Pairing<'a>> {
     let form = (case.scenario, Payload::Word.bytes(), case.batch);
     let trials = document.trials.iter().filter(|it| it.form() == form && it.capacity == CAPACITY);
-    trials
-        .flat_map(|trial| trial.pairings())
-        .filter(|it| peers.iter().any(|id| it.peer.is(id.name(), case.setting, case.per)))
-        .min_by(|a, b| a.ratio.median.total_cmp(&b.ratio.median))
+    let is_wanted =
+        |it: &Pairing<'_>| peers.iter().any(|id| it.peer.is(id.name(), case.setting, case.per));
+    let mut found: Vec<_> = trials.flat_map(|trial| trial.pairings()).filter(is_wanted).collect();
+    found.sort_by(|a, b| {
+        a.figure.placement.cmp(&b.figure.placement).then(a.ratio.median.total_cmp(&b.ratio.median))
+    });
+    found.dedup_by_key(|it| it.figure.placement);
+    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::tests::document;
+    use crate::results::tests::{document, move_cores};
     use crate::scenario::ALONE;
 
     /// The table of `keyed`, in which mainspring takes 10 ns.
@@ -141,6 +148,18 @@ mod tests {
     fn a_target_is_reached_at_its_limit_and_missed_below() {
         assert!(keyed(&[(Crossbeam, 9.0)]).contains("| reached"));
         assert!(keyed(&[(Crossbeam, 8.9)]).contains("| missed"));
+    }
+
+    #[test]
+    fn each_placement_has_a_verdict_of_its_own() {
+        let peer = std::array::from_fn(|round| if round < 9 { 20.0 } else { 5.0 });
+        let mut document =
+            document("keyed", &[(Mainspring, ALONE, [10.0; 18]), (Crossbeam, ALONE, peer)]);
+        move_cores(&mut document);
+        let table = table(&document).unwrap();
+        let has =
+            |cores, verdict| table.lines().any(|it| it.contains(cores) && it.contains(verdict));
+        assert!(has("| near", "| reached") && has("| far", "| missed"), "{table}");
     }
 
     #[test]

@@ -8,24 +8,26 @@
 //!
 //! Each contender runs once a round, and the order is reversed from round to round. So a
 //! disturbance or a drift of the machine affects all contenders alike. *Line* is the round trip of
-//! a cache line, which tells the distance of the cores. A scenario can have several settings. Each
-//! contender runs once a round in each of them.
+//! a cache line, by which the rounds are sorted into near and far. A scenario can have several
+//! settings. Each contender runs once a round in each of them.
 
 use std::fmt;
 use std::time::Duration;
 
+use gauge::Probe;
+
 use crate::contenders::ContenderId;
 use crate::failure::Result;
-use crate::machine;
+use crate::format;
+use crate::load::{CAPACITY, Load};
 use crate::message::Payload;
-use crate::results::{Comparison, Row, Samples};
-use crate::scenario::{ALONE, BATCH, CAPACITY, Load, MESSAGE, Scenario};
-use crate::tables;
+use crate::results::{Comparison, Row};
+use crate::scenario::{ALONE, BATCH, MESSAGE, Scenario};
 
 /// How long the measurements take.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Effort {
-    /// Rounds: how often each contender runs [default: 9, quick: 2].
+    /// Rounds: how often each contender runs [default: 21, quick: 2].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) runs: Option<u64>,
     /// Makes the runs very short: this shows that everything works, but the figures mean nothing.
@@ -53,7 +55,7 @@ impl Trial {
         batch: usize,
         effort: Effort,
     ) -> Self {
-        let (rounds, divisor, spin_up_ms) = if effort.quick { (2, 100, 0) } else { (9, 1, 20) };
+        let (rounds, divisor, spin_up_ms) = if effort.quick { (2, 100, 0) } else { (21, 1, 20) };
         let messages = (scenario.messages / divisor / payload.divisor()).max(1);
         let spin_up = Duration::from_millis(spin_up_ms);
         Self {
@@ -78,38 +80,60 @@ impl Trial {
         again: impl Fn(u64) -> bool,
         step: impl Fn() -> Result<()>,
     ) -> Result<Comparison> {
+        let mut rows = Vec::new();
+        let mut probe = Probe::default();
+        for round in (0..self.rounds).take_while(|round| again(*round)) {
+            self.round(round, &mut probe, &mut rows, &step)?;
+        }
+        Ok(Comparison {
+            scenario: self.scenario.name.into(),
+            about: self.scenario.about.into(),
+            bytes: self.payload.bytes(),
+            batch: self.load.batch,
+            capacity: self.load.capacity,
+            messages: self.load.messages,
+            results: rows,
+        })
+    }
+
+    /// Runs each contender once in each setting, and adds the results to the rows.
+    pub(crate) fn round(
+        &self,
+        round: u64,
+        probe: &mut Probe,
+        rows: &mut Vec<Row>,
+        step: impl Fn() -> Result<()>,
+    ) -> Result<()> {
         let in_settings = |&id| self.settings.iter().map(move |&setting| (id, setting));
         let mut order: Vec<_> = self.contenders.iter().flat_map(in_settings).collect();
-        let (mut rows, mut lines_ns) = (Vec::<Row>::new(), Samples::default());
-        for _ in (0..self.rounds).take_while(|round| again(*round)) {
-            for &(id, setting) in &order {
-                lines_ns.push(machine::line_round_trip_ns());
-                let figures = self.scenario.run(id, self.payload, &Load { setting, ..self.load });
-                let setting = self.scenario.settings[setting];
-                let place = format!("{} ({setting})", id.name());
-                for (per, ns) in figures.map_err(|failure| failure.of(place))? {
-                    let known = rows.iter().position(|row| row.is(id.name(), setting, per));
-                    let at = known.unwrap_or_else(|| {
-                        // The rows of one measure stay together.
-                        let last = rows.iter().rposition(|row| row.per == per);
-                        let at = last.map_or(rows.len(), |last| last + 1);
-                        rows.insert(at, Row::new(id, setting, per));
-                        at
-                    });
-                    rows[at].samples.push(ns);
-                }
-                step()?;
-            }
+        if round % 2 == 1 {
             order.reverse();
         }
-        lines_ns.push(machine::line_round_trip_ns());
-        Ok(Comparison::new(self, rows, lines_ns))
+        for (id, setting) in order {
+            let load = Load { setting, ..self.load };
+            let (figures, line_ns) = probe.around(|| self.scenario.run(id, self.payload, &load));
+            let setting = self.scenario.settings[setting];
+            let place = format!("{} ({setting})", id.name());
+            for (per, ns) in figures.map_err(|failure| failure.of(place))? {
+                let known = rows.iter().position(|row| row.is(id.name(), setting, per));
+                let at = known.unwrap_or_else(|| {
+                    // The rows of one measure stay together.
+                    let last = rows.iter().rposition(|row| row.per == per);
+                    let at = last.map_or(rows.len(), |last| last + 1);
+                    rows.insert(at, Row::new(id, setting, per));
+                    at
+                });
+                rows[at].samples.push(ns, line_ns);
+            }
+            step()?;
+        }
+        Ok(())
     }
 }
 
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (bytes, sent) = (self.payload.bytes(), tables::sent(self.load.batch));
+        let (bytes, sent) = (self.payload.bytes(), format::sent(self.load.batch));
         write!(f, "{}, {bytes} bytes, {sent}", self.scenario.name)
     }
 }
@@ -150,6 +174,6 @@ impl Case {
     }
 
     pub(crate) fn label(self) -> String {
-        tables::label(self.scenario, self.batch, self.setting, self.per)
+        format::label(self.scenario, self.batch, self.setting, self.per)
     }
 }

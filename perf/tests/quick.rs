@@ -112,9 +112,10 @@ fn the_json_has_each_trial_and_each_run() {
     assert_eq!(scenarios, expected.into_iter().map(Some).collect::<Vec<_>>());
     for result in trials.iter().flat_map(|trial| trial["results"].as_array().expect("results")) {
         assert_eq!(result["runs_ns"].as_array().map(Vec::len), Some(3), "{result}");
+        assert_eq!(result["lines_ns"].as_array().map(Vec::len), Some(3), "{result}");
         let is_ours = result["contender"] == "mainspring";
-        assert_eq!(result["peer_over_ours"].is_null(), is_ours, "{result}");
-        assert_eq!(result["rate_to_alone"].is_null(), result["setting"] == "alone", "{result}");
+        assert_eq!(result["peer_over_ours"][0].is_null(), is_ours, "{result}");
+        assert_eq!(result["rate_to_alone"][0].is_null(), result["setting"] == "alone", "{result}");
     }
 }
 
@@ -147,12 +148,45 @@ fn an_empty_selection_names_the_option_that_caused_it() {
     }
 }
 
+/// The head and the comparisons that a part stores.
+fn stored(args: &[&str]) -> Vec<serde_json::Value> {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_perf"));
+    command.args(args).env("PERF_STORE", folder.path()).env("PERF_SECONDS", "0");
+    let output = command.output().expect("perf runs");
+    assert!(output.status.success(), "{output:?}");
+    let text = std::fs::read_to_string(folder.path().join(format!("{}.jsonl", args[0])));
+    let lines = text.expect("a record");
+    let lines: Vec<serde_json::Value> = lines.lines().map(|it| it.parse().expect("JSON")).collect();
+    assert_eq!(lines[0]["rounds"], 1, "the time is over after the first round");
+    assert!(
+        lines[1..].iter().all(|it| it["figures"][0]["ratio"][1].as_f64() > Some(0.0)),
+        "{lines:?}"
+    );
+    lines
+}
+
 #[test]
-fn nodes_are_compared_with_plain_connections() {
-    let table = stdout(&perf(&["node", "--rounds", "1", "--millis", "20"]));
-    for name in ["mainspring", "quinn, a stream", "TCP with rustls"] {
-        let row = table.lines().find(|line| line.starts_with(&format!("| {name} ")));
-        assert!(row.is_some_and(|row| row.matches(" × ").count() == 2), "{table}");
+fn each_type_of_message_is_compared_with_both_plain_connections() {
+    let record = stored(&["node", "--millis", "20"]);
+    for message in ["a block", "`Bytes`", "a struct"] {
+        for what in [format!("{message}, million/s"), format!("{message}, round trip, µs")] {
+            let peers = record.iter().filter(|it| it["what"] == *what).map(|it| &it["peer"]);
+            assert!(peers.eq(["quinn", "rustls"].iter()), "{what} in {record:?}");
+        }
+    }
+}
+
+#[test]
+fn the_record_of_the_engine_has_every_highlight_and_says_that_it_is_quick() {
+    let record = stored(&["engine", "--quick"]);
+    assert_eq!(record[0]["is_quick"], true);
+    for highlight in gauge::HIGHLIGHTS {
+        let is_it = |it: &&serde_json::Value| {
+            let name = it["what"].as_str().and_then(|what| what.split(':').next());
+            name == Some(highlight.name) && it["peer"] == highlight.peer
+        };
+        assert_eq!(record.iter().filter(is_it).count(), 1, "{highlight:?}");
     }
 }
 

@@ -64,11 +64,9 @@ fn each_row_is_in_the_data_and_in_a_picture() {
     let out = report(&results, &dir);
     let rows: usize = all(&results, "trials").iter().map(|trial| all(trial, "results").len()).sum();
     assert_eq!(read(out.join("results.csv")).lines().count(), 1 + rows);
-    if Command::new("python3").arg("--version").output().is_ok() {
-        let pictures = fs::read_dir(out.join("pictures")).expect("pictures");
-        let drawn: String = pictures.map(|file| read(file.expect("a picture").path())).collect();
-        assert_eq!(drawn.matches("<path ").count(), rows);
-    }
+    let pictures = fs::read_dir(out.join("pictures")).expect("pictures");
+    let drawn: String = pictures.map(|file| read(file.expect("a picture").path())).collect();
+    assert_eq!(drawn.matches("<path ").count(), rows);
 }
 
 #[test]
@@ -94,7 +92,7 @@ fn the_ratios_in_the_markdown_are_those_of_the_results() {
     for trial in all(&results, "trials") {
         let sent = if trial["batch"] == 1 { "single" } else { "in 32s" };
         for row in all(trial, "results") {
-            let Some(ratio) = row["peer_over_ours"]["of_rounds"]["median"].as_f64() else {
+            let Some(ratio) = row["peer_over_ours"][0]["ratio"][1].as_f64() else {
                 continue;
             };
             let mut label = format!("| {}, {sent}", word(trial, "scenario"));

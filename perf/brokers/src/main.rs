@@ -1,5 +1,5 @@
-//! `cargo perf-brokers`: mainspring's nodes beside plain connections, NATS and zenoh, on the
-//! loopback interface. The first argument is how many rounds, 15 by default.
+//! `cargo perf-brokers`: mainspring's nodes beside NATS and zenoh, on the loopback interface. The
+//! first argument is how many rounds, 31 by default.
 
 #[cfg(feature = "nats")]
 mod nats;
@@ -13,13 +13,21 @@ use std::time::Duration;
 use node::Contender;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let rounds = std::env::args().nth(1).map_or(Ok(15), |rounds| rounds.parse())?;
-    let others = [
+    let rounds = std::env::args().nth(1).map_or(Ok(31), |rounds| rounds.parse())?;
+    let brokers = [
         #[cfg(feature = "nats")]
         Contender { name: "NATS", measure: nats::measure },
         #[cfg(feature = "zenoh")]
         Contender { name: "zenoh", measure: zenoh::measure },
     ];
-    node::run(rounds, Duration::from_millis(500), &others, &mut std::io::stdout())?;
+    node::run(rounds, Duration::from_millis(150), &brokers, version, &mut std::io::stdout())?;
     Ok(())
+}
+
+fn version(peer: &str) -> Option<String> {
+    if peer != "NATS" {
+        return gauge::locked_version(include_str!("../Cargo.lock"), peer).map(Into::into);
+    }
+    let output = std::process::Command::new("nats-server").arg("--version").output().ok()?;
+    Some(String::from_utf8(output.stdout).ok()?.rsplit_once('v')?.1.trim().into())
 }

@@ -1,7 +1,7 @@
-//! `cargo perf objects`: shared objects beside hakuban's. The argument is how many rounds, 5 by default.
+//! `cargo perf objects`: shared objects beside hakuban's. The argument is how many rounds, 15 by default.
 //!
 //! `both/trials.rs` is compiled once for each library. Each trial runs in a process of its own, so that its memory is
-//! its own. The libraries take turns; the table has the medians, and the median of the ratios of a round.
+//! its own. The libraries take turns, and each round passes over all trials.
 
 mod ours;
 #[cfg(feature = "hakuban")]
@@ -10,54 +10,67 @@ mod theirs;
 use std::error::Error;
 use std::process::{Command, Stdio};
 
-use comfy_table::{CellAlignment, Table, presets::ASCII_MARKDOWN};
+use gauge::{Better, Measure, Probe, ROUNDS_MIN, Sample, Tally};
 
-type Trial = (&'static str, fn() -> f64);
+const METHOD: &str = "One program runs with both libraries, each trial in a fresh process. A state has 100 bytes. A \
+    remote state passes a third node on the loopback interface; hakuban's connections have no TLS.";
 
-const LIBRARIES: &[&[Trial]] = &[
-    ours::trials::ALL,
+struct Trial {
+    measure: Measure<'static>,
+    /// A size depends on neither the placement of the cores nor the round.
+    is_timed: bool,
+    run: fn() -> f64,
+}
+
+impl Trial {
+    const fn timed(what: &'static str, better: Better, run: fn() -> f64) -> Self {
+        Self { measure: Measure { what, better }, is_timed: true, run }
+    }
+
+    const fn memory(what: &'static str, run: fn() -> f64) -> Self {
+        Self { is_timed: false, ..Self::timed(what, Better::Less, run) }
+    }
+}
+
+const LIBRARIES: &[(&str, &[Trial])] = &[
+    ("mainspring", ours::trials::ALL),
     #[cfg(feature = "hakuban")]
-    theirs::trials::ALL,
+    ("hakuban", theirs::trials::ALL),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Result<Vec<usize>, _> = std::env::args().skip(1).map(|it| it.parse()).collect();
     let rounds = match args.as_deref() {
-        Ok([]) => 5,
+        Ok([]) => 15,
         Ok(&[rounds @ 1..=1000]) => rounds,
         Ok(&[library, trial]) => {
             let trial =
-                LIBRARIES.get(library).and_then(|it| it.get(trial)).ok_or("no such trial")?;
-            println!("{}", trial.1());
+                LIBRARIES.get(library).and_then(|it| it.1.get(trial)).ok_or("no such trial")?;
+            println!("{}", (trial.run)());
             return Ok(());
         }
         _ => return Err("usage: cargo perf objects [ROUNDS]".into()),
     };
-    let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN).set_header(["", "mainspring", "hakuban", "ratio"]);
-    table.column_iter_mut().skip(1).for_each(|it| it.set_cell_alignment(CellAlignment::Right));
-    for (trial, (name, _)) in LIBRARIES[0].iter().enumerate() {
-        eprintln!("{} of {}: {name}", trial + 1, LIBRARIES[0].len());
-        let mut found = [Vec::new(), Vec::new()];
-        for library in (0..LIBRARIES.len()).cycle().take(rounds * LIBRARIES.len()) {
-            let mut command = Command::new(std::env::current_exe()?);
-            command.args([library, trial].map(|it| it.to_string())).stderr(Stdio::inherit());
-            found[library].push(str::from_utf8(&command.output()?.stdout)?.trim().parse::<f64>()?);
-        }
-        let [ours, theirs] = found;
-        let ratios = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
-        let cells = [ours, theirs, ratios].map(|values| match median(values) {
-            value if !value.is_finite() => "-".to_owned(),
-            value @ ..20.0 => format!("{value:.2}"),
-            value => format!("{value:.0}"),
-        });
-        table.add_row([name.to_string()].into_iter().chain(cells));
+    let mut tally = Tally::new("objects", METHOD.into())?;
+    for (peer, _) in &LIBRARIES[1..] {
+        tally.version(peer, gauge::locked_version(include_str!("../Cargo.lock"), peer));
     }
-    println!("{table}\n\nMedians of {rounds} rounds. A state has 100 bytes.");
-    Ok(())
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(rounds) {
+        let trials = ours::trials::ALL.iter().enumerate();
+        for (index, trial) in trials.filter(|(_, trial)| trial.is_timed || round < ROUNDS_MIN) {
+            for library in gauge::in_turn(round, LIBRARIES.len()) {
+                let (value, line_ns) = probe.around(|| run_apart(library, index));
+                let sample = Sample { value: value?, line_ns: trial.is_timed.then_some(line_ns) };
+                tally.add(trial.measure, LIBRARIES[library].0, sample);
+            }
+        }
+    }
+    Ok(tally.finish(&mut std::io::stdout())?)
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+fn run_apart(library: usize, trial: usize) -> Result<f64, Box<dyn Error>> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args([library, trial].map(|it| it.to_string())).stderr(Stdio::inherit());
+    Ok(str::from_utf8(&command.output()?.stdout)?.trim().parse()?)
 }

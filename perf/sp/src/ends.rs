@@ -52,10 +52,5 @@ fn round_trip(end: &mut dyn End, body: &[u8], time: Duration) -> Result<f64> {
         assert_eq!(end.recv()?, body.len());
         trips.push(sent.elapsed().as_secs_f64() * 1e6);
     }
-    Ok(median(trips))
-}
-
-pub(crate) fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    figures[figures.len() / 2]
+    Ok(gauge::median(trips))
 }

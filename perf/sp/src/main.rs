@@ -1,7 +1,7 @@
 //! `cargo perf sp`: mainspring's sockets beside libzmq, nng, nanomsg and scaproust, over TCP on the loopback interface.
 //!
 //! Each measurement has two fresh processes of this program: a server that binds, and a client that connects. The
-//! libraries take turns, round by round. A table has the medians, and the median of the ratios of a round.
+//! libraries take turns, and each round passes over all cases.
 //!
 //! `libraries` opens the sockets, and `ends` has what the two processes do.
 
@@ -14,19 +14,32 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 use std::{env, io};
 
+use gauge::{Better, Measure, Probe, Sample, Tally};
 use libraries::{LIBRARIES, Result, Role};
 
 struct Case {
-    title: &'static str,
+    measure: Measure<'static>,
     /// The end that binds and measures, and the end that connects.
     roles: [Role; 2],
     size: usize,
 }
 
 const CASES: [Case; 3] = [
-    Case { title: "PUSH/PULL 64 B, 1,000/s", roles: [Role::Pull, Role::Push], size: 64 },
-    Case { title: "PUSH/PULL 64 KiB, 1,000/s", roles: [Role::Pull, Role::Push], size: 64 << 10 },
-    Case { title: "REQ/REP 64 B, µs", roles: [Role::Req, Role::Rep], size: 64 },
+    Case {
+        measure: Measure { what: "PUSH/PULL, 64 bytes, thousand/s", better: Better::More },
+        roles: [Role::Pull, Role::Push],
+        size: 64,
+    },
+    Case {
+        measure: Measure { what: "PUSH/PULL, 64 KiB, thousand/s", better: Better::More },
+        roles: [Role::Pull, Role::Push],
+        size: 64 << 10,
+    },
+    Case {
+        measure: Measure { what: "REQ/REP, 64 bytes, round trip, µs", better: Better::Less },
+        roles: [Role::Req, Role::Rep],
+        size: 64,
+    },
 ];
 
 fn main() -> ExitCode {
@@ -54,26 +67,24 @@ fn run(words: &[String]) -> Result<()> {
 }
 
 fn compare(rounds: usize, millis: &str) -> Result<()> {
-    for (case, Case { title, .. }) in CASES.iter().enumerate() {
-        let mut figures = LIBRARIES.map(|_| Vec::new());
-        for round in 0..rounds {
-            for library in (0..LIBRARIES.len()).map(|turn| (round + turn) % LIBRARIES.len()) {
-                figures[library].push(measure(library, case, millis)?);
+    let method = format!("Two fresh processes send over TCP on the loopback interface for {millis} ms.");
+    let mut tally = Tally::new("sp", method)?;
+    for (peer, package) in [("libzmq", "libzmq3-dev"), ("nng", "libnng-dev"), ("nanomsg", "libnanomsg-dev")] {
+        tally.version(peer, gauge::package_version(package));
+    }
+    tally.version("scaproust", gauge::locked_version(include_str!("../Cargo.lock"), "scaproust"));
+
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(rounds) {
+        for (index, case) in CASES.iter().enumerate() {
+            for library in gauge::in_turn(round, LIBRARIES.len()) {
+                let (value, line_ns) = probe.around(|| measure(library, index, millis));
+                let sample = Sample { value: value?, line_ns: Some(line_ns) };
+                tally.add(case.measure, LIBRARIES[library].0, sample);
             }
         }
-        println!(
-            "| {title:25} |   median | mainspring / it |\n|{:-<27}|---------:|{:->17}|",
-            "", ":"
-        );
-        for ((name, _), theirs) in LIBRARIES.iter().zip(&figures) {
-            let ratios = figures[0].iter().zip(theirs).map(|(ours, theirs)| ours / theirs);
-            let (figure, ratio) = (ends::median(theirs.clone()), ends::median(ratios.collect()));
-            println!("| {name:25} | {figure:8.1} | {ratio:15.2} |");
-        }
-        println!();
     }
-    println!("{rounds} rounds of {millis} ms, two processes, TCP on the loopback interface.");
-    Ok(())
+    Ok(tally.finish(&mut io::stdout())?)
 }
 
 fn measure(library: usize, case: usize, millis: &str) -> Result<f64> {

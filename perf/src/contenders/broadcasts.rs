@@ -5,8 +5,8 @@ use tokio::sync::broadcast;
 use super::channels::{Bounded, Crossbeam, receiver};
 use super::waiting::{self, Polling};
 use super::{Broadcast, Closed, GROUP_SIZE, Group, Receiver, Sender};
+use crate::load::Load;
 use crate::message::Message;
-use crate::scenario::Load;
 
 impl Broadcast for Crossbeam {
     fn broadcast<T: Message>(&self, load: &Load) -> Group<impl Sender<T>, impl Receiver<T>> {

@@ -17,8 +17,8 @@ use super::{
     Addressed, Choice, Choose, Closed, Contender, FanIn, GROUP_SIZE, Group, Pair, Receiver, Sender,
 };
 use crate::failure::Result;
+use crate::load::Load;
 use crate::message::Message;
-use crate::scenario::Load;
 
 /// The channels of one crate.
 pub(crate) trait Bounded: Contender {

@@ -16,8 +16,8 @@ use super::{
     Receiver, SENDERS, Sender,
 };
 use crate::failure::{Failure, Result};
+use crate::load::Load;
 use crate::message::Message;
-use crate::scenario::Load;
 
 #[derive(Default)]
 pub(crate) struct ClockedDispatch {

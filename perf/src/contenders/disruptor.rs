@@ -23,8 +23,8 @@ use super::{
     Receiver, SENDERS, Sender, Shape, Stages, waiting,
 };
 use crate::failure::Result;
+use crate::load::Load;
 use crate::message::{Message, sender_of};
-use crate::scenario::Load;
 
 /// Messages copied out of one poll for single receives, at most.
 const POLLED: u64 = 64;

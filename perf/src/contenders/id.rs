@@ -2,6 +2,8 @@
 
 use mainspring::Idle;
 
+use crate::versions;
+
 macro_rules! contenders {
     ($($id:ident: $adapter:ty = $name:literal in $package:literal, $about:literal;)*) => {
         /// A contender, by name.
@@ -95,6 +97,11 @@ impl ContenderId {
     pub(crate) fn named(name: &str) -> Option<Self> {
         let name = if name == "crossbeam" { Self::Crossbeam.name() } else { name };
         Self::ALL.iter().copied().find(|id| id.name() == name)
+    }
+
+    /// The version with which this program was built.
+    pub(crate) fn version(self) -> &'static str {
+        versions::of(self.package()).unwrap_or("of the toolchain")
     }
 
     /// Whether this is mainspring, in any drive.

@@ -13,8 +13,8 @@ use super::{
     SENDERS, Sender, Shape, Stages, WORKERS, sequencers,
 };
 use crate::failure::{Failure, Result};
+use crate::load::Load;
 use crate::message::{Message, Other};
-use crate::scenario::Load;
 
 pub(crate) struct Mainspring(pub(super) Engine);
 

@@ -8,8 +8,8 @@ use rtrb::{Consumer, Producer, RingBuffer};
 
 use super::{Closed, Pair, Receiver, Sender, waiting};
 use crate::failure::Result;
+use crate::load::Load;
 use crate::message::Message;
-use crate::scenario::Load;
 
 #[derive(Default)]
 pub(crate) struct Rtrb;

@@ -5,8 +5,8 @@ use crossbeam_channel::{Receiver as Channel, bounded, never, select};
 use super::channels::Crossbeam;
 use super::ends::OtherSender;
 use super::{Closed, Merge, Merged, Receiver, Sender};
+use crate::load::Load;
 use crate::message::{Message, Other};
-use crate::scenario::Load;
 
 impl Merge for Crossbeam {
     fn merge<T: Message>(

@@ -23,8 +23,8 @@ use super::{
     WORKERS, waiting,
 };
 use crate::failure::{Failure, Result};
+use crate::load::Load;
 use crate::message::{Message, Sequenced, sender_of};
-use crate::scenario::Load;
 
 /// Messages that a sequencer reads from one channel at once, at most.
 const BATCH_MAX: usize = 64;

@@ -2,7 +2,7 @@
 //!
 //! Each contender connects two ends, and each end has a thread with a runtime. It sends messages of
 //! 64 bytes one way for a while, and then one message there and back, many times. The contenders
-//! take turns, round by round; the table has the medians, and the median of the ratios of a round.
+//! take turns, round by round.
 
 mod connection;
 mod mainspring;
@@ -12,7 +12,7 @@ mod tcp;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use comfy_table::{CellAlignment, Table, presets::ASCII_MARKDOWN};
+use gauge::{Better, Measure, Probe, Sample, Tally};
 use tokio::runtime::{Builder, Handle};
 
 /// The size of a message.
@@ -42,73 +42,71 @@ pub(crate) struct Figures {
 /// A way to send messages from one end to the other.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contender {
+    /// A peer's package, or the type of mainspring's messages.
     pub(crate) name: &'static str,
     /// Sends for this time.
     pub(crate) measure: fn(&Ends, Duration) -> Figures,
 }
 
-const CONTENDERS: [Contender; 5] = [
-    Contender { name: "mainspring", measure: mainspring::measure::<mainspring::Block> },
-    Contender { name: "mainspring, Bytes", measure: mainspring::measure::<bytes::Bytes> },
-    Contender { name: "mainspring, a struct", measure: mainspring::measure::<mainspring::Order> },
-    Contender { name: "quinn, a stream", measure: quinn::measure },
-    Contender { name: "TCP with rustls", measure: tcp::measure },
+const OURS: [Contender; 3] = [
+    Contender { name: "a block", measure: mainspring::measure::<mainspring::Block> },
+    Contender { name: "`Bytes`", measure: mainspring::measure::<bytes::Bytes> },
+    Contender { name: "a struct", measure: mainspring::measure::<mainspring::Order> },
 ];
 
-/// The index of the bare stream in [`CONTENDERS`].
-const QUINN: usize = 3;
+const PLAIN: [Contender; 2] = [
+    Contender { name: "quinn", measure: quinn::measure },
+    Contender { name: "rustls", measure: tcp::measure },
+];
 
-/// Runs so many rounds, and prints a table. `others` take part, too.
+/// Runs so many rounds, and prints a table. The peers are the `brokers`, or else plain connections.
 pub(crate) fn run(
     rounds: usize,
     time: Duration,
-    others: &[Contender],
+    brokers: &[Contender],
+    version: impl Fn(&str) -> Option<String>,
     out: &mut impl Write,
 ) -> io::Result<()> {
+    let (part, ours, peers, method) = if brokers.is_empty() {
+        let method = format!(
+            "Two ends, each with one thread, send messages of {SIZE} bytes over the loopback interface for {time:?}, \
+             and then {ROUND_TRIPS} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
+             write batches of the same size."
+        );
+        ("node", &OURS[..], &PLAIN[..], method)
+    } else {
+        let method = format!("The same blocks are sent for {time:?} through peers without TLS.");
+        ("brokers", &OURS[..1], brokers, method)
+    };
+    let mut tally = Tally::new(part, method)?;
+    peers.iter().for_each(|peer| tally.version(peer.name, version(peer.name)));
+
     let ends = Ends { near: start_runtime()?, far: start_runtime()? };
-    let contenders: Vec<_> = CONTENDERS.iter().chain(others).collect();
-    let mut found: Vec<Vec<Figures>> = vec![Vec::new(); contenders.len()];
-    for round in 0..rounds {
-        for turn in 0..contenders.len() {
-            // The next round begins with another one.
-            let index = (round + turn) % contenders.len();
-            found[index].push((contenders[index].measure)(&ends, time));
+    let contenders = [ours, peers].concat();
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(rounds) {
+        for index in gauge::in_turn(round, contenders.len()) {
+            let (figures, line_ns) = probe.around(|| (contenders[index].measure)(&ends, time));
+            // A peer's run is compared with each type of message.
+            let (name, messages) = match ours.get(index..=index) {
+                Some(own) => ("mainspring", own),
+                None => (contenders[index].name, ours),
+            };
+            for message in messages {
+                let mut add = |unit, better, value| {
+                    let what = &format!("{}, {unit}", message.name);
+                    tally.add(
+                        Measure { what, better },
+                        name,
+                        Sample { value, line_ns: Some(line_ns) },
+                    );
+                };
+                add("million/s", Better::More, figures.rate / 1e6);
+                add("round trip, µs", Better::Less, figures.round_trip.as_secs_f64() * 1e6);
+            }
         }
     }
-    let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN);
-    table.set_header([
-        "",
-        "million messages/s",
-        "beside quinn",
-        "mainspring has",
-        "round trip",
-        "mainspring takes",
-    ]);
-    for column in table.column_iter_mut().skip(1) {
-        column.set_cell_alignment(CellAlignment::Right);
-    }
-    for (contender, figures) in contenders.iter().zip(&found) {
-        let rate = median(figures.iter().map(|it| it.rate));
-        let round_trip = median(figures.iter().map(|it| it.round_trip.as_secs_f64()));
-        let shares = figures.iter().zip(&found[QUINN]).map(|(it, quinn)| it.rate / quinn.rate);
-        let pairs = || found[0].iter().zip(figures);
-        let rates = median(pairs().map(|(ours, theirs)| ours.rate / theirs.rate));
-        let times =
-            median(pairs().map(|(ours, theirs)| {
-                ours.round_trip.as_secs_f64() / theirs.round_trip.as_secs_f64()
-            }));
-        table.add_row([
-            contender.name.to_owned(),
-            format!("{:.2}", rate / 1e6),
-            format!("{:.3} ×", median(shares)),
-            format!("{rates:.2} ×"),
-            format!("{:.0} µs", round_trip * 1e6),
-            format!("{times:.2} ×"),
-        ]);
-    }
-    writeln!(out, "{table}")?;
-    writeln!(out, "\nMedians of {rounds} rounds, 64 bytes a message, on the loopback interface.")
+    tally.finish(out)
 }
 
 fn start_runtime() -> io::Result<Handle> {
@@ -119,14 +117,7 @@ fn start_runtime() -> io::Result<Handle> {
         .map(|_| handle)
 }
 
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<_> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
-}
-
 /// The median of the round trips of a round.
-pub(crate) fn median_time(mut times: Vec<Duration>) -> Duration {
-    times.sort();
-    times.get(times.len() / 2).copied().unwrap_or_default()
+pub(crate) fn median_time(times: Vec<Duration>) -> Duration {
+    Duration::from_secs_f64(gauge::median(times.iter().map(Duration::as_secs_f64)))
 }

@@ -10,10 +10,9 @@ mod peers;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use comfy_table::Table;
-use comfy_table::presets::ASCII_MARKDOWN;
+use gauge::{Better, Measure, Sample, Tally};
 
-use crate::stats::Quartiles;
+use crate::versions;
 
 /// Arguments of `cargo perf supervise`.
 #[derive(Debug, clap::Args)]
@@ -26,13 +25,13 @@ pub(crate) struct Args {
 /// How many devices, watchers or restarts one measurement has.
 const COUNT: u32 = 10_000;
 
-/// Each scenario, its peer, and the share of the peer's time that mainspring may take.
-const SCENARIOS: [(&str, &str, f64); 5] = [
-    ("create, drop", "async-backplane", 0.5),
-    ("create, monitor, end, receive", "async-backplane", 0.5),
-    ("end with 10,000 watchers, per watcher", "async-backplane", 0.02),
-    ("restart after a panic", "kameo", 0.5),
-    ("restart after an error", "kameo", 0.5),
+/// Each scenario, and its peer.
+const SCENARIOS: [(&str, &str); 5] = [
+    ("create and drop a device", "async-backplane"),
+    ("create two, monitor, end, receive", "async-backplane"),
+    ("an end with 10,000 watchers that linked by line, per watcher", "async-backplane"),
+    ("restart a task after a panic", "kameo"),
+    ("restart a task after an error", "kameo"),
 ];
 
 /// One function for each scenario.
@@ -44,24 +43,27 @@ const PEERS: Option<Measures> = Some(peers::MEASURES);
 const PEERS: Option<Measures> = None;
 
 pub(crate) fn run(args: &Args, out: &mut impl Write) -> io::Result<()> {
-    let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN);
-    table.set_header(["", "mainspring", "peer", "mainspring takes", "goal"]);
-    for (index, (scenario, peer, goal)) in SCENARIOS.into_iter().enumerate() {
-        let ns = |measures: Measures| measures[index]().as_secs_f64() * 1e9 / f64::from(COUNT);
-        let round = |_| (ns(mainspring::MEASURES), PEERS.map_or(f64::NAN, ns));
-        let rounds: Vec<_> = (0..args.rounds).map(round).collect();
-        let median = |of: fn(&(f64, f64)) -> f64| Quartiles::of(rounds.iter().map(of)).median;
-        let mut row = vec![scenario.to_owned(), format!("{:.0} ns", median(|it| it.0))];
-        if PEERS.is_some() {
-            let ratio = median(|(ours, theirs)| ours / theirs);
-            row.push(format!("{peer}: {:.0} ns", median(|it| it.1)));
-            row.push(format!("{ratio:.3} ×"));
-            row.push(format!("{goal} ×, {}", if ratio <= goal { "met" } else { "missed" }));
+    let method =
+        format!("Nanoseconds for one of {COUNT} operations on one thread; tasks run on tokio.");
+    let mut tally = Tally::new("supervise", method)?;
+    while let Some(round) = tally.next_round(args.rounds as usize) {
+        for (index, (what, peer)) in SCENARIOS.into_iter().enumerate() {
+            let mut sides = vec![("mainspring", mainspring::MEASURES)];
+            if let Some(measures) = PEERS {
+                tally.version(peer, versions::of(peer));
+                sides.push((peer, measures));
+            }
+            for (name, measures) in gauge::in_turn(round, sides.len()).map(|side| sides[side]) {
+                let value = measures[index]().as_secs_f64() * 1e9 / f64::from(COUNT);
+                tally.add(
+                    Measure { what, better: Better::Less },
+                    name,
+                    Sample { value, line_ns: None },
+                );
+            }
         }
-        table.add_row(row);
     }
-    writeln!(out, "{table}\n\nMedians of {} rounds, on one thread.", args.rounds)?;
+    tally.finish(out)?;
     if PEERS.is_none() {
         let command = "cargo run --release -p perf --features supervise-peers -- supervise";
         writeln!(out, "With the peers: {command}")?;

@@ -7,24 +7,25 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt, Sink, SinkExt, Stream, StreamExt};
+use gauge::Better::{Less, More};
 use pollster::block_on;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Handle};
 
 use super::{Exchange, ObjectState, connect};
-use crate::{Trial, median};
+use crate::Trial;
 
 pub(crate) const ALL: &[Trial] = &[
-    ("million states/s, no reader polls", || publish(0)),
-    ("million states/s, four reading threads", || publish(4)),
-    ("bytes of an observed object, named `{\"id\":7}`", || memory(|id| json!({"id": id}), false)),
-    ("the same, with its exposer and a state", || memory(|id| json!({"id": id}), true)),
-    ("bytes of an observed object, named `7`", || memory(Value::from, false)),
-    ("bytes lost by each of a million objects", leak),
-    ("ns to create and drop one, among 10", || churn(10)),
-    ("ns to create and drop one, among 100,000", || churn(100_000)),
-    ("remote: states/s of the slowest of 1,000 objects", flood),
-    ("remote: µs from exposer to reader", latency),
+    Trial::timed("million states/s, no reader polls", More, || publish(0)),
+    Trial::timed("million states/s, four reading threads", More, || publish(4)),
+    Trial::timed("ns to create and drop an object, among 10", Less, || churn(10)),
+    Trial::timed("the same, among 100,000", Less, || churn(100_000)),
+    Trial::timed("remote: states/s of the slowest of 1,000 busy objects", More, flood),
+    Trial::timed("remote: µs from exposer to reader", Less, latency),
+    Trial::memory("bytes of an observed object, named `{\"id\":7}`", || memory(|id| json!({"id": id}), false)),
+    Trial::memory("the same, with its exposer and a state", || memory(|id| json!({"id": id}), true)),
+    Trial::memory("bytes of an observed object, named `7`", || memory(Value::from, false)),
+    Trial::memory("bytes lost by each of a million objects", leak),
 ];
 
 type State = ObjectState<Arc<Vec<u8>>>;
@@ -71,7 +72,7 @@ fn publish(readers: usize) -> f64 {
     rate(300, |_| send(&mut sink, data.clone())) / 1e6
 }
 
-/// By how many bytes each call lets the process grow.
+/// By how many whole bytes each call lets the process grow.
 fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
     let resident = || {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -81,7 +82,7 @@ fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
     (0..calls).for_each(work);
     before
         .zip(resident())
-        .map_or(f64::NAN, |(before, after)| (after - before) * 1024.0 / f64::from(calls))
+        .map_or(f64::NAN, |(before, after)| ((after - before) * 1024.0 / f64::from(calls)).round().max(0.0))
 }
 
 fn memory(name: fn(u32) -> Value, is_exposed: bool) -> f64 {
@@ -153,7 +154,7 @@ fn latency() -> f64 {
             while answers.next().await.is_some_and(|state| state.data != data) {}
             times.push(began.elapsed().as_secs_f64() * 1e6 / 2.0);
         }
-        median(times)
+        gauge::median(times)
     });
     block_on(asking).expect("the task has not failed")
 }

@@ -1,25 +1,22 @@
 //! The machine, and the current distance between its cores.
 //!
 //! On a virtual machine, two cores can share a cache or belong to different sockets, and this
-//! changes without notice. To measure the distance, two threads write one padded word in turn. A
-//! round trip takes about 60 to 140 ns if the cores are *near*, and about 300 to 550 ns if they are
-//! *far*.
+//! changes without notice. To measure the distance, two threads write one padded word in turn.
 
 use std::fmt;
 use std::fs;
 use std::hint::spin_loop;
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use crate::stats::Quartiles;
+use crate::stats::median;
 
-/// From this round trip on, two cores count as far from each other.
-const FAR_NS: f64 = 250.0;
 /// No round trip between two cores takes this long. If one does, both threads share a core.
-const ONE_CORE_NS: f64 = 2_000.0;
+pub(crate) const ONE_CORE_NS: f64 = 2_000.0;
 
 const SAMPLES: usize = 16;
 const TRIPS_PER_SAMPLE: u64 = 32;
@@ -31,23 +28,20 @@ const PATIENCE: Duration = Duration::from_millis(60);
 /// Tells the answering thread to end.
 const OVER: u64 = u64::MAX;
 
-/// The distance between two cores.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Placement {
-    Near,
-    Far,
-    /// The system ran both threads on one core.
-    OneCore,
+/// Measures the round trip of a cache line between runs that follow each other without a pause.
+#[derive(Debug, Default)]
+pub struct Probe {
+    last_ns: Option<f64>,
 }
 
-impl Placement {
-    pub(crate) fn of(round_trip_ns: f64) -> Self {
-        match round_trip_ns {
-            ns if ns < FAR_NS => Self::Near,
-            ns if ns < ONE_CORE_NS => Self::Far,
-            _ => Self::OneCore,
-        }
+impl Probe {
+    /// Does one run. Returns its result, and the nanoseconds of a round trip before and after it.
+    pub fn around<T>(&mut self, run: impl FnOnce() -> T) -> (T, [f64; 2]) {
+        let before = self.last_ns.unwrap_or_else(line_round_trip_ns);
+        let result = run();
+        let after = line_round_trip_ns();
+        self.last_ns = Some(after);
+        (result, [before, after])
     }
 }
 
@@ -55,7 +49,7 @@ impl Placement {
 struct Padded(AtomicU64);
 
 /// The round trip of one cache line between two cores, in nanoseconds: the median of some samples.
-pub(crate) fn line_round_trip_ns() -> f64 {
+fn line_round_trip_ns() -> f64 {
     let word = Padded(AtomicU64::new(0));
     let samples = thread::scope(|scope| {
         scope.spawn(|| answer(&word.0));
@@ -63,7 +57,7 @@ pub(crate) fn line_round_trip_ns() -> f64 {
         word.0.store(OVER, Ordering::Relaxed);
         samples
     });
-    Quartiles::of(samples).median
+    median(samples)
 }
 
 /// Discards samples in which both threads shared a core, unless there are no others.
@@ -117,18 +111,23 @@ fn spin_until(word: &AtomicU64, seen: impl Fn(u64) -> bool) -> u64 {
 
 /// The properties of the machine on which the figures depend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Facts {
-    pub(crate) cores: usize,
-    pub(crate) model: String,
-    pub(crate) kernel: String,
+pub struct Facts {
+    /// The cores that this process may use.
+    pub cores: usize,
+    /// The processor.
+    pub model: String,
+    /// The system and its version.
+    pub kernel: String,
     /// The load average of the last minute. `None` if the system does not report it.
-    pub(crate) load: Option<f64>,
+    pub load: Option<f64>,
 }
 
 /// Reads the cores, the model, the kernel and the load.
-pub(crate) fn facts() -> Facts {
+pub fn facts() -> Facts {
     let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    // What follows the number names a build.
+    let release = release.split(['-', '+']).next().unwrap_or_default();
     Facts {
         cores: thread::available_parallelism().map_or(0, usize::from),
         model: model(&cpuinfo).unwrap_or("model unknown").into(),
@@ -139,13 +138,13 @@ pub(crate) fn facts() -> Facts {
 
 /// The average number of runnable threads in the last minute. `None` if the system does not report
 /// it.
-pub(crate) fn load() -> Option<f64> {
+pub fn load() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split_whitespace().next()?.parse().ok()
 }
 
 impl Facts {
     /// Whether results of both can share a report.
-    pub(crate) fn is_same_machine(&self, other: &Self) -> bool {
+    pub fn is_same_machine(&self, other: &Self) -> bool {
         (self.cores, &self.model) == (other.cores, &other.model)
     }
 }
@@ -165,16 +164,16 @@ fn model(cpuinfo: &str) -> Option<&str> {
     Some(line.split_once(':')?.1.trim())
 }
 
-/// The version of a package with which this program was built.
-pub(crate) fn version(package: &str) -> &'static str {
-    match locked(include_str!("../../Cargo.lock"), package) {
-        Some(version) => version,
-        None if package.starts_with("std") => "of the toolchain",
-        None => "?",
-    }
+/// The version of an installed package of Debian, without Debian's additions.
+pub fn package_version(package: &str) -> Option<String> {
+    let format = "--showformat=${source:Upstream-Version}";
+    let output = Command::new("dpkg-query").args(["--show", format, package]).output().ok()?;
+    let version = String::from_utf8(output.stdout).ok()?;
+    Some(version.split(['+', '~']).next()?.to_owned()).filter(|version| !version.is_empty())
 }
 
-fn locked<'lock>(lock: &'lock str, package: &str) -> Option<&'lock str> {
+/// The version of a crate in the text of a `Cargo.lock`.
+pub fn locked_version<'lock>(lock: &'lock str, package: &str) -> Option<&'lock str> {
     let name = format!("name = \"{package}\"\n");
     let rest = lock.split("[[package]]\n").find_map(|entry| entry.strip_prefix(&name))?;
     rest.strip_prefix("version = \"")?.split('"').next()
@@ -185,15 +184,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_round_trip_takes_time() {
-        assert!(line_round_trip_ns() > 0.0);
-    }
-
-    #[test]
-    fn near_and_far_cores_are_distinguished() {
-        assert_eq!(Placement::of(64.0), Placement::Near);
-        assert_eq!(Placement::of(460.0), Placement::Far);
-        assert_eq!(Placement::of(15_000.0), Placement::OneCore);
+    fn the_round_trip_after_a_run_is_the_one_before_the_next() {
+        let mut probe = Probe::default();
+        let ((), first) = probe.around(|| ());
+        let ((), second) = probe.around(|| ());
+        assert!(first[0] > 0.0 && second[1] > 0.0);
+        assert_eq!(first[1], second[0]);
     }
 
     #[test]
@@ -214,7 +210,7 @@ mod tests {
     fn versions_come_from_the_lock_file() {
         let lock = "version = 4\n\n[[package]]\nname = \"ab\"\nversion = \"1.0.0\"\n\n\
                     [[package]]\nname = \"a\"\nversion = \"2.1.0\"\nsource = \"x\"\n";
-        assert_eq!(locked(lock, "a"), Some("2.1.0"));
-        assert_eq!(locked(lock, "b"), None);
+        assert_eq!(locked_version(lock, "a"), Some("2.1.0"));
+        assert_eq!(locked_version(lock, "b"), None);
     }
 }

@@ -1,0 +1,190 @@
+//! A figure: the median of the ratios of the rounds in one placement, and whether it is void.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::placement::{Placement, Placements};
+use crate::stats::Interval;
+
+/// A figure of fewer rounds is void.
+pub const ROUNDS_MIN: usize = 9;
+/// A figure is void if the upper limit of its interval is more than this times the lower one.
+pub(crate) const WIDTH_MAX: f64 = 1.3;
+
+/// The result of one run.
+#[derive(Clone, Copy, Debug)]
+pub struct Sample {
+    /// A time, a rate or a size.
+    pub value: f64,
+    /// The round trips of a cache line before and after the run. `None` if it has one thread.
+    pub line_ns: Option<[f64; 2]>,
+}
+
+/// Which values are better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Better {
+    /// Times and sizes.
+    Less,
+    /// Rates.
+    More,
+}
+
+/// Mainspring beside one peer, over the rounds of one placement.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Figure {
+    /// Where the cores were.
+    pub placement: Placement,
+    /// The number of rounds in this placement.
+    pub rounds: usize,
+    /// Mainspring's values.
+    pub ours: Interval,
+    /// The peer's values.
+    pub theirs: Interval,
+    /// How many times better mainspring was, round by round. `None` if a value was zero.
+    pub ratio: Option<Interval>,
+}
+
+impl Figure {
+    /// Sorts the rounds by placement, and returns a figure for each. Sample n belongs to round n.
+    ///
+    /// Unsteady rounds are dropped. If there are no others, they give one void figure.
+    pub fn by_placement(
+        ours: &[Sample],
+        theirs: &[Sample],
+        better: Better,
+        placements: &Placements,
+    ) -> Vec<Self> {
+        let mut sorted: BTreeMap<Placement, Vec<(f64, f64)>> = BTreeMap::new();
+        for (ours, theirs) in ours.iter().zip(theirs) {
+            let lines_ns: Vec<_> =
+                ours.line_ns.into_iter().chain(theirs.line_ns).flatten().collect();
+            if ours.value.is_finite() && theirs.value.is_finite() {
+                sorted
+                    .entry(placements.of(&lines_ns))
+                    .or_default()
+                    .push((ours.value, theirs.value));
+            }
+        }
+        if sorted.len() > 1 {
+            sorted.remove(&Placement::Unsteady);
+        }
+        sorted.into_iter().map(|(placement, rounds)| Self::of(placement, &rounds, better)).collect()
+    }
+
+    fn of(placement: Placement, rounds: &[(f64, f64)], better: Better) -> Self {
+        let ratio = |&(ours, theirs): &(f64, f64)| match better {
+            Better::Less => theirs / ours,
+            Better::More => ours / theirs,
+        };
+        let has_ratio = rounds.iter().all(|&(ours, theirs)| ours > 0.0 && theirs > 0.0);
+        Self {
+            placement,
+            rounds: rounds.len(),
+            ours: Interval::of(rounds.iter().map(|round| round.0)),
+            theirs: Interval::of(rounds.iter().map(|round| round.1)),
+            ratio: has_ratio.then(|| Interval::of(rounds.iter().map(ratio))),
+        }
+    }
+
+    /// Whether the rounds are too few or too far apart. Without a ratio, both values are judged.
+    pub fn is_void(&self) -> bool {
+        let is_wide = |interval: Interval| interval.high > WIDTH_MAX * interval.low;
+        match (self.placement, self.ratio) {
+            (Placement::Simulated, _) => false,
+            (Placement::Unsteady, _) => true,
+            _ if self.rounds < ROUNDS_MIN => true,
+            (_, Some(ratio)) => is_wide(ratio),
+            (_, None) => is_wide(self.ours) || is_wide(self.theirs),
+        }
+    }
+
+    /// Whether mainspring is better (▲), worse (▼) or even (=), or the figure is void (~).
+    pub fn sign(&self) -> char {
+        match self.ratio {
+            _ if self.is_void() => '~',
+            Some(Interval { low, .. }) if low > 1.0 => '▲',
+            Some(Interval { high, .. }) if high < 1.0 => '▼',
+            _ => '=',
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NEAR: [f64; 2] = [70.0; 2];
+    const FAR: [f64; 2] = [400.0; 2];
+    const MOVED: [f64; 2] = [70.0, 400.0];
+
+    /// Our value and round trips, and the peer's.
+    type Round = (f64, [f64; 2], f64, [f64; 2]);
+
+    fn figures(rounds: &[Round], better: Better) -> Vec<Figure> {
+        let sample = |value, line_ns| Sample { value, line_ns: Some(line_ns) };
+        let ours: Vec<_> = rounds.iter().map(|it| sample(it.0, it.1)).collect();
+        let theirs: Vec<_> = rounds.iter().map(|it| sample(it.2, it.3)).collect();
+        Figure::by_placement(&ours, &theirs, better, &Placements::find([NEAR, FAR].concat()))
+    }
+
+    /// The sign of near rounds in which mainspring takes 10.
+    fn sign(theirs: &[f64]) -> char {
+        let rounds: Vec<_> = theirs.iter().map(|&theirs| (10.0, NEAR, theirs, NEAR)).collect();
+        figures(&rounds, Better::Less)[0].sign()
+    }
+
+    #[test]
+    fn near_and_far_rounds_give_a_figure_each_and_the_others_none() {
+        let rounds = [
+            (5.0, NEAR, 40.0, NEAR),
+            (20.0, FAR, 10.0, FAR),
+            (5.0, NEAR, 1.0, FAR),
+            (1.0, MOVED, 9.0, FAR),
+        ];
+        let found = figures(&rounds.repeat(9), Better::Less);
+        let found: Vec<_> = found
+            .iter()
+            .map(|it| (it.placement, it.rounds, it.ratio.unwrap().median, it.sign()))
+            .collect();
+        assert_eq!(found, [(Placement::Near, 9, 8.0, '▲'), (Placement::Far, 9, 0.5, '▼')]);
+    }
+
+    #[test]
+    fn the_ratio_is_taken_round_by_round() {
+        let rounds = [(1.0, NEAR, 2.0, NEAR), (2.0, NEAR, 8.0, NEAR), (4.0, NEAR, 4.0, NEAR)];
+        let rounds = [&rounds[..], &[(8.0, NEAR, 64.0, NEAR), (16.0, NEAR, 32.0, NEAR)]].concat();
+        let ratio = |better| figures(&rounds, better)[0].ratio.unwrap().median;
+        assert_eq!([Better::Less, Better::More].map(ratio), [2.0, 0.5]);
+    }
+
+    #[test]
+    fn a_figure_needs_nine_rounds() {
+        assert_eq!([sign(&[20.0; 8]), sign(&[20.0; 9])], ['~', '▲']);
+    }
+
+    #[test]
+    fn a_figure_needs_a_narrow_interval() {
+        assert_eq!([sign(&[20.0, 25.9].repeat(9)), sign(&[20.0, 26.1].repeat(9))], ['▲', '~']);
+        assert_eq!(sign(&[&[20.0; 8][..], &[900.0]].concat()), '▲');
+    }
+
+    #[test]
+    fn an_interval_around_one_is_even() {
+        assert_eq!(sign(&[9.9, 11.0, 11.0].repeat(3)), '=');
+    }
+
+    #[test]
+    fn unsteady_rounds_alone_give_a_void_figure() {
+        let found = figures(&[(1.0, MOVED, 2.0, MOVED); 20], Better::Less);
+        assert!(matches!(found[..], [figure] if figure.is_void()));
+    }
+
+    #[test]
+    fn a_zero_has_no_ratio_and_the_values_decide() {
+        let steady = figures(&[(0.0, NEAR, 800.0, NEAR); 9], Better::Less)[0];
+        assert_eq!((steady.ratio, steady.is_void()), (None, false));
+        let rounds = [(0.0, NEAR, 800.0, NEAR), (0.0, NEAR, 100.0, NEAR)].repeat(9);
+        assert!(figures(&rounds, Better::Less)[0].is_void());
+    }
+}

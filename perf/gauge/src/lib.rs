@@ -1,0 +1,36 @@
+//! What all measuring programs share: from timed rounds to the figures in the manual.
+//!
+//! ```text
+//!  runs, with the time of a cache line before and after each
+//!    └─▶ Tally ─▶ Record ─▶ perf/measured/PART.jsonl ─▶ blocks of README.md and docs/performance.md
+//!                    └─▶ a table on stdout                └─▶ docs/speed.svg
+//! ```
+//!
+//! Reading order:
+//!
+//! 1. `stats`: medians and their intervals. `machine`: its facts, and the time of a cache line.
+//! 2. `placement`: near and far cores. `figure`: the rounds of one placement, and when they are void.
+//! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
+//! 4. `text`, `table`, `headline` and `plot`: the output. `manual`: where it stands.
+
+mod figure;
+mod headline;
+mod machine;
+mod manual;
+mod placement;
+mod plot;
+mod record;
+mod stats;
+mod table;
+mod tally;
+mod text;
+
+pub use figure::{Better, Figure, ROUNDS_MIN, Sample};
+pub use headline::{HIGHLIGHTS, Highlight};
+pub use machine::{Facts, Probe, facts, load, locked_version, package_version};
+pub use manual::{Page, stale_pages};
+pub use placement::{Placement, Placements};
+pub use record::{Comparison, Head, Record};
+pub use stats::{Interval, Quartiles, median};
+pub use tally::{Measure, Tally, in_turn};
+pub use text::{digits, escape, markdown};

@@ -1,0 +1,106 @@
+//! A record as a table with its method: for the terminal, and as a block of the manual.
+
+use std::collections::BTreeSet;
+
+use crate::figure::{Figure, ROUNDS_MIN, WIDTH_MAX};
+use crate::record::{Comparison, Head, Record};
+use crate::text::{digits, markdown, page_table, wrap};
+
+/// Stands in place of a figure that is void or was not measured.
+pub(crate) const ABSENT: &str = "–";
+
+/// All figures, the void ones with a mark, and the rules.
+pub(crate) fn for_terminal(record: &Record) -> String {
+    let (header, rows) = cells(record);
+    let quick = match record.head.is_quick {
+        true => {
+            "\n! The runs were quick, or the build was not optimised: the figures mean nothing."
+        }
+        false => "",
+    };
+    let legend = format!(
+        "A ratio above 1 favours mainspring. ~: void, because it has fewer than {ROUNDS_MIN} rounds in this \
+         placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
+    );
+    format!("{}\n\n{}\n{}{quick}", markdown(header, rows), method(&record.head), wrap(&legend))
+}
+
+/// The method and the table of a record whose void figures were removed.
+pub(crate) fn for_page(record: &Record) -> String {
+    let (header, rows) = cells(record);
+    format!("{}\n\n{}", method(&record.head), page_table(&header, &rows))
+}
+
+fn method(head: &Head) -> String {
+    let Head { part, method, date, rounds, .. } = head;
+    let mut text =
+        format!("{method} `perf/figures {part}` ran {rounds} rounds on {date}: {}.", machine(head));
+    if !head.placements.is_empty() {
+        text += &format!(" Cache line: {}.", head.placements);
+    }
+    if !head.versions.is_empty() {
+        text += &format!(" Peers: {}.", head.versions.join(", "));
+    }
+    wrap(&text)
+}
+
+pub(crate) fn machine(Head { machine, .. }: &Head) -> String {
+    format!("{} cores, {}, {}", machine.cores, machine.model, machine.kernel)
+}
+
+/// The names of the placements that have a figure. Each gets columns of its own.
+pub(crate) fn placements<'a>(
+    comparisons: impl IntoIterator<Item = &'a Comparison>,
+) -> Vec<&'static str> {
+    let figures = comparisons.into_iter().flat_map(|comparison| &comparison.figures);
+    let placements: BTreeSet<_> = figures.map(|figure| figure.placement).collect();
+    let mut names: Vec<_> = placements.iter().map(|placement| placement.name()).collect();
+    names.dedup();
+    names
+}
+
+pub(crate) fn figure<'a>(comparison: &'a Comparison, placement: &str) -> Option<&'a Figure> {
+    comparison.figures.iter().find(|figure| figure.placement.name() == placement)
+}
+
+/// The title of a column in one placement.
+pub(crate) fn title(column: &str, placement: &str) -> String {
+    if placement.is_empty() { column.into() } else { format!("{column}, {placement}") }
+}
+
+/// The ratio with its sign, such as `▲1.79`.
+pub(crate) fn ratio(figure: &Figure) -> String {
+    match figure.ratio {
+        Some(ratio) => format!("{}{}", figure.sign(), digits(ratio.median)),
+        None if figure.is_void() => "~".into(),
+        None => String::new(),
+    }
+}
+
+fn cells(Record { comparisons, .. }: &Record) -> (Vec<String>, Vec<Vec<String>>) {
+    let placements = placements(comparisons);
+    let mut header = vec!["measure".to_owned(), "beside".to_owned()];
+    for placement in &placements {
+        header.extend(["ours", "peer", "ratio"].map(|column| title(column, placement)));
+    }
+
+    let mut rows = Vec::new();
+    let mut what_above = "";
+    for comparison in comparisons {
+        let Comparison { what, peer, .. } = comparison;
+        let shown = if what == what_above { "" } else { what };
+        let mut row = vec![shown.to_owned(), peer.clone().unwrap_or_default()];
+        for placement in &placements {
+            row.extend(match figure(comparison, placement) {
+                Some(figure) => {
+                    let theirs = peer.as_ref().map(|_| digits(figure.theirs.median));
+                    [digits(figure.ours.median), theirs.unwrap_or_default(), ratio(figure)]
+                }
+                None => [ABSENT; 3].map(String::from),
+            });
+        }
+        rows.push(row);
+        what_above = what;
+    }
+    (header, rows)
+}

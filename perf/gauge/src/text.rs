@@ -1,0 +1,74 @@
+//! Numbers, tables and escapes, as all output writes them.
+
+use comfy_table::{Table, presets::ASCII_MARKDOWN};
+
+/// Formats a number with three significant digits, or with two if it is below 1.
+pub fn digits(value: f64) -> String {
+    let (value, unit) = match value {
+        value if value < 9_995.0 => (value, ""),
+        value if value < 999_500.0 => (value / 1e3, "k"),
+        value => (value / 1e6, "M"),
+    };
+    let digits = match value {
+        0.0 => 0,
+        value if value < 0.0995 => 3,
+        value if value < 9.995 => 2,
+        value if value < 99.95 => 1,
+        _ => 0,
+    };
+    format!("{value:.digits$}{unit}")
+}
+
+/// A table in Markdown, aligned for a terminal, without its empty columns.
+pub fn markdown<Cell: AsRef<str>>(
+    header: impl AsRef<[Cell]>,
+    rows: impl IntoIterator<Item = impl AsRef<[String]>>,
+) -> String {
+    let header = header.as_ref();
+    let rows: Vec<_> = rows.into_iter().map(|row| row.as_ref().to_vec()).collect();
+    let is_used = |&at: &usize| rows.is_empty() || rows.iter().any(|row| !row[at].is_empty());
+    let used: Vec<_> = (0..header.len()).filter(is_used).collect();
+    let mut table = Table::new();
+    table.load_style(ASCII_MARKDOWN).set_header(used.iter().map(|&at| header[at].as_ref()));
+    table.add_rows(rows.iter().map(|row| used.iter().map(|&at| row[at].replace('|', "\\|"))));
+    table.to_string()
+}
+
+/// A table in Markdown for a page. All columns but the first two hold numbers.
+pub(crate) fn page_table(header: &[String], rows: &[Vec<String>]) -> String {
+    let rule = (0..header.len()).map(|at| if at < 2 { "---" } else { "--:" }.to_owned());
+    let rule: Vec<_> = rule.collect();
+    let lines = [header, &rule].into_iter().chain(rows.iter().map(Vec::as_slice));
+    lines.map(|cells| format!("|{}|\n", cells.join("|"))).collect()
+}
+
+/// Breaks a paragraph into lines of at most 120 characters.
+pub(crate) fn wrap(paragraph: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in paragraph.split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < 120 => {
+                line.extend([" ", word]);
+            }
+            _ => lines.push(word.into()),
+        }
+    }
+    lines.join("\n")
+}
+
+/// Escapes the text of an element of SVG.
+pub fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn three_digits_are_shown() {
+        let shown = [0.123, 4.256, 12.34, 123.4, 1_234.5, 12_345.0, 1_234_567.0].map(digits);
+        assert_eq!(shown, ["0.12", "4.26", "12.3", "123", "1234", "12.3k", "1.23M"]);
+        assert_eq!([0.0, 9.996, 99.96, 999_600.0].map(digits), ["0", "10.0", "100", "1.00M"]);
+    }
+}

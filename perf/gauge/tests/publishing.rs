@@ -1,0 +1,159 @@
+//! From given rounds to the pages: valid figures arrive, and void or quick ones do not.
+
+use std::fs;
+use std::process::Command;
+
+use gauge::{Better, Measure, Record, Sample, Tally};
+use tempfile::TempDir;
+
+const NEAR: f64 = 70.0;
+const FAR: f64 = 400.0;
+const PAGES: [&str; 3] = ["README.md", "docs/performance.md", "docs/speed.svg"];
+
+struct Repository(TempDir);
+
+impl Repository {
+    fn new() -> Self {
+        let block = |name| {
+            format!("Before.\n<!-- figures: {name} -->\nold\n<!-- end of figures -->\nAfter.\n")
+        };
+        let parts =
+            ["engine", "node", "brokers", "objects", "sp", "supervise", "membership", "route"];
+        let repository = Self(tempfile::tempdir().unwrap());
+        fs::create_dir(repository.0.path().join("docs")).unwrap();
+        repository.put("README.md", &block("headline"));
+        repository.put("docs/performance.md", &parts.map(block).concat());
+        repository
+    }
+
+    fn put(&self, path: &str, text: &str) {
+        fs::write(self.0.path().join(path), text).unwrap();
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.0.path().join(path)).unwrap()
+    }
+
+    fn store(&self, record: &Record) {
+        record.store(&self.0.path().join("perf/measured")).unwrap();
+    }
+
+    /// Runs the command. Its error is what it has printed.
+    fn write(&self) -> Result<(), String> {
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_gauge")).current_dir(&self.0).output().unwrap();
+        output
+            .status
+            .success()
+            .then_some(())
+            .ok_or_else(|| String::from_utf8(output.stderr).unwrap())
+    }
+
+    fn stale(&self) -> Vec<&'static str> {
+        gauge::stale_pages(self.0.path()).unwrap().iter().map(|page| page.path).collect()
+    }
+}
+
+/// A record from groups of rounds: their number, the time of a cache line, and the ratio.
+fn engine(groups: &[(usize, f64, f64)]) -> Record {
+    let mut tally = Tally::new("engine", "A method.".into()).unwrap();
+    let measure = Measure { what: "`one-to-one`: a stream", better: Better::Less };
+    for &(rounds, line_ns, ratio) in groups {
+        let sample = |value| Sample { value, line_ns: Some([line_ns; 2]) };
+        for _ in 0..rounds {
+            tally.add(measure, "mainspring", sample(10.0));
+            tally.add(measure, "crossbeam-channel", sample(10.0 * ratio));
+        }
+    }
+    let mut record = tally.into_record();
+    record.head.is_quick = false;
+    record
+}
+
+fn published(record: &Record) -> [String; 3] {
+    let repository = Repository::new();
+    repository.store(record);
+    repository.write().unwrap();
+    PAGES.map(|page| repository.read(page))
+}
+
+#[test]
+fn near_and_far_stand_apart_on_each_page() {
+    let [readme, page, plot] = published(&engine(&[(9, NEAR, 7.31), (9, FAR, 0.43)]));
+    assert!(
+        readme.contains("|ratio, near|ratio, far|") && readme.contains("|▲7.31|▼0.43|"),
+        "{readme}"
+    );
+    assert!(page.contains("|crossbeam-channel|10.0|73.1|▲7.31|10.0|4.30|▼0.43|"), "{page}");
+    assert!(page.contains("A method.") && page.contains("`perf/figures node` measures"), "{page}");
+    assert!(plot.contains(">7.31<") && plot.contains(">0.43<"), "{plot}");
+}
+
+#[test]
+fn a_void_figure_stands_on_no_page() {
+    for page in published(&engine(&[(9, NEAR, 7.31), (8, FAR, 0.43)])) {
+        assert!(
+            page.contains("7.31") && !page.contains("0.43") && !page.contains("4.30"),
+            "{page}"
+        );
+    }
+}
+
+#[test]
+fn a_machine_with_one_placement_has_one_column() {
+    let [readme, ..] = published(&engine(&[(9, FAR, 2.0)]));
+    assert!(readme.replace('\n', " ").contains("400 ns, one placement"), "{readme}");
+    assert!(readme.contains("|beside|ratio|\n"), "{readme}");
+}
+
+#[test]
+fn a_quick_record_is_refused_and_no_page_changes() {
+    let (repository, mut record) = (Repository::new(), engine(&[(9, NEAR, 2.0)]));
+    record.head.is_quick = true;
+    repository.store(&record);
+    let before = repository.read("README.md");
+    assert!(
+        repository
+            .write()
+            .unwrap_err()
+            .contains("engine.jsonl: the manual takes no figures of quick")
+    );
+    assert_eq!(repository.read("README.md"), before);
+}
+
+#[test]
+fn a_damaged_record_is_named() {
+    let repository = Repository::new();
+    repository.store(&engine(&[(9, NEAR, 2.0)]));
+    repository.put("perf/measured/sp.jsonl", "{");
+    assert!(repository.write().unwrap_err().contains("sp.jsonl"));
+}
+
+#[test]
+fn an_edited_figure_is_stale_and_edited_prose_is_not() {
+    let repository = Repository::new();
+    repository.store(&engine(&[(9, NEAR, 7.31)]));
+    repository.write().unwrap();
+    let readme = repository.read("README.md").replace("After.", "Later.");
+    repository.put("README.md", &readme);
+    assert!(repository.stale().is_empty());
+    repository.put("README.md", &readme.replace("7.31", "9.31"));
+    assert_eq!(repository.stale(), ["README.md"]);
+    repository.write().unwrap();
+    assert_eq!(repository.read("README.md"), readme);
+}
+
+#[test]
+fn a_block_that_is_missing_doubled_or_open_is_refused() {
+    let repository = Repository::new();
+    let page = repository.read("docs/performance.md");
+    let wrong = [
+        (page.replace("figures: sp", "figures: ps"), "`sp` is missing"),
+        (page.repeat(2), "`engine` stands twice"),
+        (page.replacen("<!-- end of figures -->", "", 1), "`engine` has no end"),
+    ];
+    for (text, why) in wrong {
+        repository.put("docs/performance.md", &text);
+        assert!(repository.write().unwrap_err().contains(why), "{why}");
+    }
+}

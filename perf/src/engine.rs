@@ -1,0 +1,96 @@
+//! `cargo perf engine`: the figures of the engine that the manual shows.
+//!
+//! The cores keep a placement for longer than a trial lasts. So each round passes over all cases,
+//! and each case meets every placement of the whole measurement.
+
+use std::io::Write;
+
+use gauge::{Better, Measure, Probe, Tally};
+
+use crate::contenders::ContenderId::{self, *};
+use crate::failure::Result;
+use crate::load::CAPACITY;
+use crate::scenario::ALONE;
+use crate::trial::{Case, Effort, Trial, case};
+
+const TRIP: &str = "trip p50";
+
+/// Each case, with a description unless the row before it has one, and its peers.
+#[rustfmt::skip]
+const CASES: &[(Case, &str, &[ContenderId])] = &[
+    (case("one-to-one"), "one sender, one receiver", &[Crossbeam, Rtrb, Disruptor, Crossfire, Rapidfire]),
+    (case("one-to-one").batched(), "", &[Crossbeam, Rtrb, Disruptor]),
+    (case("many-to-one-4"), "four senders, one receiver", &[Crossbeam, Rapidfire]),
+    (case("many-to-one-4").batched(), "", &[Crossbeam]),
+    (case("many-to-many"), "four senders, each with its own receiver", &[Crossbeam]),
+    (case("many-to-many-random"), "four outboxes to four receivers at random", &[Crossbeam]),
+    (case("total-order"), "four senders, one receiver, one order without gaps", &[ReceiverSequencer, ClockedDispatch]),
+    (case("total-order-4"), "the same with four receivers", &[MutexRtrb, SequencerRtrb]),
+    (case("broadcast"), "one sender, four members; crossbeam sends four times", &[Crossbeam, Disruptor]),
+    (case("broadcast-by-ref"), "the same without a clone", &[Disruptor]),
+    (case("merge"), "four receivers as one stream; crossbeam has one channel", &[Crossbeam]),
+    (case("diamond"), "stages that wait for each other", &[Disruptor]),
+    (case("diamond").batched(), "", &[Disruptor]),
+    (case("keyed"), "to one of four members by key", &[Crossbeam, Crossfire]),
+    (case("log-pipeline"), "four readers, three workers, one writer in order", &[Crossbeam, Crossfire]),
+    (case("same-thread"), "one thread sends and receives in turn", &[Crossbeam, Rapidfire]),
+    (case("ping-pong").per(TRIP), "a round trip, both threads awake", &[Crossbeam, Rtrb, Thread]),
+    (case("ping-pong-parked").per("way p50"), "one way to a parked receiver", &[Crossbeam]),
+    (case("latency-under-load").setting("at 80 %").per("latency p50"),
+        "from when a message is due, at that part of each contender's capacity", &[Crossbeam]),
+    (case("busy-receiver").per("clock p50"), "until the clock covers a message; the receiver works for 500 µs",
+        &[Thread]),
+    (case("churn").setting("churning").per("visit"), "join, send, leave; crossbeam clones and drops", &[Crossbeam]),
+    (case("churn").setting("sharing").per("visit"), "the same with a `SharedSender`", &[Crossbeam]),
+    (case("publishes").per("state"), "a state that nothing reads", &[TokioWatch, ArcSwap]),
+    (case("publishes").setting("beside 1").per("state"), "a state for which a reader waits", &[TokioWatch]),
+    (case("async-one-to-one"), "tasks on two workers of tokio", &[Flume, Crossfire]),
+    (case("async-request-reply").per(TRIP), "the reply comes by a second channel", &[TokioMpsc]),
+    (case("async-ask").per(TRIP), "the request carries its reply; the peer's is a oneshot", &[TokioMpsc]),
+    (case("local-one-to-one"), "tasks on one thread", &[Flume, Crossfire]),
+];
+
+pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
+    let method = format!(
+        "Nanoseconds for a message of 8 bytes, or the median of a latency, over channels of {CAPACITY} messages. A run \
+         lasts from when all threads are ready until the receivers have everything, and a sum shows that nothing was \
+         lost."
+    );
+    let mut tally = Tally::new("engine", method)?;
+    if effort.quick {
+        tally.mark_quick();
+    }
+    let trial = |&(case, _, peers): &(Case, _, &[_])| Trial {
+        contenders: [&[Mainspring], peers].concat(),
+        ..case.trial(effort)
+    };
+    let trials: Vec<_> = CASES.iter().map(trial).collect();
+    for id in trials.iter().flat_map(|trial| &trial.contenders).filter(|id| !id.is_mainspring()) {
+        tally.version(id.package(), Some(id.version()));
+    }
+
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(trials[0].rounds as usize) {
+        for (trial, &(case, about, _)) in trials.iter().zip(CASES) {
+            let mut rows = Vec::new();
+            let result = trial.round(round as u64, &mut probe, &mut rows, || Ok(()));
+            result.map_err(|failure| failure.of(trial.to_string()))?;
+            let measure = Measure { what: &what(case, about), better: Better::Less };
+            for row in rows.iter().filter(|row| row.per == case.per) {
+                tally.add(measure, &row.contender, row.samples.samples()[0]);
+            }
+        }
+    }
+    Ok(tally.finish(out)?)
+}
+
+fn what(Case { scenario, batch, setting, .. }: Case, about: &str) -> String {
+    let mut what = format!("`{scenario}`");
+    if batch > 1 {
+        what += &format!(", in batches of {batch}");
+    }
+    if setting != ALONE {
+        what += &format!(", {setting}");
+    }
+    if about.is_empty() { what } else { format!("{what}: {about}") }
+}
