@@ -1,0 +1,134 @@
+//! What two builds do together. In each trial, the first build sends and the second one receives.
+//!
+//! The two share one state folder, unless a trial has a secret.
+
+use std::fs;
+
+use crate::process::{Build, Outcome, expect};
+
+type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
+
+pub(crate) const ALL: [(&str, Trial); 10] = [
+    ("lines reach a running subscriber", running_subscriber),
+    ("lines reach a later subscriber", later_subscriber),
+    ("a secret file admits a node", secret_file),
+    ("a key selects one subscriber from both builds", keys),
+    ("a line that is too large is undelivered alone", large_line),
+    ("lines for an ended subscriber are undelivered", ended_subscriber),
+    ("typed messages arrive equal, and so does the clock", typed_messages),
+    ("both ends are told of another schema", other_schema),
+    ("states reach an observer that is the home", observer_is_home),
+    ("states reach an observer from the home", exposer_is_home),
+];
+
+/// Writes lines of many lengths into the file `lines`.
+fn write_lines(build: &Build<'_>, count: usize) -> Outcome<Vec<String>> {
+    let line = |number| format!("{number} {}", "é".repeat(number % 100));
+    let lines: Vec<_> = (0..count).map(line).collect();
+    fs::write(build.file("lines"), lines.join("\n"))?;
+    Ok(lines)
+}
+
+fn read_lines(build: &Build<'_>, name: &str) -> Outcome<Vec<String>> {
+    Ok(fs::read_to_string(build.file(name))?.lines().map(str::to_owned).collect())
+}
+
+fn running_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let lines = write_lines(from, 50_000)?;
+    let subscriber = to.command("subscribe t --count 50000 --name reader")?;
+    from.wait_until_shown("members", "reader")?;
+    from.command("publish t lines")?.succeed()?;
+    expect(subscriber.succeed()?, lines)
+}
+
+fn later_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let lines = write_lines(from, 1000)?;
+    let publisher = from.command("publish t lines --name writer")?;
+    to.wait_until_shown("members", "writer")?;
+    expect(to.command("subscribe t --count 1000")?.succeed()?, lines)?;
+    publisher.succeed().map(drop)
+}
+
+fn secret_file(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let lines = write_lines(from, 10)?;
+    fs::write(from.file("secret"), from.command("secret")?.succeed()?.concat() + "\n")?;
+    let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
+    let subscriber = to.command(&format!("subscribe t -c 10 --secret-file secret -l {address}"))?;
+    from.command(&format!("publish t lines --secret-file secret --join {address}"))?.succeed()?;
+    expect(subscriber.succeed()?, lines)
+}
+
+fn keys(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    const KEYS: usize = 200;
+    write_lines(from, KEYS)?;
+    let subscribers = [from.command("subscribe t")?, to.command("subscribe t")?];
+    let mut shares = Vec::new();
+    for publisher in [from, to] {
+        publisher.command("publish t lines --key 1 --wait-for 2")?.succeed()?;
+        let mut last = publisher.command("publish t --wait-for 2")?;
+        last.write_line("end")?;
+        last.succeed()?;
+        for subscriber in &subscribers {
+            let lines = std::iter::repeat_with(|| subscriber.read_line());
+            let share = lines.take_while(|line| !line.as_ref().is_ok_and(|line| line == "end"));
+            shares.push(share.collect::<Outcome<Vec<_>>>()?);
+        }
+    }
+    expect(shares.iter().any(Vec::is_empty), false)?;
+    expect(shares[0].len() + shares[1].len(), KEYS)?;
+    expect(&shares[..2], &shares[2..])
+}
+
+fn large_line(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let large = "x".repeat((1 << 20) + 1);
+    fs::write(from.file("lines"), format!("before\n{large}\nafter\n"))?;
+    let subscriber = to.command("subscribe t --count 2")?;
+    expect(from.command("publish t lines --undelivered rest")?.end()?.0, Some(1))?;
+    expect(subscriber.succeed()?.join(" ").as_str(), "before after")?;
+    expect(read_lines(from, "rest")?, vec![large])
+}
+
+fn ended_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let lines = write_lines(from, 100)?;
+    // It keeps the topic subscribed: without a subscriber, the first release drops lines.
+    let staying = to.command("subscribe t")?;
+    let ending = to.command("subscribe t --count 10")?;
+    expect(from.command("publish t lines -w 2 --undelivered rest")?.end()?.0, Some(1))?;
+    expect(&ending.succeed()?[..], &lines[..10])?;
+    expect(&read_lines(from, "rest")?[..], &lines[10..])?;
+    lines.into_iter().try_for_each(|line| expect(staying.read_line()?, line))
+}
+
+fn typed_messages(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let (mut asking, answering) = (from.typed("ask")?, to.typed("answer")?);
+    asking.write_line(&answering.read_line()?)?;
+    asking.succeed()?;
+    answering.succeed().map(drop)
+}
+
+fn other_schema(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let ends = [from.typed("refuse publisher")?, to.typed("refuse subscriber")?];
+    ends.iter().try_for_each(|end| expect(end.read_line()?.as_str(), "order/2 order/1"))
+}
+
+fn observer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let observer = to.command("observe 1 --name reader")?;
+    from.wait_until_shown("objects", "The home is reader.")?;
+    let mut exposer = from.command("expose 1 --exit")?;
+    // The second large state travels as a difference.
+    for state in ["small".to_owned(), "x".repeat(100_000), "x".repeat(99_999) + "y"] {
+        exposer.write_line(&state)?;
+        expect(observer.read_line()?, state)?;
+    }
+    exposer.succeed().map(drop)
+}
+
+fn exposer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let mut exposer = from.command("expose 1 --name writer")?;
+    exposer.write_line("first")?;
+    to.wait_until_shown("objects", "The home is writer.")?;
+    let observer = to.command("observe 1")?;
+    expect(observer.read_line()?.as_str(), "first")?;
+    exposer.write_line("second")?;
+    expect(observer.read_line()?.as_str(), "second")
+}
