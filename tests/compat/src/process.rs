@@ -92,6 +92,10 @@ impl Process {
         self.output.recv_timeout(LONG).map_err(|_| self.failure("prints no line"))
     }
 
+    pub(crate) fn expect_lines(&self, lines: &[impl AsRef<str>]) -> Outcome {
+        lines.iter().try_for_each(|line| expect(self.read_line()?.as_str(), line.as_ref()))
+    }
+
     /// Closes the input, and waits for the end. Returns the exit code and the rest of the output.
     pub(crate) fn end(&mut self) -> Outcome<(Option<i32>, Vec<String>)> {
         drop(self.child.stdin.take());

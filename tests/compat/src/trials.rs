@@ -35,17 +35,18 @@ fn read_lines(build: &Build<'_>, name: &str) -> Outcome<Vec<String>> {
 
 fn running_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let lines = write_lines(from, 50_000)?;
-    let subscriber = to.command("subscribe t --count 50000 --name reader")?;
+    let subscriber = to.command("subscribe t --name reader")?;
     from.wait_until_shown("members", "reader")?;
     from.command("publish t lines")?.succeed()?;
-    expect(subscriber.succeed()?, lines)
+    subscriber.expect_lines(&lines)
 }
 
 fn later_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let lines = write_lines(from, 1000)?;
     let publisher = from.command("publish t lines --name writer")?;
     to.wait_until_shown("members", "writer")?;
-    expect(to.command("subscribe t --count 1000")?.succeed()?, lines)?;
+    let subscriber = to.command("subscribe t")?;
+    subscriber.expect_lines(&lines)?;
     publisher.succeed().map(drop)
 }
 
@@ -53,9 +54,9 @@ fn secret_file(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let lines = write_lines(from, 10)?;
     fs::write(from.file("secret"), from.command("secret")?.succeed()?.concat() + "\n")?;
     let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
-    let subscriber = to.command(&format!("subscribe t -c 10 --secret-file secret -l {address}"))?;
+    let subscriber = to.command(&format!("subscribe t --secret-file secret -l {address}"))?;
     from.command(&format!("publish t lines --secret-file secret --join {address}"))?.succeed()?;
-    expect(subscriber.succeed()?, lines)
+    subscriber.expect_lines(&lines)
 }
 
 fn keys(from: &Build<'_>, to: &Build<'_>) -> Outcome {
@@ -82,9 +83,9 @@ fn keys(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 fn large_line(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let large = "x".repeat((1 << 20) + 1);
     fs::write(from.file("lines"), format!("before\n{large}\nafter\n"))?;
-    let subscriber = to.command("subscribe t --count 2")?;
+    let subscriber = to.command("subscribe t")?;
     expect(from.command("publish t lines --undelivered rest")?.end()?.0, Some(1))?;
-    expect(subscriber.succeed()?.join(" ").as_str(), "before after")?;
+    subscriber.expect_lines(&["before", "after"])?;
     expect(read_lines(from, "rest")?, vec![large])
 }
 
@@ -95,8 +96,10 @@ fn ended_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let ending = to.command("subscribe t --count 10")?;
     expect(from.command("publish t lines -w 2 --undelivered rest")?.end()?.0, Some(1))?;
     expect(&ending.succeed()?[..], &lines[..10])?;
-    expect(&read_lines(from, "rest")?[..], &lines[10..])?;
-    lines.into_iter().try_for_each(|line| expect(staying.read_line()?, line))
+    // A printed line is listed, too, if the last acknowledgement is lost with the subscriber.
+    let rest = read_lines(from, "rest")?;
+    expect(lines.ends_with(&rest) && rest.ends_with(&lines[10..]), true)?;
+    staying.expect_lines(&lines)
 }
 
 fn typed_messages(from: &Build<'_>, to: &Build<'_>) -> Outcome {
@@ -108,7 +111,7 @@ fn typed_messages(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 
 fn other_schema(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let ends = [from.typed("refuse publisher")?, to.typed("refuse subscriber")?];
-    ends.iter().try_for_each(|end| expect(end.read_line()?.as_str(), "order/2 order/1"))
+    ends.iter().try_for_each(|end| end.expect_lines(&["order/2 order/1"]))
 }
 
 fn observer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
@@ -118,7 +121,7 @@ fn observer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     // The second large state travels as a difference.
     for state in ["small".to_owned(), "x".repeat(100_000), "x".repeat(99_999) + "y"] {
         exposer.write_line(&state)?;
-        expect(observer.read_line()?, state)?;
+        observer.expect_lines(&[state])?;
     }
     exposer.succeed().map(drop)
 }
@@ -128,7 +131,7 @@ fn exposer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     exposer.write_line("first")?;
     to.wait_until_shown("objects", "The home is writer.")?;
     let observer = to.command("observe 1")?;
-    expect(observer.read_line()?.as_str(), "first")?;
+    observer.expect_lines(&["first"])?;
     exposer.write_line("second")?;
-    expect(observer.read_line()?.as_str(), "second")
+    observer.expect_lines(&["second"])
 }
