@@ -67,7 +67,8 @@ check() {
 case $1 in
     make) make_logs "${3:-2000}" ;;
     time) for n in ${3:-8 1000}; do for format in ${FORMATS:-tsv plain}; do compare "$n" "$format"; done; done ;;
-    once) cpu_seconds "${3:?$usage}" "${4:?$usage}" "${5:?$usage}" ;;
+    once) [[ ${3:-} =~ ^(route|peer)$ ]] || { echo "$usage" >&2 && exit 2; }
+        cpu_seconds "$3" "${4:?$usage}" "${5:?$usage}" ;;
     check) for n in ${3:-8 1000}; do check "$n"; done ;;
     *) echo "$usage" >&2 && exit 2 ;;
 esac

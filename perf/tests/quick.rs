@@ -168,7 +168,7 @@ fn stored(args: &[&str]) -> Vec<serde_json::Value> {
 
 #[test]
 fn each_type_of_message_is_compared_with_both_plain_connections() {
-    let record = stored(&["node", "--millis", "20"]);
+    let record = stored(&["node", "--millis", "5"]);
     for message in ["a block", "`Bytes`", "a struct"] {
         for what in [format!("{message}, million/s"), format!("{message}, round trip, µs")] {
             let peers = record.iter().filter(|it| it["what"] == *what).map(|it| &it["peer"]);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_nats::Client;
 use futures_util::StreamExt;
 
-use crate::node::{BATCH, Ends, Figures, ROUND_TRIPS, SIZE, median_time};
+use crate::node::{BATCH, Ends, Figures, SIZE, median_time, round_trips};
 
 /// Ends the server.
 struct Server(Child);
@@ -77,8 +77,8 @@ pub(crate) fn measure(ends: &Ends, time: Duration) -> Figures {
             u64::from_le_bytes(answer[..].try_into().expect("a number"))
         };
         let rate = ask().await as f64 / began.elapsed().as_secs_f64();
-        let mut times = Vec::with_capacity(ROUND_TRIPS);
-        for _ in 0..ROUND_TRIPS {
+        let mut times = Vec::with_capacity(round_trips(time));
+        for _ in 0..round_trips(time) {
             let began = Instant::now();
             ask().await;
             times.push(began.elapsed());

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use zenoh::qos::CongestionControl;
 use zenoh::{Config, Session, Wait};
 
-use crate::node::{BATCH, Ends, Figures, ROUND_TRIPS, SIZE, median_time};
+use crate::node::{BATCH, Ends, Figures, SIZE, median_time, round_trips};
 
 fn open(endpoints: &str, address: &str) -> Session {
     let mut config = Config::default();
@@ -27,7 +27,8 @@ pub(crate) fn measure(_: &Ends, time: Duration) -> Figures {
     let far = open("listen/endpoints", &free.to_string());
     let near = open("connect/endpoints", &free.to_string());
     let publish = |session: &Session, name: &'static str| {
-        let publisher = session.declare_publisher(name).congestion_control(CongestionControl::Block);
+        let publisher =
+            session.declare_publisher(name).congestion_control(CongestionControl::Block);
         publisher.wait().expect("the session is open")
     };
     let messages = far.declare_subscriber("messages").wait().expect("the session is open");
@@ -59,8 +60,8 @@ pub(crate) fn measure(_: &Ends, time: Duration) -> Figures {
     }
     while !ask() {}
     let rate = sent as f64 / began.elapsed().as_secs_f64();
-    let mut times = Vec::with_capacity(ROUND_TRIPS);
-    for _ in 0..ROUND_TRIPS {
+    let mut times = Vec::with_capacity(round_trips(time));
+    for _ in 0..round_trips(time) {
         let began = Instant::now();
         ask();
         times.push(began.elapsed());

@@ -67,9 +67,12 @@ fn run(words: &[String]) -> Result<()> {
 }
 
 fn compare(rounds: usize, millis: &str) -> Result<()> {
-    let method = format!("Two fresh processes send over TCP on the loopback interface for {millis} ms.");
+    let method =
+        format!("Two fresh processes send over TCP on the loopback interface for {millis} ms.");
     let mut tally = Tally::new("sp", method)?;
-    for (peer, package) in [("libzmq", "libzmq3-dev"), ("nng", "libnng-dev"), ("nanomsg", "libnanomsg-dev")] {
+    for (peer, package) in
+        [("libzmq", "libzmq3-dev"), ("nng", "libnng-dev"), ("nanomsg", "libnanomsg-dev")]
+    {
         tally.version(peer, gauge::package_version(package));
     }
     tally.version("scaproust", gauge::locked_version(include_str!("../Cargo.lock"), "scaproust"));

@@ -7,7 +7,7 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::{BATCH, Figures, ROUND_TRIPS, SIZE, median_time};
+use super::{BATCH, Figures, SIZE, median_time, round_trips};
 
 /// The name in the certificate.
 pub(super) const NAME: &str = "far.end";
@@ -58,8 +58,8 @@ pub(super) async fn send(
     to.flush().await.expect("the far end reads");
     from.read_exact(&mut answer).await.expect("the far end answers");
     let rate = sent as f64 / began.elapsed().as_secs_f64();
-    let mut times = Vec::with_capacity(ROUND_TRIPS);
-    for _ in 0..ROUND_TRIPS {
+    let mut times = Vec::with_capacity(round_trips(time));
+    for _ in 0..round_trips(time) {
         let began = Instant::now();
         to.write_all(&last).await.expect("the far end reads");
         to.flush().await.expect("the far end reads");

@@ -9,7 +9,7 @@ use mainspring::node::{Message, Node, Secret};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{BATCH, Ends, Figures, ROUND_TRIPS, SIZE, median_time};
+use super::{BATCH, Ends, Figures, SIZE, median_time, round_trips};
 
 /// A message of about [`SIZE`] bytes.
 pub(super) trait Payload: Message {
@@ -140,8 +140,8 @@ pub(super) fn measure<T: Payload>(ends: &Ends, time: Duration) -> Figures {
         sender.send_async(last.clone()).await.expect("the engine is open");
         answered.recv_async().await.expect("the far end answers");
         let rate = sent as f64 / began.elapsed().as_secs_f64();
-        let mut times = Vec::with_capacity(ROUND_TRIPS);
-        for _ in 0..ROUND_TRIPS {
+        let mut times = Vec::with_capacity(round_trips(time));
+        for _ in 0..round_trips(time) {
             let began = Instant::now();
             sender.send_async(last.clone()).await.expect("the engine is open");
             answered.recv_async().await.expect("the far end answers");

@@ -20,8 +20,6 @@ pub(crate) const SIZE: usize = 64;
 /// How many messages a plain connection writes at once: the chunks of mainspring's nodes have as
 /// many.
 pub(crate) const BATCH: usize = 512;
-/// How many round trips are measured.
-pub(crate) const ROUND_TRIPS: usize = 3000;
 
 /// The runtimes of the two ends, each on a thread of its own.
 #[derive(Clone, Debug)]
@@ -70,8 +68,9 @@ pub(crate) fn run(
     let (part, ours, peers, method) = if brokers.is_empty() {
         let method = format!(
             "Two ends, each with one thread, send messages of {SIZE} bytes over the loopback interface for {time:?}, \
-             and then {ROUND_TRIPS} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
-             write batches of the same size."
+             and then {} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
+             write batches of the same size.",
+            round_trips(time)
         );
         ("node", &OURS[..], &PLAIN[..], method)
     } else {
@@ -115,6 +114,11 @@ fn start_runtime() -> io::Result<Handle> {
     std::thread::Builder::new()
         .spawn(move || runtime.block_on(std::future::pending::<()>()))
         .map(|_| handle)
+}
+
+/// How many round trips follow a stream of this duration. They take about as long.
+pub(crate) fn round_trips(time: Duration) -> usize {
+    20 * time.as_millis() as usize
 }
 
 /// The median of the round trips of a round.

@@ -22,10 +22,14 @@ pub(crate) const ALL: &[Trial] = &[
     Trial::timed("the same, among 100,000", Less, || churn(100_000)),
     Trial::timed("remote: states/s of the slowest of 1,000 busy objects", More, flood),
     Trial::timed("remote: µs from exposer to reader", Less, latency),
-    Trial::memory("bytes of an observed object, named `{\"id\":7}`", || memory(|id| json!({"id": id}), false)),
-    Trial::memory("the same, with its exposer and a state", || memory(|id| json!({"id": id}), true)),
+    Trial::memory("bytes of an observed object, named `{\"id\":7}`", || {
+        memory(|id| json!({"id": id}), false)
+    }),
+    Trial::memory("the same, with its exposer and a state", || {
+        memory(|id| json!({"id": id}), true)
+    }),
     Trial::memory("bytes of an observed object, named `7`", || memory(Value::from, false)),
-    Trial::memory("bytes lost by each of a million objects", leak),
+    Trial::memory("bytes lost by each of 250,000 dropped objects", leak),
 ];
 
 type State = ObjectState<Arc<Vec<u8>>>;
@@ -69,7 +73,7 @@ fn publish(readers: usize) -> f64 {
         thread::spawn(move || block_on(stream.count()));
     }
     let mut sink = expose(&exchange, 0);
-    rate(300, |_| send(&mut sink, data.clone())) / 1e6
+    rate(100, |_| send(&mut sink, data.clone())) / 1e6
 }
 
 /// By how many whole bytes each call lets the process grow.
@@ -80,9 +84,9 @@ fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
     };
     let before = resident();
     (0..calls).for_each(work);
-    before
-        .zip(resident())
-        .map_or(f64::NAN, |(before, after)| ((after - before) * 1024.0 / f64::from(calls)).round().max(0.0))
+    before.zip(resident()).map_or(f64::NAN, |(before, after)| {
+        ((after - before) * 1024.0 / f64::from(calls)).round().max(0.0)
+    })
 }
 
 fn memory(name: fn(u32) -> Value, is_exposed: bool) -> f64 {
@@ -103,13 +107,13 @@ fn create_and_drop(exchange: &Exchange, object: u32) {
 fn leak() -> f64 {
     let exchange = Exchange::new();
     (0..20_000).for_each(|object| create_and_drop(&exchange, object));
-    growth(1_000_000, |object| create_and_drop(&exchange, object))
+    growth(250_000, |object| create_and_drop(&exchange, object))
 }
 
 fn churn(standing: u32) -> f64 {
     let exchange = Exchange::new();
     (0..standing).for_each(|object| forget(observe(&exchange, object)));
-    1e9 / rate(200, |object| create_and_drop(&exchange, object))
+    1e9 / rate(80, |object| create_and_drop(&exchange, object))
 }
 
 /// Two exchanges with a relay between them. Each of the three has a thread.
@@ -130,10 +134,12 @@ fn flood() -> f64 {
         runtime.spawn(observe(&far, object).map(|_| read.fetch_add(1, Relaxed)).count());
     }
     let mut sinks: Vec<_> = (0..1000).map(|object| expose(&near, object)).collect();
-    rate(1000, |number| {
+    let began = Instant::now();
+    rate(500, |number| {
         send(&mut sinks[number as usize % 1000], number.to_le_bytes().repeat(25).into())
     });
-    READ.iter().map(|read| read.load(Relaxed)).min().unwrap_or(0).into()
+    let slowest = READ.iter().map(|read| read.load(Relaxed)).min().unwrap_or(0);
+    f64::from(slowest) / began.elapsed().as_secs_f64()
 }
 
 /// Half of the time that a state takes there and back.
