@@ -2,24 +2,23 @@
 //!
 //! A user's mistake ends in a message on standard error and an exit code, never in a panic.
 
+#[cfg(unix)]
 mod command;
 
-use std::io::Write;
-use std::process::ExitCode;
-
-use command::Cli;
-
-fn main() -> ExitCode {
-    match Cli::of_process().run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            let mut stderr = std::io::stderr().lock();
-            for message in failure.messages() {
-                if writeln!(stderr, "error: {message}").is_err() {
-                    break; // Standard error is closed. The exit code still reports the failure.
-                }
-            }
-            ExitCode::from(failure.exit_code())
-        }
+#[cfg(unix)]
+fn main() -> std::process::ExitCode {
+    match command::Cli::of_process().run() {
+        Ok(()) => std::process::ExitCode::SUCCESS,
+        Err(failure) => failure.report(),
     }
 }
+
+#[cfg(not(unix))]
+compile_error!(
+    "the `mainspring` command needs a Unix system, such as Linux, macOS or WSL. The library does not: \
+     build it without the feature `cli`"
+);
+
+// Its absence would be a second error.
+#[cfg(not(unix))]
+fn main() {}

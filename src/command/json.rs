@@ -1,11 +1,19 @@
-//! Parts of JSON objects, written piece by piece.
+//! JSON objects, one a line: whole ones, and parts that are written piece by piece.
 //!
 //! Numbers have a formatter of their own, because each of millions of lines has two.
 
-use std::io::Write;
+use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use serde_json::Value;
+
+use super::terminal::Escapes;
+
+/// Prints a value as one line of standard output.
+pub(crate) fn print_line(value: &Value) -> io::Result<()> {
+    io::stdout().write_all(&Escapes::of_stdout(true).apply(format!("{value}\n").as_bytes()))
+}
 
 /// Writes a line as the field `text`. A JSON string holds only UTF-8: another line is the field `base64`.
 pub(crate) fn write_text(line: &[u8], put: &mut impl FnMut(&[u8])) {

@@ -2,13 +2,14 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use std::{env, process};
+use std::process;
 
 use clap::{ArgAction, ArgGroup, Parser};
 use mainspring::sp::{self, Session, Socket};
 
 use super::format::Format;
+use crate::command::usage;
+use crate::command::values::{TimeOrNone, number, size, time_or_none};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -57,16 +58,16 @@ pub(crate) struct Args {
     #[arg(short = 'x', long, value_name = "PATH", group = "address")]
     connect_ipc: Vec<String>,
     /// Listen at tcp://127.0.0.1:PORT
-    #[arg(short = 'L', long, value_name = "PORT", group = "address")]
+    #[arg(short = 'L', long, value_name = "PORT", group = "address", value_parser = number(0..=u16::MAX))]
     bind_local: Vec<u16>,
     /// Connect to tcp://127.0.0.1:PORT
-    #[arg(short = 'l', long, value_name = "PORT", group = "address")]
+    #[arg(short = 'l', long, value_name = "PORT", group = "address", value_parser = number(0..=u16::MAX))]
     connect_local: Vec<u16>,
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
     /// Send the data N times and end. Without data, end after receiving N messages
-    #[arg(short = 'C', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(short = 'C', long, value_name = "N", value_parser = number(1_u64..))]
     pub(super) count: Option<u64>,
 
     #[command(flatten)]
@@ -84,25 +85,25 @@ pub(crate) struct Args {
     /// Take the data from a file; - is standard input
     #[arg(short = 'F', long, value_name = "PATH", group = "payload", help_heading = "Sending")]
     pub(super) file: Option<PathBuf>,
-    /// Send again every SEC seconds; -1 sends once
-    #[arg(short, long, value_name = "SEC", value_parser = seconds, default_value = "-1")]
+    /// Send again after this time, as 5, 200ms or 2m; -1 sends once
+    #[arg(short, long, value_name = "TIME", value_parser = time_or_none, default_value = "-1")]
     #[arg(conflicts_with_all = ["pull", "sub"], help_heading = "Sending")]
-    pub(super) interval: Seconds,
+    pub(super) interval: TimeOrNone,
     /// Wait before the first message, so that peers can connect
-    #[arg(short, long, value_name = "SEC", value_parser = seconds, default_value = "0")]
+    #[arg(short, long, value_name = "TIME", value_parser = time_or_none, default_value = "0")]
     #[arg(help_heading = "Sending")]
-    pub(super) delay: Seconds,
+    pub(super) delay: TimeOrNone,
     /// Fail if no peer takes a message in this time; -1 is no limit
-    #[arg(long, value_name = "SEC", value_parser = seconds, default_value = "-1")]
+    #[arg(long, value_name = "TIME", value_parser = time_or_none, default_value = "-1")]
     #[arg(help_heading = "Sending")]
-    pub(super) send_timeout: Seconds,
+    pub(super) send_timeout: TimeOrNone,
 
     /// End if no message comes in this time; -1 is no limit
-    #[arg(long, value_name = "SEC", value_parser = seconds, default_value = "-1")]
+    #[arg(long, value_name = "TIME", value_parser = time_or_none, default_value = "-1")]
     #[arg(help_heading = "Receiving")]
-    pub(super) recv_timeout: Seconds,
+    pub(super) recv_timeout: TimeOrNone,
     /// Disconnect a peer that sends a larger message; 0 is no limit
-    #[arg(short = 'Z', long, value_name = "BYTES", default_value_t = 1 << 20)]
+    #[arg(short = 'Z', long, value_name = "SIZE", default_value = "1MiB", value_parser = size::<u64>)]
     #[arg(help_heading = "Receiving")]
     pub(super) recv_maxsz: u64,
     /// With --sub: only messages that begin with PREFIX; may be repeated
@@ -127,6 +128,9 @@ pub(crate) struct Args {
     /// Print a line in quotes, with each byte as \xNN
     #[arg(long, group = "print", help_heading = "Receiving")]
     hex: bool,
+    /// Print one JSON object a line, with "text", or with "base64" if the message is not UTF-8
+    #[arg(long, group = "print", help_heading = "Receiving")]
+    json: bool,
 
     /// Accept only peers with a certificate from these authorities (PEM)
     #[arg(long, value_name = "PATH", help_heading = "TLS")]
@@ -190,14 +194,14 @@ socket_types! {
 
 impl Args {
     /// Parses the command line if the program was started as `nanocat` or `nn_TYPE`. Exits after a mistake.
-    pub(crate) fn of_link() -> Option<Self> {
-        let mut words: Vec<_> = env::args_os().collect();
+    pub(crate) fn of_link(words: &[OsString]) -> Option<Self> {
         let program = Path::new(words.first()?).file_name()?.to_str()?;
+        let mut words = words.to_vec();
         if program != "nanocat" {
             let name = program.strip_prefix("nn_").filter(|name| TYPE_NAMES.contains(name))?;
             words.insert(1, format!("--{name}").into());
         }
-        Some(Self::try_parse_from(words).unwrap_or_else(|error| {
+        Some(usage::parse(&words).unwrap_or_else(|error| {
             error.print().ok(); // the exit code still tells
             process::exit(error.use_stderr().into())
         }))
@@ -218,6 +222,7 @@ impl Args {
             (self.quoted, Format::Quoted),
             (self.msgpack, Format::Msgpack),
             (self.hex, Format::Hex),
+            (self.json, Format::Json),
         ];
         chosen(flags).or(self.format).unwrap_or(Format::No)
     }
@@ -231,16 +236,4 @@ fn urls(whole: &[String], paths: &[String], ports: &[u16]) -> Vec<String> {
     let paths = paths.iter().map(|path| format!("ipc://{path}"));
     let ports = ports.iter().map(|port| format!("tcp://127.0.0.1:{port}"));
     whole.iter().cloned().chain(paths).chain(ports).collect()
-}
-
-/// A time, or none for a negative number.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Seconds(pub(super) Option<Duration>);
-
-fn seconds(text: &str) -> Result<Seconds, &'static str> {
-    match text.parse() {
-        Ok(..0.0) => Ok(Seconds(None)),
-        Ok(seconds @ ..=1e9) => Ok(Seconds(Some(Duration::from_secs_f64(seconds)))),
-        _ => Err("expected a number of seconds, such as 0.5"),
-    }
 }

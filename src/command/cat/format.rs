@@ -1,6 +1,9 @@
-//! How a message is printed: the same bytes as nanocat prints.
+//! How a message is printed: the same bytes as nanocat prints, or JSON.
 
 use std::io::{self, Write};
+
+use crate::command::json::write_text;
+use crate::command::terminal::Escapes;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
@@ -10,6 +13,7 @@ pub(super) enum Format {
     Quoted,
     Msgpack,
     Hex,
+    Json,
 }
 
 impl Format {
@@ -34,6 +38,12 @@ impl Format {
                     }
                 }
                 out.write_all(b"\"\n")
+            }
+            Self::Json => {
+                let mut line = b"{".to_vec();
+                write_text(body, &mut |bytes| line.extend(bytes));
+                line.extend(b"}\n");
+                out.write_all(&Escapes::of_stdout(true).apply(&line))
             }
             Self::Msgpack => {
                 match u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes() {

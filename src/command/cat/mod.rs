@@ -25,6 +25,7 @@ use std::{fs, thread};
 
 use mainspring::sp::{self, ConfigOption, Message, Session, Socket, Tls};
 
+use super::terminal::say;
 use args::SocketType;
 use error::Error;
 use exchange::Exchange;
@@ -66,7 +67,7 @@ fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     for url in args.binds() {
         let endpoint = socket.bind(&url)?;
         if args.verbose > args.silent {
-            monitor::say(format_args!("listening at {}", endpoint.url()));
+            say(format_args!("listening at {}", endpoint.url()));
         }
     }
     for url in args.connects() {

@@ -1,11 +1,13 @@
 //! Tells on standard error why peers are lost or refused. Otherwise a wrong protocol would look like silence.
 
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind, Write};
+use std::io::ErrorKind;
+use std::thread;
 use std::time::Duration;
-use std::{fmt, thread};
 
 use mainspring::sp::{Fault, Socket, Stats};
+
+use crate::command::terminal::say;
 
 /// What happens whenever peers start and end in any order.
 const ORDINARY: [Fault; 3] =
@@ -35,9 +37,4 @@ pub(super) fn run(mut socket: Socket, is_verbose: bool) {
     };
     socket.wait_until(Duration::MAX, watch).ok(); // it ends with the socket
     report(&socket.stats());
-}
-
-/// Writes a line in one piece, because processes may share standard error. A failure does not end the exchange.
-pub(super) fn say(line: fmt::Arguments<'_>) {
-    io::stderr().write_all(format!("{line}\n").as_bytes()).ok();
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use clap::{ArgAction, value_parser};
+use clap::ArgAction;
+
+use crate::command::values::time_within;
 
 /// Run made-up traffic for some seconds, watch it, and check the engine's promises.
 ///
@@ -13,24 +15,22 @@ use clap::{ArgAction, value_parser};
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` explains the table and the check.")]
 pub(crate) struct Args {
-    /// Duration in seconds, from 1 to 300
-    #[arg(short, long, value_name = "N", default_value = "8",
-          value_parser = value_parser!(u64).range(1..=300))]
-    seconds: u64,
+    /// How long the traffic runs, from 1s to 5m
+    #[arg(short = 's', long = "seconds", value_name = "TIME", default_value = "8s",
+          value_parser = time_within(Duration::from_secs(1), Duration::from_secs(300)))]
+    pub(super) duration: Duration,
 
     /// Print one line per second instead of the table (the default if standard output is no terminal)
     #[arg(short, long, action = ArgAction::SetTrue)]
     pub(super) plain: bool,
 
+    /// Print one JSON object per second, and one with the report
+    #[arg(long, conflicts_with = "plain")]
+    pub(super) json: bool,
+
     /// Print only the report
     #[arg(short, long, action = ArgAction::SetTrue)]
     pub(super) quiet: bool,
-}
-
-impl Args {
-    pub(super) fn duration(&self) -> Duration {
-        Duration::from_secs(self.seconds)
-    }
 }
 
 const AFTER_HELP: &str = "\
@@ -61,6 +61,9 @@ The check covers every message and every clock event that was received:
   O4 increasing    The numbers of each receiver rise, and a clock event is above all earlier events.
   O5 clock safety  After the clock event t a receiver gets no message up to t. Each member of the
                    group gets every broadcast from its joining to its leaving.
+
+With --json, the report is the last line:
+  {\"messages\":9,\"seconds\":8.0,\"promises\":[{\"name\":\"O1 dense\",\"held\":true,...},...],...}
 
 Examples:
   mainspring demo                        eight seconds, with the table

@@ -5,17 +5,41 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use comfy_table::{LineStyle, Table, presets};
+use serde_json::{Value, json};
 
 use super::check::{Verdict, Violation};
 use crate::command::digits::group_digits;
+use crate::command::json::print_line;
 
 const ALL_HELD: &str = "
 
 Every message was checked: none was lost, none came twice or out of order, and
 no receiver's clock passed a message that was still to come.";
 
-pub(super) fn print(verdict: &Verdict, elapsed: Duration) -> io::Result<()> {
-    writeln!(io::stdout(), "{}", text(verdict, elapsed))
+pub(super) fn print(verdict: &Verdict, elapsed: Duration, is_json: bool) -> io::Result<()> {
+    if is_json {
+        print_line(&json_line(verdict, elapsed))
+    } else {
+        writeln!(io::stdout(), "{}", text(verdict, elapsed))
+    }
+}
+
+fn json_line(verdict: &Verdict, elapsed: Duration) -> Value {
+    let promises = verdict.promises.iter().map(|row| {
+        json!({
+            "name": row.promise.name(),
+            "checked": row.checked,
+            "held": row.violation.is_none(),
+            "violation": row.violation.as_ref().map(|it| json!({"first": it.first, "times": it.times})),
+        })
+    });
+    json!({
+        "messages": verdict.messages,
+        "senders": verdict.senders,
+        "receivers": verdict.receivers,
+        "seconds": elapsed.as_secs_f64(),
+        "promises": Value::from_iter(promises),
+    })
 }
 
 fn text(verdict: &Verdict, elapsed: Duration) -> String {
@@ -52,14 +76,17 @@ mod tests {
     use mainspring::Seq;
 
     use super::super::check::{Check, GroupRole, Observation};
-    use super::text;
+    use super::{json_line, text};
 
     #[test]
     fn a_broken_promise_is_reported_with_its_first_violation() {
         let mut check = Check::default();
         let desk = check.add_receiver("desk", GroupRole::None);
         check.observe(desk, [3, 2].map(|seq| Observation::Clock(Seq::new(seq))));
-        let text = text(&check.finish(Seq::ZERO), Duration::from_secs(2));
+        let verdict = check.finish(Seq::ZERO);
+        let row = &json_line(&verdict, Duration::from_secs(2))["promises"][3];
+        assert_eq!((&row["held"], &row["violation"]["times"]), (&false.into(), &1.into()));
+        let text = text(&verdict, Duration::from_secs(2));
         let last_words: Vec<_> = text.lines().filter_map(|line| line.rsplit(' ').next()).collect();
         assert_eq!(last_words[4..9], ["held", "held", "held", "BROKEN", "held"], "{text}");
         let expected =

@@ -1,7 +1,7 @@
 //! The options by which a command finds the other nodes, and what ends it early: signals and refusals.
 
-use std::fs;
-use std::io::{self, Read, Write};
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process;
 use std::sync::Arc;
@@ -15,27 +15,31 @@ use tokio::sync::watch;
 
 use super::error::Error;
 use crate::command::signal::Signal;
+use crate::command::terminal::say;
+use crate::command::values::address;
 
 /// How long a command that is told to end may take to tell the other nodes.
 pub(super) const FAREWELL: Duration = Duration::from_secs(1);
 
 /// The variable that can have the secret.
 const SECRET_VARIABLE: &str = "MAINSPRING_SECRET";
+/// A longer file is no secret. It may be a device without an end.
+const SECRET_FILE_MAX: u64 = 1 << 20;
 
 /// Without any of these, the nodes of one user on one machine find each other.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ConnectionArgs {
     /// Address of another node, such as 10.0.0.2:7001; can be given several times
-    #[arg(short, long, value_name = "ADDRESS")]
+    #[arg(short, long, value_name = "ADDRESS", value_parser = address)]
     join: Vec<String>,
 
     /// Address at which this node listens [default: a free port]
-    #[arg(short, long, value_name = "ADDRESS")]
+    #[arg(short, long, value_name = "ADDRESS", value_parser = address)]
     listen: Option<String>,
 
     /// Address at which other nodes reach this one, if that is another one
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     advertise: Option<String>,
 
     /// File with the cluster's secret; the variable MAINSPRING_SECRET can have the secret itself
@@ -63,8 +67,8 @@ pub(crate) struct ConnectionArgs {
     name: Option<String>,
 
     /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring]
-    #[arg(long, value_name = "DIR")]
-    home: Option<PathBuf>,
+    #[arg(long, visible_alias = "home", value_name = "DIR")]
+    state_dir: Option<PathBuf>,
 }
 
 /// The node of a command.
@@ -103,8 +107,8 @@ impl ConnectionArgs {
         if let Some(name) = &self.name {
             builder = builder.name(name);
         }
-        if let Some(home) = &self.home {
-            builder = builder.home(home);
+        if let Some(folder) = &self.state_dir {
+            builder = builder.home(folder);
         }
         if let (Some(cert), Some(key), Some(ca)) = (&self.cert, &self.cert_key, &self.ca) {
             builder = builder.certificates(cert, key, ca);
@@ -129,16 +133,22 @@ impl ConnectionArgs {
         let (name, text) = match &self.secret_file {
             Some(path) => {
                 let name = path.display().to_string();
-                let text = fs::read_to_string(path);
+                let text = read_secret_file(path);
                 (name.clone(), text.map_err(|source| Error::File { name, source })?)
             }
-            None => match std::env::var(SECRET_VARIABLE) {
-                Ok(text) => (SECRET_VARIABLE.to_owned(), text),
-                Err(_) => return Ok(None),
+            None => match std::env::var_os(SECRET_VARIABLE) {
+                Some(text) => (SECRET_VARIABLE.to_owned(), text.to_string_lossy().into_owned()),
+                None => return Ok(None),
             },
         };
         text.parse().map(Some).map_err(|error| Error::Usage(format!("{name}: {error}")))
     }
+}
+
+fn read_secret_file(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(SECRET_FILE_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 impl Connection {
@@ -149,7 +159,7 @@ impl Connection {
             let Some(reason) = wait() else { return };
             let code = reason.exit_code();
             if on_end == OnEarlyEnd::Exit && !reason.is_silent() {
-                writeln!(io::stderr(), "error: {reason}").ok();
+                say(format_args!("error: {reason}"));
             }
             early_end.send_modify(|first| _ = first.get_or_insert(reason));
             node.leave(FAREWELL).wait();
@@ -199,7 +209,7 @@ fn report(mut events: Receiver<Event>) -> Option<Error> {
             }
             Event::Replaced => return Some(Error::Replaced),
             Event::Refused { .. } | Event::Unreachable { .. } => {
-                writeln!(io::stderr(), "note: {event}").ok();
+                say(format_args!("note: {event}"));
             }
             _ => {}
         }

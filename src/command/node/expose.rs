@@ -17,7 +17,7 @@ use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use super::observe::is_json;
 use super::states::States;
 use crate::command::route::{FieldArgs, ProtectedFiles, RecordOptions, Records, TableArgs};
-use crate::command::units::parse_time;
+use crate::command::values::{number, time};
 
 /// Offer each line of the input as the state of a shared object.
 ///
@@ -53,11 +53,11 @@ pub(crate) struct Args {
     exit: bool,
 
     /// How long the last state may take
-    #[arg(long, value_name = "TIME", default_value = "30s", requires = "exit", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "30s", requires = "exit", value_parser = time)]
     timeout: Duration,
 
     /// Weight of this exposer in elections
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = number(1..=u32::MAX))]
     capacity: u32,
 
     #[command(flatten)]

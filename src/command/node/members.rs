@@ -5,13 +5,16 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use clap::ArgAction;
-use comfy_table::{CellAlignment, Table, presets};
 use mainspring::Engine;
-use mainspring::node::{Node, NodeStats};
+use mainspring::node::{Node, NodeStats, SubscriberStats, TopicStats};
+use serde_json::{Value, json};
 
 use super::connection::{Connection, ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
+use super::table::Table;
 use crate::command::digits::group_digits;
+use crate::command::json::print_line;
+use crate::command::terminal::say;
 
 /// How often the table is drawn.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -28,23 +31,31 @@ pub(crate) struct Args {
     #[arg(long, action = ArgAction::SetTrue)]
     once: bool,
 
+    /// Print one JSON object with all nodes, once
+    #[arg(long)]
+    json: bool,
+
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
-const AFTER_HELP: &str = "\
-Columns:
+const AFTER_HELP: &str = r#"Columns:
   sent      messages that have left for the subscriber
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
             behind blocks the senders of the topic on that node
+
+With --json, in one line:
+  {"nodes":[{"node":"a","address":"10.0.0.2:7001",
+             "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}]}]}],
+   "unreached":[{"node":"c","address":"10.0.0.4:7001"}]}
 
 Exit codes:
   0    the tables were printed
   1    no other node was found
   2    wrong usage
   3    the other nodes refuse this one
-  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)";
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
@@ -61,8 +72,16 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
     }
     let known = stats.iter().flat_map(|it| &it.peers).filter(|it| it.id != *node.id());
     let silent = known.filter(|peer| stats.iter().all(|it| it.id != peer.id));
-    for (id, address) in BTreeMap::from_iter(silent.map(|peer| (&peer.id, peer.address))) {
-        writeln!(io::stderr(), "warning: the member {id} at {address} is not reached").ok();
+    let silent = BTreeMap::from_iter(silent.map(|peer| (&peer.id, peer.address)));
+    for (id, address) in &silent {
+        say(format_args!("warning: the member {id} at {address} is not reached"));
+    }
+    if args.json {
+        let silent =
+            silent.iter().map(|(id, address)| json!({"node": id.name(), "address": address}));
+        let nodes = Value::from_iter(stats.iter().map(node_json));
+        let all = json!({"nodes": nodes, "unreached": Value::from_iter(silent)});
+        return print_line(&all).map_err(Error::Output);
     }
     let (mut sent, mut last) = (HashMap::new(), Instant::now());
     if args.once || !io::stdout().is_terminal() {
@@ -124,40 +143,46 @@ fn others(node: &Node) -> Vec<NodeStats> {
     stats
 }
 
+/// The subscribers for which a node has had messages. Subscribers know each other, too, and send nothing.
+fn served(topic: &TopicStats) -> impl Iterator<Item = &SubscriberStats> {
+    topic.subscribers.iter().filter(|to| to.sent > 0 || to.waiting > 0)
+}
+
+/// How many messages a subscriber has not handled, sent or not.
+fn behind(to: &SubscriberStats) -> u64 {
+    to.waiting.saturating_add(to.sent.saturating_sub(to.handled))
+}
+
+fn node_json(node: &NodeStats) -> Value {
+    let topics = node.topics.iter().map(|topic| {
+        let subscribers = served(topic)
+            .map(|to| json!({"node": to.node.name(), "sent": to.sent, "behind": behind(to)}));
+        json!({"topic": topic.name, "subscribers": Value::from_iter(subscribers)})
+    });
+    json!({"node": node.id.name(), "address": node.address, "topics": Value::from_iter(topics)})
+}
+
 /// How many messages each subscriber had been sent, by node, topic and subscriber.
 type Sent = HashMap<(String, String, String), u64>;
 
 fn tables(stats: &[NodeStats], sent: &mut Sent, passed: Duration) -> String {
-    let mut nodes = new_table(&["node", "address", "topics"]);
-    let mut links = new_table(&["topic", "from", "to", "sent", "a second", "behind"]);
+    let mut nodes = Table::new(&["node", "address", "topics"], 0..0);
+    let mut links = Table::new(&["topic", "from", "to", "sent", "a second", "behind"], 3..6);
     let is_first = sent.is_empty();
     for node in stats {
         let topics: Vec<_> = node.topics.iter().map(|topic| topic.name.as_str()).collect();
         nodes.add_row([node.id.name(), &node.address.to_string(), &topics.join(", ")]);
         for topic in &node.topics {
-            // Subscribers know each other, too, and have nothing to say.
-            for to in topic.subscribers.iter().filter(|to| to.sent + to.waiting > 0) {
+            for to in served(topic) {
                 let names = [node.id.name(), &topic.name, to.node.name()].map(str::to_owned);
                 let before = sent.insert(names.clone().into(), to.sent).unwrap_or(to.sent);
                 let rate = to.sent.saturating_sub(before) as f64 / passed.as_secs_f64();
                 let rate = if is_first { "-".to_owned() } else { group_digits(rate as u64) };
                 let [from, topic, to_name] = names;
-                let behind = group_digits(to.waiting + to.sent.saturating_sub(to.handled));
+                let behind = group_digits(behind(to));
                 links.add_row([topic, from, to_name, group_digits(to.sent), rate, behind]);
             }
         }
     }
-    for column in 3..6 {
-        if let Some(column) = links.column_mut(column) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
     if links.is_empty() { format!("{nodes}\n") } else { format!("{nodes}\n\n{links}\n") }
-}
-
-pub(super) fn new_table(header: &[&str]) -> Table {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
-    table.set_header(header);
-    table
 }

@@ -11,6 +11,7 @@
 //! | `connection.rs` | the options that find the other nodes; what ends a command early |
 //! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
+//! | `table.rs` | the tables of `members` and `objects` |
 //! | `members.rs` | shows the cluster |
 //! | `object.rs` | what the commands for objects share |
 //! | `states.rs` | the states in a file |
@@ -26,6 +27,7 @@ mod observe;
 mod publish;
 mod states;
 mod subscribe;
+mod table;
 
 pub(crate) use error::Error;
 pub(crate) use expose::{Args as ExposeArgs, run as expose};
@@ -38,6 +40,9 @@ pub(crate) use subscribe::{Args as SubscribeArgs, run as subscribe};
 use std::io::{self, Write};
 
 use mainspring::node::Secret;
+use serde_json::json;
+
+use super::json::print_line;
 
 /// Print a new secret, for the nodes of one cluster.
 ///
@@ -45,8 +50,18 @@ use mainspring::node::Secret;
 /// user can read (--secret-file), or in the variable MAINSPRING_SECRET.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  (umask 077; mainspring secret > cluster.secret)")]
-pub(crate) struct SecretArgs {}
+pub(crate) struct SecretArgs {
+    /// Print a JSON object with the field "secret". A secret file has the secret alone
+    #[arg(long)]
+    json: bool,
+}
 
-pub(crate) fn secret(_: &SecretArgs) -> Result<(), Error> {
-    writeln!(io::stdout(), "{}", Secret::generate()).map_err(Error::Output)
+pub(crate) fn secret(args: &SecretArgs) -> Result<(), Error> {
+    let secret = Secret::generate().to_string();
+    let printed = if args.json {
+        print_line(&json!({"secret": secret}))
+    } else {
+        writeln!(io::stdout(), "{secret}")
+    };
+    printed.map_err(Error::Output)
 }

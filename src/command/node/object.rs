@@ -7,6 +7,7 @@ use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor,
 
 use super::connection::{Connection, ConnectionArgs, OnEarlyEnd, runtime};
 use super::error::Error;
+use crate::command::values::{number, size};
 
 /// Which objects a command is about.
 #[derive(Debug, clap::Args)]
@@ -45,6 +46,11 @@ fn parse(json: &str) -> Result<TagDescriptor, Error> {
             DescriptorError::NotJson(_) if json.starts_with(char::is_alphabetic) => {
                 format!("{json} is no JSON; a text needs its quotes: '{json:?}'")
             }
+            DescriptorError::NotJson(_) => {
+                format!(
+                    r#"'{json}' is no JSON: give a value such as '"temperature"' or '{{"room":1}}'"#
+                )
+            }
             error => error.to_string(),
         })
     })
@@ -56,12 +62,14 @@ pub(super) struct ExchangeArgs {
     connection: ConnectionArgs,
 
     /// Most bytes of a state; the same on all nodes
-    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, help_heading = "Cluster")]
+    #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = size::<usize>)]
+    #[arg(help_heading = "Cluster")]
     pub(super) state_max: usize,
 
     /// Most contracts of a node; the same on all nodes
-    #[arg(long, value_name = "N", default_value = "250000", help_heading = "Cluster")]
-    contracts_max: std::num::NonZeroUsize,
+    #[arg(long, value_name = "N", default_value = "250000", value_parser = number(1_usize..))]
+    #[arg(help_heading = "Cluster")]
+    contracts_max: usize,
 }
 
 impl ExchangeArgs {
@@ -85,7 +93,7 @@ impl ExchangeArgs {
         let runtime = runtime()?;
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
         let builder =
-            Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max.get());
+            Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max);
         let done =
             runtime.block_on(command(&builder.home(offer).of(&connection.node), &connection));
         let is_whole = connection.end(within)?;

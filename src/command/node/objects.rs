@@ -2,23 +2,34 @@
 
 use std::io::{self, Write};
 
-use comfy_table::CellAlignment;
 use mainspring::object::{ExchangeSnapshot, HomeOffer};
+use serde_json::{Value, json};
 
 use super::error::Error;
-use super::members::new_table;
 use super::object::ExchangeArgs;
+use super::table::Table;
 use crate::command::digits::group_digits;
+use crate::command::json::print_line;
+use crate::command::terminal::printable;
 
 /// Show the shared objects of the cluster, with their exposers, observers and states.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
+    /// Print one JSON object with all objects and tags
+    #[arg(long)]
+    json: bool,
+
     #[command(flatten)]
     exchange: ExchangeArgs,
 }
 
-const AFTER_HELP: &str = "\
+const AFTER_HELP: &str = r#"With --json, in one line; "age" is in seconds, and "exposer" and "state" may be null:
+  {"home":"a",
+   "objects":[{"object":{"room":1},"tags":["sensor"],"exposer":"a","standbys":[],"observers":["b"],
+               "state":{"age":0.4,"bytes":4,"stale":null}}],
+   "tags":[{"tag":"sensor","objects":1,"exposers":[],"observers":["b"]}]}
+
 Example:
   mainspring objects -j 10.0.0.2:7001 --secret-file cluster.secret
 
@@ -26,18 +37,48 @@ Exit codes:
   0    the tables were printed
   1    no node with objects was found
   2    wrong usage
-  3    the other nodes refuse this one";
+  3    the other nodes refuse this one"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     args.exchange.run(HomeOffer::Never, async |exchange, _| {
         let snapshot = exchange.cluster_snapshot().await.ok_or(Error::NoHome)?;
-        write!(io::stdout(), "{}", tables(&snapshot)).map_err(Error::Output)
+        let printed = if args.json {
+            print_line(&json_line(&snapshot))
+        } else {
+            write!(io::stdout(), "{}", tables(&snapshot))
+        };
+        printed.map_err(Error::Output)
     })
+}
+
+fn json_line(snapshot: &ExchangeSnapshot) -> Value {
+    let objects = snapshot.objects.iter().map(|object| {
+        let state = object.state.as_ref().map(|state| {
+            json!({"age": state.age.as_secs_f64(), "bytes": state.size, "stale": state.stale})
+        });
+        json!({
+            "object": object.descriptor.json(),
+            "tags": Value::from_iter(object.descriptor.tags().map(|tag| tag.json())),
+            "exposer": object.exposer,
+            "standbys": object.standbys,
+            "observers": object.observers,
+            "state": state,
+        })
+    });
+    let tags = snapshot.tags.iter().map(|tag| {
+        json!({
+            "tag": tag.descriptor.json(),
+            "objects": tag.objects,
+            "exposers": tag.exposers,
+            "observers": tag.observers,
+        })
+    });
+    json!({"home": snapshot.node, "objects": Value::from_iter(objects), "tags": Value::from_iter(tags)})
 }
 
 fn tables(snapshot: &ExchangeSnapshot) -> String {
     let mut objects =
-        new_table(&["object", "exposer", "standby", "observers", "age", "bytes", "state"]);
+        Table::new(&["object", "exposer", "standby", "observers", "age", "bytes", "state"], 4..6);
     for object in &snapshot.objects {
         let state = object.state.as_ref().map_or_else(
             || ["-", "-", "none"].map(str::to_owned),
@@ -54,10 +95,7 @@ fn tables(snapshot: &ExchangeSnapshot) -> String {
         let nodes = [object.exposer.as_slice(), &object.standbys, &object.observers].map(list);
         objects.add_row([object.descriptor.to_string()].into_iter().chain(nodes).chain(state));
     }
-    for column in objects.column_iter_mut().skip(4).take(2) {
-        column.set_cell_alignment(CellAlignment::Right);
-    }
-    let mut tags = new_table(&["tag", "objects", "exposers", "observers"]);
+    let mut tags = Table::new(&["tag", "objects", "exposers", "observers"], 0..0);
     for tag in &snapshot.tags {
         let objects = group_digits(tag.objects as u64);
         tags.add_row([
@@ -68,7 +106,7 @@ fn tables(snapshot: &ExchangeSnapshot) -> String {
         ]);
     }
     let tags = if tags.is_empty() { String::new() } else { format!("\n{tags}\n") };
-    format!("{objects}\n{tags}\nThe home is {}.\n", snapshot.node)
+    format!("{objects}\n{tags}\nThe home is {}.\n", printable(&snapshot.node))
 }
 
 fn list(nodes: &[String]) -> String {

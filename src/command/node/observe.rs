@@ -13,6 +13,8 @@ use super::connection::Connection;
 use super::error::Error;
 use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use crate::command::json::write_text;
+use crate::command::terminal::{Escapes, say};
+use crate::command::values::number;
 
 /// Print the states of a shared object, from this machine or others.
 ///
@@ -29,7 +31,7 @@ pub(crate) struct Args {
     json: bool,
 
     /// End after this many states
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(short, long, value_name = "N", value_parser = number(1_u64..))]
     count: Option<u64>,
 
     #[command(flatten)]
@@ -81,8 +83,9 @@ async fn observe(
     let mut states = states.peekable();
     let first = tokio::time::timeout(Duration::from_secs(3), Pin::new(&mut states).peek());
     if first.await.is_err() && io::stderr().is_terminal() {
-        writeln!(io::stderr(), "note: waiting for an exposer; see `mainspring objects`").ok();
+        say(format_args!("note: waiting for an exposer; see `mainspring objects`"));
     }
+    let escapes = Escapes::of_stdout(args.json);
     let mut left = args.count.unwrap_or(u64::MAX);
     while left > 0
         && let Some((object, is_new, state)) = states.next().await
@@ -97,9 +100,9 @@ async fn observe(
             (false, true) => [&state.data[..], b"\n"].concat(),
             (false, false) => Vec::new(),
         };
-        io::stdout().write_all(&line).map_err(Error::Output)?;
+        io::stdout().write_all(&escapes.apply(&line)).map_err(Error::Output)?;
         if let Some(reason) = state.freshness.reason().filter(|_| !args.json) {
-            writeln!(io::stderr(), "note: {object} is stale: {reason}").ok();
+            say(format_args!("note: {object} is stale: {reason}"));
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! The states in the input of `expose`: each line, or the input as a whole.
 
-use std::io::{self, Write};
+use std::io;
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 
 use super::error::Error;
 use crate::command::route::{Batch, Records};
+use crate::command::terminal::say;
 
 pub(super) struct States {
     pub(super) records: Records,
@@ -96,5 +97,5 @@ fn invalid(batch: &Batch, why: String) -> Error {
 }
 
 fn warn(text: &str) {
-    writeln!(io::stderr(), "warning: {text}").ok();
+    say(format_args!("warning: {text}"));
 }

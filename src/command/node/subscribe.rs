@@ -1,7 +1,6 @@
 //! `mainspring subscribe`: prints the lines that are sent to a topic, on any node.
 
-use std::io::{self, BufWriter, StdoutLock, Write};
-use std::num::NonZeroUsize;
+use std::io::{self, Write};
 
 use bytes::Bytes;
 use clap::ArgAction;
@@ -11,7 +10,9 @@ use mainspring::{Engine, Event, Receiver, Seq};
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
-use crate::command::route::{check_stdout, printable};
+use crate::command::route::check_stdout;
+use crate::command::terminal::{Escapes, say};
+use crate::command::values::number;
 
 /// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
@@ -31,8 +32,8 @@ pub(crate) struct Args {
     json: bool,
 
     /// End after this many lines
-    #[arg(short, long, value_name = "N")]
-    count: Option<NonZeroUsize>,
+    #[arg(short, long, value_name = "N", value_parser = number(1_usize..))]
+    count: Option<usize>,
 
     #[command(flatten)]
     connection: ConnectionArgs,
@@ -94,8 +95,9 @@ fn print_lines<T: Send + 'static>(
     mut write: impl FnMut(&mut Vec<u8>, Seq, &T),
 ) -> Result<(), Error> {
     lines.stage();
-    let mut out = BufWriter::new(io::stdout().lock());
-    let (mut left, mut batch) = (args.count.map_or(usize::MAX, NonZeroUsize::get), Vec::new());
+    let mut out = io::stdout().lock();
+    let escapes = Escapes::of_stdout(args.json);
+    let (mut left, mut batch) = (args.count.unwrap_or(usize::MAX), Vec::new());
     while left > 0 {
         let (mut last, mut notice) = (Seq::ZERO, None);
         // If the node has left instead, its reason comes first.
@@ -115,17 +117,12 @@ fn print_lines<T: Send + 'static>(
                 _ => {}
             }
         }
-        write_batch(&mut out, &mut batch).map_err(Error::Output)?;
+        out.write_all(&escapes.apply(&batch)).and_then(|()| out.flush()).map_err(Error::Output)?;
+        batch.clear();
         lines.handled(last);
         if let Some(gap @ Gap { was_silent: false, .. }) = notice.as_ref().and_then(|it| it.get()) {
-            writeln!(io::stderr(), "warning: {}", printable(&gap.to_string())).ok();
+            say(format_args!("warning: {gap}"));
         }
     }
     Ok(())
-}
-
-fn write_batch(out: &mut BufWriter<StdoutLock<'_>>, batch: &mut Vec<u8>) -> io::Result<()> {
-    out.write_all(batch)?;
-    batch.clear();
-    out.flush()
 }

@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::thread;
 
-use clap::builder::RangedU64ValueParser;
 use clap::{ArgAction, value_parser};
 
 use super::distribute::{By, Rule, Selector};
@@ -13,9 +12,11 @@ use super::error::Error;
 use super::format::Format;
 use super::split::{FieldArgs, Quotes, Splitter};
 use super::warning::Warnings;
-use crate::command::units::parse_size;
+use crate::command::values::{number, size_within};
 
 const MIB: u64 = 1 << 20;
+/// A line stores its place in the buffer in 32 bits.
+const LINE_MAX: u64 = 1024 * MIB;
 
 /// The bounds for the usual size of a buffer. A buffer is larger only for a longer line.
 const CHUNK_MIN: usize = 4 << 10;
@@ -43,8 +44,7 @@ pub(crate) struct Args {
     files: Vec<PathBuf>,
 
     /// Number of receivers: each has a file in DIR or a command; otherwise they share standard output
-    #[arg(short = 'n', long, value_name = "N", default_value = "1",
-          value_parser = RangedU64ValueParser::<usize>::new().range(1..=1024))]
+    #[arg(short = 'n', long, value_name = "N", default_value = "1", value_parser = number(1..=1024_usize))]
     pub(super) receivers: usize,
 
     /// How lines are distributed [default: hash with --key, otherwise round-robin]
@@ -74,6 +74,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
 
+    /// Write one JSON object a line, as --format json does; --jsonl reads JSON
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
+
     /// Read the files one after the other, so that the same input gives the same outputs
     #[arg(long)]
     in_order: bool,
@@ -83,21 +87,20 @@ pub(crate) struct Args {
     pub(super) quiet: bool,
 
     /// Maximum number of input files that are open at once
-    #[arg(long, value_name = "N", default_value = "64",
-          value_parser = RangedU64ValueParser::<usize>::new().range(1..=65_536))]
+    #[arg(long, value_name = "N", default_value = "64", value_parser = number(1..=65_536_usize))]
     pub(super) open: usize,
 
     /// Maximum length of a line, in bytes
-    #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = parse_max_line)]
+    #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = size_within(1, LINE_MAX))]
     pub(super) max_line: u64,
 
     /// Maximum size of all lines in memory; a longer line is sent alone
-    #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = parse_memory)]
+    #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = size_within(MIB / 16, 1 << 40))]
     pub(super) memory: u64,
 }
 
 const AFTER_HELP: &str = "\
-Sizes are in bytes, or take K, M or G: 512K is 524288.
+A SIZE is in bytes, KiB, MiB or GiB: 512K and 512KiB are 524288.
 
 Distribution (--by):
   hash         Lines with equal keys go to the same receiver, in every run, as long as --receivers
@@ -114,6 +117,7 @@ Output (--format):
          A line that is not UTF-8 has \"base64\" instead of \"text\".
          A file name that is not UTF-8 has \"file_base64\" instead of \"file\".
 
+  A terminal gets control characters as escapes, such as \\u{1b}. A pipe or file gets every byte.
   The sequence numbers are one order over all files. The lines of one file keep their order. Lines
   of different files are in the order in which they were read; only --in-order fixes that.
   Sequence numbers rise in each output, also if several receivers share standard output.
@@ -209,7 +213,7 @@ impl Args {
 
     pub(super) fn format(&self) -> Format {
         let default = if self.needs_text() { Format::Plain } else { Format::Tsv };
-        self.format.unwrap_or(default)
+        if self.json { Format::Json } else { self.format.unwrap_or(default) }
     }
 
     /// The extension of the output files.
@@ -252,17 +256,4 @@ impl Args {
         let write_buffer = largest.min(1 << (WRITE_BUFFERS / self.outputs()).ilog2());
         MemoryPlan { open_inputs, chunk, pool, write_buffer }
     }
-}
-
-fn parse_max_line(text: &str) -> Result<u64, String> {
-    // A line stores its place in the buffer in 32 bits.
-    within(parse_size(text)?, 1, 1024 * MIB)
-}
-
-fn parse_memory(text: &str) -> Result<u64, String> {
-    within(parse_size(text)?, MIB / 16, 1 << 40)
-}
-
-fn within(size: u64, min: u64, max: u64) -> Result<u64, String> {
-    if (min..=max).contains(&size) { Ok(size) } else { Err(format!("not in {min} to {max} bytes")) }
 }

@@ -12,6 +12,7 @@ use std::process::ExitStatus;
 use mainspring::Seq;
 
 use crate::command::signal::Signal;
+use crate::command::terminal::printable;
 
 #[derive(Debug)]
 pub(crate) enum Error {
@@ -103,12 +104,6 @@ impl Excerpt {
         let more = if line.len() > Self::BYTES_MAX { "…" } else { "" };
         Self(format!("`{}{more}`", printable(&start)).into())
     }
-}
-
-/// Escapes the control characters in `text`.
-pub(crate) fn printable(text: &str) -> String {
-    let show = |c: char| if c.is_control() { c.escape_debug().collect() } else { c.to_string() };
-    text.chars().map(show).collect()
 }
 
 impl fmt::Display for Excerpt {

@@ -1,11 +1,11 @@
 //! Signs that an input is not read as the user means it. The run goes on.
 
 use std::fmt;
-use std::io::{self, Write};
 
 use indicatif::ProgressBar;
 
 use super::error::{Error, Excerpt};
+use crate::command::terminal::say;
 
 #[derive(Debug)]
 pub(super) enum Warning {
@@ -46,8 +46,7 @@ pub(super) struct Warnings(pub(super) Option<ProgressBar>);
 impl Warnings {
     pub(super) fn print(&self, warning: &Warning) {
         if let Some(bar) = &self.0 {
-            // A closed standard error is no error of the run.
-            bar.suspend(|| writeln!(io::stderr(), "warning: {warning}").ok());
+            bar.suspend(|| say(format_args!("warning: {warning}")));
         }
     }
 }

@@ -3,10 +3,13 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
+
 use super::sampler::{Sample, Sampler};
 use crate::command::demo::error::Error;
 use crate::command::demo::stop::{Signals, StopFlag};
 use crate::command::digits::group_digits;
+use crate::command::json::print_line;
 
 /// The time between two lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,12 +20,19 @@ pub(crate) fn show_lines(
     stop: &StopFlag,
     signals: &Signals,
     end: Instant,
+    is_json: bool,
 ) -> Result<(), Error> {
     let mut next = Instant::now();
     loop {
         next = (next + LINE_INTERVAL).min(end);
         let signalled = wait_for_signal(signals, next)?;
-        writeln!(io::stdout(), "{}", line(&sampler.sample())).map_err(Error::Output)?;
+        let sample = sampler.sample();
+        let printed = if is_json {
+            print_line(&json_line(&sample))
+        } else {
+            writeln!(io::stdout(), "{}", line(&sample))
+        };
+        printed.map_err(Error::Output)?;
         if signalled || stop.is_set() || next >= end {
             return Ok(());
         }
@@ -53,6 +63,19 @@ fn line(sample: &Sample) -> String {
         line += &format!("; held up: {}", blocked.join(", "));
     }
     line
+}
+
+fn json_line(sample: &Sample) -> Value {
+    let lags = sample.receivers.iter().filter_map(|row| Some((row.name, row.figures?.lag)));
+    let blocked = sample.senders.iter().filter(|row| row.blocked_by.is_some());
+    json!({
+        "seconds": sample.elapsed.as_secs_f64(),
+        "clock": sample.clock,
+        "messages_per_second": sample.messages_per_second,
+        "messages_per_pass": sample.messages_per_pass,
+        "lag": Value::from_iter(lags),
+        "blocked": Value::from_iter(blocked.map(|row| row.name)),
+    })
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ use mainspring::Engine;
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd, runtime};
 use super::error::Error;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
-use crate::command::units::parse_time;
+use crate::command::values::{number, time};
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
@@ -62,11 +62,11 @@ pub(crate) struct Args {
     raw: bool,
 
     /// Give up when no subscriber comes or handles a line for this time, as 5, 200ms or 2m
-    #[arg(short, long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
     /// Number of subscribers to wait for; with 0, a line that finds none running is undelivered
-    #[arg(short, long, value_name = "N", default_value = "1")]
+    #[arg(short, long, value_name = "N", default_value = "1", value_parser = number(0_usize..))]
     wait_for: usize,
 
     /// File for lines that may not have been handled [default: they are only counted]

@@ -1,7 +1,6 @@
 //! Waits for the subscribers, sends the lines, and waits until they are handled.
 
 use std::future::pending;
-use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,6 +17,7 @@ use crate::command::digits::group_digits;
 use crate::command::node::connection::Connection;
 use crate::command::node::error::Error;
 use crate::command::route::Batch;
+use crate::command::terminal::say;
 
 /// The longest line that a topic takes.
 const MESSAGE_MAX: usize = 1 << 20;
@@ -206,7 +206,7 @@ impl Sending<'_> {
 
     fn note(&self, text: &str) {
         if !self.args.quiet {
-            self.bar.suspend(|| writeln!(io::stderr(), "note: {text}").ok());
+            self.bar.suspend(|| say(format_args!("note: {text}")));
         }
     }
 }

@@ -12,7 +12,7 @@ use mainspring::node::Undelivered;
 use parking_lot::Mutex;
 
 use crate::command::node::error::Error;
-use crate::command::route::printable;
+use crate::command::terminal::say;
 
 /// How many lines are written at once.
 const BATCH: usize = 1024;
@@ -84,7 +84,7 @@ impl List {
         if std::mem::replace(&mut state.reason, reason.to_owned()) != reason
             && let Some(bar) = &self.bar
         {
-            bar.suspend(|| writeln!(io::stderr(), "warning: undelivered lines: {reason}").ok());
+            bar.suspend(|| say(format_args!("warning: undelivered lines: {reason}")));
         }
     }
 
@@ -95,7 +95,7 @@ impl List {
             // Each subscriber that lacks a broadcast has a report of it.
             new.retain(|report| report.seq.is_none_or(|seq| seen.insert(seq.get())));
             let reason = new.last().map(|last| last.reason.to_string()).unwrap_or_default();
-            self.add(new.drain(..).map(|report| report.message), &printable(&reason));
+            self.add(new.drain(..).map(|report| report.message), &reason);
         }
         if reports.missed() > 0 {
             let mut state = self.state.lock();

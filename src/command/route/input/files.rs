@@ -18,9 +18,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::vec;
 
-use crate::command::route::error::{Error, printable};
+use crate::command::route::error::Error;
 use crate::command::route::format::Format;
 use crate::command::route::line::SourceFile;
+use crate::command::terminal::printable;
 
 /// An open input.
 #[derive(Debug)]

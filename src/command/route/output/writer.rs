@@ -19,6 +19,7 @@ use crate::command::route::error::Error;
 use crate::command::route::format::Format;
 use crate::command::route::line::Line;
 use crate::command::route::stop::StopNotifier;
+use crate::command::terminal::Escapes;
 
 #[derive(Debug)]
 pub(crate) enum Output {
@@ -34,6 +35,7 @@ pub(crate) enum Output {
 pub(crate) struct OutputWriter<'a> {
     output: Output,
     format: Format,
+    escapes: Escapes,
     buffer: Vec<u8>,
     buffer_size: usize,
     /// The buffer is full at this length. The output then ends at a multiple of `buffer_size`: whole pages are cheaper.
@@ -88,9 +90,14 @@ impl<'a> OutputWriter<'a> {
         let start =
             || Checkpoint { totals: vec![ReceiverTotals::default(); receivers], position: 0 };
         let (format, buffer_size) = (args.format(), args.memory_plan().write_buffer);
+        let escapes = match output {
+            Output::Stdout(_) => Escapes::of_stdout(format == Format::Json),
+            Output::File(..) | Output::Command(_) => Escapes::None,
+        };
         let mut writer = Self {
             output,
             format,
+            escapes,
             buffer: Vec::with_capacity(buffer_size),
             buffer_size,
             limit: buffer_size,
@@ -118,8 +125,19 @@ impl<'a> OutputWriter<'a> {
 
     #[inline]
     fn put_line(&mut self, seq: Seq, line: &Line<'_>) {
-        self.format.write(seq, line, &mut |bytes| self.put(bytes));
+        if self.escapes == Escapes::None {
+            self.format.write(seq, line, &mut |bytes| self.put(bytes));
+        } else {
+            self.put_escaped(seq, line);
+        }
         self.buffered.position = self.position + self.buffer.len() as u64;
+    }
+
+    #[cold]
+    fn put_escaped(&mut self, seq: Seq, line: &Line<'_>) {
+        let mut whole = Vec::new();
+        self.format.write(seq, line, &mut |bytes| whole.extend_from_slice(bytes));
+        self.put(&self.escapes.apply(&whole));
     }
 
     #[inline]

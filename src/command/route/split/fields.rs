@@ -10,6 +10,7 @@ use super::table::{Table, TableOptions};
 use crate::command::route::distribute::{Column, KeyField};
 use crate::command::route::error::Error;
 use crate::command::route::warning::Warnings;
+use crate::command::values::number;
 
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("fields").args(["key", "csv", "tsv"]).multiple(true)))]
@@ -18,7 +19,7 @@ pub(crate) struct FieldArgs {
     ///
     /// Lines with equal keys go to the same receiver. If a line lacks a field, the field is empty.
     #[arg(short, long, value_name = "FIELD", action = ArgAction::Set, value_delimiter = ',',
-          value_parser = Column::parse)]
+          allow_negative_numbers = true, value_parser = Column::parse)]
     key: Vec<Column>,
 
     /// The character between fields (`\t` is a tab) [default: any number of spaces and tabs]
@@ -54,7 +55,7 @@ pub(crate) struct TableArgs {
     header: bool,
 
     /// Leave out the first N lines of each table, such as a title above the header
-    #[arg(long, value_name = "N", requires = "table")]
+    #[arg(long, value_name = "N", requires = "table", value_parser = number(0_u64..))]
     skip: Option<u64>,
 }
 

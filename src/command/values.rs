@@ -1,0 +1,161 @@
+//! The values of options: numbers, sizes, times and addresses. Each kind has one form in all commands.
+//!
+//! A refusal says what to give instead.
+
+use std::fmt::Display;
+use std::ops::{Bound, RangeBounds};
+use std::str::FromStr;
+use std::time::Duration;
+
+/// The names that options give to the values which a sign can only make wrong, or which may have one.
+pub(super) const QUANTITIES: [&str; 4] = ["N", "PORT", "SIZE", "TIME"];
+
+/// The units of sizes, each with its power of two.
+const SIZE_UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
+
+/// Returns the parser of a whole number in a range.
+pub(super) fn number<T: FromStr + PartialOrd + Display>(
+    range: impl RangeBounds<T> + Clone,
+) -> impl Fn(&str) -> Result<T, String> + Clone {
+    move |text| {
+        text.parse().ok().filter(|number| range.contains(number)).ok_or_else(|| {
+            let is_digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+            match (range.start_bound(), range.end_bound()) {
+                (Bound::Included(min), Bound::Included(max)) => {
+                    format!("give a whole number from {min} to {max}")
+                }
+                _ if is_digits && text.parse::<T>().is_err() => "give a smaller number".to_owned(),
+                (Bound::Included(min), _) => format!("give a whole number, {min} or more"),
+                _ => "give a whole number".to_owned(),
+            }
+        })
+    }
+}
+
+/// Parses bytes: `4096`, `512K` or `16MiB`. Each unit is a power of two, however it is spelled.
+pub(super) fn size<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
+    const FORM: &str = "give a size in whole bytes, KiB, MiB or GiB, such as 4096, 512K or 16MiB";
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let shift = match text[number.len()..].to_ascii_lowercase().as_str() {
+        "" | "b" => 0,
+        "k" | "kb" | "kib" => 10,
+        "m" | "mb" | "mib" => 20,
+        "g" | "gb" | "gib" => 30,
+        _ => return Err(FORM),
+    };
+    let bytes = number.parse::<u128>().map_err(|_| FORM)?.saturating_mul(1 << shift);
+    let bytes = u64::try_from(bytes).ok().and_then(|bytes| T::try_from(bytes).ok());
+    bytes.ok_or("give a smaller size")
+}
+
+/// Returns the parser of a size from `min` to `max` bytes.
+pub(super) fn size_within(min: u64, max: u64) -> impl Fn(&str) -> Result<u64, String> + Clone {
+    move |text| match size(text)? {
+        bytes if (min..=max).contains(&bytes) => Ok(bytes),
+        _ => Err(format!("give a size from {} to {}", size_text(min), size_text(max))),
+    }
+}
+
+/// Writes a size in the largest unit that divides it.
+fn size_text(bytes: u64) -> String {
+    let unit = SIZE_UNITS.iter().find(|(_, shift)| bytes > 0 && bytes.trailing_zeros() >= *shift);
+    unit.map_or_else(|| bytes.to_string(), |(unit, shift)| format!("{}{unit}", bytes >> shift))
+}
+
+/// Parses `5`, `0.5s`, `200ms`, `2m` or `1h` as seconds. The result may be negative.
+fn seconds(text: &str) -> Option<f64> {
+    // `inf` has letters, and no unit.
+    if let Ok(seconds) = text.parse() {
+        return Some(seconds);
+    }
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match &text[number.len()..] {
+        "ms" => 0.001,
+        "s" => 1.0,
+        "m" | "min" => 60.0,
+        "h" => 3600.0,
+        _ => return None,
+    };
+    Some(number.parse::<f64>().ok()? * unit)
+}
+
+/// Parses a time above 0.
+pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
+    let time = seconds(text).and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    time.filter(|time| !time.is_zero())
+        .ok_or("give a time above 0, in seconds or with a unit, such as 5, 0.5s, 200ms or 2m")
+}
+
+/// Returns the parser of a time from `min` to `max`.
+pub(super) fn time_within(
+    min: Duration,
+    max: Duration,
+) -> impl Fn(&str) -> Result<Duration, String> + Clone {
+    move |text| match time(text) {
+        Ok(time) if (min..=max).contains(&time) => Ok(time),
+        _ => Err(format!("give a time from {min:?} to {max:?}, such as 5, 1500ms or 2m")),
+    }
+}
+
+/// A time that may be 0. A negative one is none, as in nanocat.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TimeOrNone(pub(super) Option<Duration>);
+
+pub(super) fn time_or_none(text: &str) -> Result<TimeOrNone, &'static str> {
+    match seconds(text) {
+        Some(..0.0) => Ok(TimeOrNone(None)),
+        Some(seconds @ ..=1e9) => Ok(TimeOrNone(Some(Duration::from_secs_f64(seconds)))),
+        _ => Err("give a time, in seconds or with a unit, such as 5, 0.5s, 200ms or 2m"),
+    }
+}
+
+/// Checks that an address is a host and a port. The node looks the host up.
+pub(super) fn address(text: &str) -> Result<String, &'static str> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => {
+            Ok(text.to_owned())
+        }
+        _ => Err("give a host and a port up to 65535, such as 10.0.0.2:7001 or [::1]:7001"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{number, size, size_within, time, time_or_none};
+
+    #[test]
+    fn each_unit_of_a_size_is_a_power_of_two() {
+        let texts = ["0", "+7", "7b", "2K", "2kb", "1MiB", "3G"];
+        assert_eq!(texts.map(size), [0, 7, 7, 2048, 2048, 1 << 20, 3_u64 << 30].map(Ok));
+        assert_eq!(size::<u32>("4G"), Err("give a smaller size"));
+        assert_eq!(size::<u64>("17179869184G"), Err("give a smaller size"));
+        let refusal = size_within(1000, 1 << 30)("2G").unwrap_err();
+        assert_eq!(refusal, "give a size from 1000 to 1GiB");
+    }
+
+    #[test]
+    fn a_time_without_a_unit_is_in_seconds() {
+        let texts = ["5", ".5s", "250ms", "2m", "2min", "1h", "1e-3"];
+        let times = [5000, 500, 250, 120_000, 120_000, 3_600_000, 1].map(Duration::from_millis);
+        assert_eq!(texts.map(time), times.map(Ok));
+        assert_eq!(texts.map(|text| time_or_none(text).unwrap().0), times.map(Some));
+    }
+
+    #[test]
+    fn only_a_time_that_may_be_none_may_be_zero_or_negative() {
+        for (text, expected) in [("0", Some(Duration::ZERO)), ("-1", None), ("-inf", None)] {
+            assert_eq!(time_or_none(text).unwrap().0, expected);
+            assert!(time(text).is_err());
+        }
+    }
+
+    #[test]
+    fn a_refused_number_learns_its_range() {
+        let refusals = ["0", "256", "x"].map(|text| number::<u8>(1..)(text).unwrap_err());
+        let range = "give a whole number, 1 or more";
+        assert_eq!(refusals, [range, "give a smaller number", range]);
+        assert_eq!(number::<u8>(1..=9)("256").unwrap_err(), "give a whole number from 1 to 9");
+    }
+}
