@@ -6,13 +6,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use mainspring::parts::sites;
-
-use crate::weaken;
 
 /// A model.
 #[derive(Clone, Copy)]
@@ -54,45 +51,16 @@ pub(crate) fn reach(place: &'static str) {
     REACHED.lock().unwrap().insert(place);
 }
 
-pub(crate) fn main(models: &[Model]) -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    match words.as_slice() {
-        ["--model", name] => run_here(model_named(models, name), limit_in_force(), false),
-        ["--sites", name] => run_here(model_named(models, name), limit_in_force(), true),
-        ["--list"] => {
-            for model in models {
-                println!("{:44} at most {} preemptions", model.name, model.preemptions);
-            }
-            ExitCode::SUCCESS
-        }
-        ["--help" | "-h"] => {
-            println!(
-                "cargo loom -- [NAME…] | --short | --list | --weaken [SITE…] | --weaken-known"
-            );
-            ExitCode::SUCCESS
-        }
-        ["--short"] => run_all(models, &[], Some(SHORT)),
-        ["--weaken-known"] => weaken::known(models),
-        ["--weaken", only @ ..] => weaken::main(models, only),
-        names => run_all(models, names, None),
-    }
-}
-
-fn model_named<'a>(models: &'a [Model], name: &str) -> &'a Model {
-    models.iter().find(|model| model.name == name).expect("a model of that name")
-}
-
 /// The environment variable by which a process gets the number of executions after which it stops.
 pub(crate) const LIMIT: &str = "MAINSPRING_EXECUTIONS";
 
-fn limit_in_force() -> Option<usize> {
+pub(crate) fn limit_in_force() -> Option<usize> {
     let limit = std::env::var(LIMIT).ok()?;
     Some(limit.parse().expect("a number of executions"))
 }
 
 /// Explores one model in this process, up to `limit` executions. Its failure is a panic.
-fn run_here(model: &Model, limit: Option<usize>, list_sites: bool) -> ExitCode {
+pub(crate) fn run_here(model: &Model, limit: Option<usize>, list_sites: bool) -> ExitCode {
     static EXECUTIONS: AtomicUsize = AtomicUsize::new(0);
     let mut builder = loom::model::Builder::new();
     if let Some(limit) = limit {
@@ -181,33 +149,6 @@ pub(crate) fn run_apart(model: &Model, weakened: Option<&str>, limit: Option<usi
     } else {
         Outcome::Failed { why }
     }
-}
-
-/// The limit of `--short`: nearly all models are explored completely, and the largest in part.
-const SHORT: usize = 2000;
-
-fn run_all(models: &[Model], names: &[&str], limit: Option<usize>) -> ExitCode {
-    let chosen: Vec<Model> = models
-        .iter()
-        .filter(|model| names.is_empty() || names.iter().any(|name| model.name.contains(name)))
-        .copied()
-        .collect();
-    let failed = Arc::new(AtomicUsize::new(0));
-    let count = chosen.len();
-    in_parallel(chosen, {
-        let failed = failed.clone();
-        move |model| {
-            let began = Instant::now();
-            let outcome = run_apart(&model, None, limit);
-            println!("{:44} {outcome} ({:.1} s)", model.name, began.elapsed().as_secs_f32());
-            if !matches!(outcome, Outcome::Held { .. }) {
-                failed.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-    });
-    let failed = failed.load(Ordering::Relaxed);
-    println!("{} passed, {failed} failed", count - failed);
-    if failed == 0 && count > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Calls `job` for each of `items`, on as many threads as there are cores.

@@ -4,7 +4,7 @@
 //! ```text
 //! cargo loom                     all models, each in a process of its own
 //! cargo loom -- NAME…            the models whose names contain one of these
-//! cargo loom -- --short          all models, each up to 10,000 executions
+//! cargo loom -- --short          all models, each up to 2,000 executions
 //! cargo loom -- --list           the names of the models
 //! cargo loom -- --weaken [SITE…] weakens each ordering of the source in turn; some model has to fail
 //! cargo loom -- --weaken-known   the same, with the models that failed in the last whole run
@@ -21,6 +21,8 @@ fn main() {}
 
 #[cfg(loom)]
 mod closing;
+#[cfg(loom)]
+mod command_line;
 #[cfg(loom)]
 mod fast_path;
 #[cfg(loom)]
@@ -83,5 +85,5 @@ fn main() -> std::process::ExitCode {
         supervise::MODELS,
     ]
     .concat();
-    harness::main(&models)
+    command_line::main(&models)
 }
