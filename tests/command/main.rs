@@ -6,3 +6,6 @@ mod demo;
 mod node;
 mod process;
 mod route;
+#[path = "../skipped/mod.rs"]
+mod skipped;
+mod values;

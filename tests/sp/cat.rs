@@ -56,6 +56,31 @@ fn exit_codes_are_those_of_nanocat() {
 }
 
 #[test]
+fn json_has_the_text_or_the_base64_of_each_message() {
+    let mut net = Net::new();
+    let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+    push.bind(&url).unwrap();
+    let cat = Process::start("cat", &format!("--pull --json -C 2 --connect {url}"));
+    push.send("a \"b\"\n").unwrap();
+    push.send(vec![0xff_u8]).unwrap();
+    let lines = concat!(r#"{"text":"a \"b\"\n"}"#, "\n", r#"{"base64":"/w=="}"#, "\n");
+    assert_eq!(cat.finish(), (0, lines.into()));
+}
+
+#[test]
+fn sizes_and_times_take_units() {
+    let mut net = Net::new();
+    let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+    push.bind(&url).unwrap();
+    let options = format!("--pull -A -Z 1KiB --delay 10ms --recv-timeout 2m --connect {url}");
+    let mut cat = Process::start("cat", &options);
+    push.send("x".repeat(1024)).unwrap();
+    cat.expect(&"x".repeat(1024));
+    push.send("x".repeat(1025)).unwrap();
+    cat.expect("warning: a message is above the size limit (see --recv-maxsz)");
+}
+
+#[test]
 fn a_mistake_is_named() {
     for (options, code, cause) in [
         ("--pull", 2, "--bind"),

@@ -1,6 +1,9 @@
 //! Programs that a test starts: every wait for them is bounded, and they end with the test.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+#[path = "../skipped/mod.rs"]
+mod skipped;
+
+use std::io::{BufRead, BufReader, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
@@ -9,12 +12,13 @@ use crate::support::LONG;
 
 pub(crate) const MAINSPRING: &str = env!("CARGO_BIN_EXE_mainspring");
 
-/// Returns whether a tool is installed, and says so if it is not.
+/// Returns whether a peer program is installed. A missing one is skipped, or fails the test with `CI=true`.
 pub(crate) fn has(tool: &str) -> bool {
     let is_there = Command::new(tool).arg("--help").output().is_ok();
     if !is_there {
-        // Not `eprintln!`, which the test harness would hide.
-        writeln!(io::stderr(), "SKIPPED: {tool} is missing (nanomsg-utils, nng-utils)").ok();
+        let is_required = std::env::var_os("CI").is_some_and(|value| value == "true");
+        assert!(!is_required, "CI=true needs {tool}: install nanomsg-utils and nng-utils");
+        skipped::skip(&format!("the tests against {tool} (it is not installed)"));
     }
     is_there
 }

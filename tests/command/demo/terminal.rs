@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use rustix::fs::{Mode, OFlags, open};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
@@ -29,14 +29,28 @@ struct Terminal {
 
 /// Returns the user's and the program's end of a new pseudoterminal.
 pub(crate) fn open_terminal() -> (File, OwnedFd) {
-    let user_end = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+    let user_end = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
     grantpt(&user_end).unwrap();
     unlockpt(&user_end).unwrap();
     let name = ptsname(&user_end, Vec::new()).unwrap();
-    let program_end = open(&*name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap();
+    let program_end =
+        open(&*name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).unwrap();
     let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
     tcsetwinsize(&program_end, size).unwrap();
     (user_end.into(), program_end)
+}
+
+/// Runs a command with a terminal as standard output and error. Returns what it has written there.
+pub(crate) fn shown_in_terminal(mut command: Command) -> String {
+    let (mut user_end, program_end) = open_terminal();
+    command.env("TERM", "xterm").stdout(program_end.try_clone().unwrap()).stderr(program_end);
+    let mut child = command.spawn().unwrap();
+    drop(command);
+    // The read fails when the program's end has closed.
+    let mut shown = Vec::new();
+    user_end.read_to_end(&mut shown).ok();
+    child.wait().unwrap();
+    String::from_utf8(shown).unwrap().replace("\r\n", "\n")
 }
 
 impl Terminal {

@@ -2,6 +2,7 @@
 
 mod delivery;
 mod files;
+mod forms;
 #[cfg(target_os = "linux")]
 mod namespaces;
 mod objects;

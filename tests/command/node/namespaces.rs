@@ -1,11 +1,12 @@
 //! Two machines: network namespaces that the test makes, with a link between them and no other.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 
 use mainspring::node::Secret;
 
 use super::Running;
+use crate::skipped::skip;
 
 /// A network namespace without a name. It ends with its processes.
 struct Machine(Running);
@@ -52,15 +53,10 @@ fn two_machines() -> Option<(Machine, Machine)> {
     Some((one, two))
 }
 
-fn skip(what: &str) {
-    // The harness would hide what `eprintln` writes.
-    writeln!(io::stderr(), "SKIPPED: {what}").ok();
-}
-
 #[test]
 fn lines_reach_another_machine_over_a_cut_and_a_lossy_link() {
     let Some((one, two)) = two_machines() else {
-        return skip("this user may not make network namespaces");
+        return skip("the test across network namespaces (this user cannot make them)");
     };
     let secret = Secret::generate();
     let mut subscriber = two.start(&secret, "subscribe lines --count 3001 --listen 192.0.2.2:7001");
@@ -77,7 +73,7 @@ fn lines_reach_another_machine_over_a_cut_and_a_lossy_link() {
     pass(1000..2000, "sleep 1; ip link set wire up"); // the length of the cut
     let is_lossy = one.run("tc qdisc add dev wire root netem loss 20%").is_some();
     if !is_lossy {
-        skip("loss between namespaces: the system has no netem");
+        skip("loss between namespaces (the system has no netem)");
     }
     pass(2000..3000, "");
     if is_lossy {

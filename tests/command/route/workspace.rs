@@ -53,9 +53,20 @@ impl Workspace {
         File::open(self.path(name)).unwrap()
     }
 
-    pub(crate) fn command(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
+    /// Any command, with the directory as its user's home.
+    pub(crate) fn mainspring(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mainspring"));
-        command.current_dir(self.0.path()).arg("route").args(args).stdin(Stdio::null());
+        command.current_dir(self.0.path()).args(args).stdin(Stdio::null());
+        command
+            .env("HOME", self.0.path())
+            .env_remove("XDG_STATE_HOME")
+            .env_remove("MAINSPRING_SECRET");
+        command
+    }
+
+    pub(crate) fn command(&self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
+        let mut command = self.mainspring(["route"]);
+        command.args(args);
         command
     }
 
