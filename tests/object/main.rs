@@ -4,6 +4,7 @@ mod contracts;
 mod election;
 mod model;
 mod nodes;
+mod registry;
 mod states;
 mod support;
 mod values;

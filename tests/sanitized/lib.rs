@@ -1,1 +1,1 @@
-//! Nothing: the package is there for its test.
+//! Nothing: the package is there for its tests.
