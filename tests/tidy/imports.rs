@@ -29,17 +29,18 @@ const ROOMS: &[&str] = &[
 /// A module's path below `crate`; the crate's root is empty.
 type Module = Vec<String>;
 
-/// The modules of the library and of the command, each with the paths that it imports.
+/// The modules in a folder of sources, each with the paths that it imports.
 struct Imports {
     of: BTreeMap<Module, Vec<Module>>,
 }
 
 impl Imports {
-    fn read() -> Self {
+    /// The root of a program is left out: it uses all modules.
+    fn read(top: &str) -> Self {
         let of = files()
             .iter()
-            .filter(|file| file.path.starts_with("src/") && file.path != "src/main.rs")
-            .map(|file| (module(file), imports(file)))
+            .filter(|file| file.path.starts_with(top) && file.path != format!("{top}main.rs"))
+            .map(|file| (module(file, top), imports(file)))
             .collect();
         Self { of }
     }
@@ -95,8 +96,8 @@ impl Imports {
 }
 
 /// `engine::lane` for `src/engine/lane/mod.rs`.
-fn module(file: &File) -> Module {
-    let path = file.path.trim_start_matches("src/").trim_end_matches(".rs");
+fn module(file: &File, top: &str) -> Module {
+    let path = file.path.trim_start_matches(top).trim_end_matches(".rs");
     let path = path.strip_suffix("/mod").unwrap_or(path);
     path.split('/').filter(|name| *name != "lib").map(str::to_owned).collect()
 }
@@ -178,8 +179,22 @@ fn circle<'a>(
 
 #[test]
 fn imports_have_no_circles() {
-    let folders = Imports::read().by_folder();
-    assert!(folders.len() > 10, "found imports in {} folders only", folders.len());
+    assert_no_circles("src/", 11);
+}
+
+#[test]
+fn imports_of_the_models_have_no_circles() {
+    assert_no_circles("loom-tests/", 1);
+}
+
+#[test]
+fn imports_of_the_benchmarks_have_no_circles() {
+    assert_no_circles("perf/src/", 3);
+}
+
+fn assert_no_circles(top: &str, folders_min: usize) {
+    let folders = Imports::read(top).by_folder();
+    assert!(folders.len() >= folders_min, "found imports in {} folders only", folders.len());
     let mut complaints = Vec::new();
     for (folder, uses) in &folders {
         let mut done = BTreeSet::new();
@@ -208,7 +223,7 @@ fn the_rooms_of_the_engine_stand_in_one_order() {
         let found = ROOMS.iter().position(|name| *name == room);
         found.unwrap_or_else(|| panic!("src/engine/{room} has no place in the order"))
     };
-    let folders = Imports::read().by_folder();
+    let folders = Imports::read("src/").by_folder();
     let uses = &folders[&vec!["engine".to_owned()]];
     let wrong: Vec<&String> = uses
         .iter()
