@@ -108,7 +108,7 @@ impl ConnectionArgs {
             builder = builder.name(name);
         }
         if let Some(folder) = &self.state_dir {
-            builder = builder.home(folder);
+            builder = builder.state_dir(folder);
         }
         if let (Some(cert), Some(key), Some(ca)) = (&self.cert, &self.cert_key, &self.ca) {
             builder = builder.certificates(cert, key, ca);

@@ -46,11 +46,9 @@ fn parse(json: &str) -> Result<TagDescriptor, Error> {
             DescriptorError::NotJson(_) if json.starts_with(char::is_alphabetic) => {
                 format!("{json} is no JSON; a text needs its quotes: '{json:?}'")
             }
-            DescriptorError::NotJson(_) => {
-                format!(
-                    r#"'{json}' is no JSON: give a value such as '"temperature"' or '{{"room":1}}'"#
-                )
-            }
+            DescriptorError::NotJson(cause) => format!(
+                r#"'{json}' is no JSON ({cause}): give a value such as '"heat"' or '{{"room":1}}'"#
+            ),
             error => error.to_string(),
         })
     })

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Running, User, assert_ended, text};
 use crate::demo::terminal::shown_in_terminal;
+use crate::route::workspace::AssertStatus;
 
 /// The only line of standard output.
 fn json_of(output: &Output) -> Value {
@@ -109,9 +110,9 @@ fn bytes_that_are_no_secret_are_refused_as_that() {
 
 #[test]
 fn a_descriptor_that_is_no_json_is_named() {
-    let advice = r#"give a value such as '"temperature"' or '{"room":1}'"#;
     let refused = User::new().run(&["observe", "1", "--tag", "{room:1}"]);
-    assert_ended(&refused, 2, &format!("error: '{{room:1}}' is no JSON: {advice}\n"));
+    refused.fails(2, "error: '{room:1}' is no JSON (key must be a string");
+    refused.fails(2, r#"give a value such as '"heat"' or '{"room":1}'"#);
 }
 
 #[test]
