@@ -95,7 +95,9 @@ impl fmt::Display for Error {
                 write!(f, "{name}: nothing after line {line} is sent or listed")
             }
             Self::Unread { after: None } => f.write_str("no line of the input is sent or listed"),
-            Self::Timeout(time) => write!(f, "no subscriber has handled a line for {time:?}"),
+            Self::Timeout(time) => {
+                write!(f, "no subscriber has come or handled a line for {time:?}")
+            }
             Self::Unreached(error) => write!(f, "subscribers may be missing, {error}"),
             Self::Removed => f.write_str("a publisher has removed this subscriber"),
             Self::StateLost(why) => write!(f, "the last state has not arrived: {why}"),

@@ -49,6 +49,9 @@ impl States {
                 }
             }
         }
+        if self.is_whole {
+            return Err(Error::StateLost("the input is empty"));
+        }
         if ends_blank && has_text && !is_file {
             warn("the last line is empty, and so is the state");
         }

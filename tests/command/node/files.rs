@@ -100,6 +100,60 @@ fn the_undelivered_records_of_a_table_are_a_table() {
 }
 
 #[test]
+fn a_retry_with_the_same_options_sends_each_undelivered_record() {
+    for (options, records) in
+        [("--header", &["1,a", "2,b"][..]), ("-q", &["id,user", "1,a", "2,b"])]
+    {
+        let user = User::new();
+        let first = ["t", "-w0", "--csv", "--skip=1", options, "-urest"];
+        assert_eq!(user.publish(&first, "Report\nid,user\n1,a\n2,b\n").status.code(), Some(1));
+
+        let _subscriber = Running(user.start(&["subscribe", "t"], "out"));
+        assert!(user.run(&["publish", "t", "--csv", "--skip=1", options, "rest"]).status.success());
+        assert_eq!(user.lines("out"), records);
+    }
+}
+
+#[test]
+fn a_pipe_from_the_undelivered_file_keeps_all_of_its_lines() {
+    let user = User::new();
+    fs::write(user.path("rest"), "one\ntwo\n").unwrap();
+    let mut earlier = File::open(user.path("rest")).unwrap();
+    let mut subscriber = user.piped("subscribe t");
+    let mut printed = lines_of(&mut subscriber.0.stdout).map(Result::unwrap);
+    let mut publisher = user.piped("publish t -u rest");
+    let mut pipe = publisher.0.stdin.take().unwrap();
+
+    // The first line makes the command empty the file.
+    std::io::copy(&mut std::io::Read::take(&mut earlier, 4), &mut pipe).unwrap();
+    assert_eq!(printed.next().unwrap(), "one");
+    assert_eq!(std::io::copy(&mut earlier, &mut pipe).unwrap(), 4);
+    drop(pipe);
+    assert_eq!(printed.next().unwrap(), "two");
+    assert!(publisher.0.wait().unwrap().success());
+    assert!(user.lines("rest").is_empty());
+}
+
+#[test]
+fn a_publisher_that_gives_up_appends_only_what_fits_the_earlier_lines() {
+    let user = User::new();
+    fs::write(user.path("rest"), "id,user\n1,a").unwrap();
+    let give_up = |table: &str| {
+        fs::write(user.path("in"), table).unwrap();
+        user.run(&["publish", "t", "in", "-t100ms", "--csv", "-kuser", "-urest"])
+    };
+    assert_eq!(give_up("id,user\n2,b\n").status.code(), Some(1));
+    assert!(text(&give_up("user,id\nc,3\n").stderr).contains("which had another header"));
+    assert_eq!(user.lines("rest"), ["id,user", "1,a", "2,b"]);
+}
+
+#[test]
+fn an_empty_input_is_no_whole_state() {
+    let output = User::new().run(&["expose", "1", "--whole", "--exit"]);
+    assert_ended(&output, 1, "error: the last state has not arrived: the input is empty\n");
+}
+
+#[test]
 fn a_publisher_that_cannot_work_keeps_the_undelivered_file() {
     let user = User::new();
     fs::write(user.path("rest"), "kept\n").unwrap();

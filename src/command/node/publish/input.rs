@@ -38,14 +38,18 @@ impl<'a> Input<'a> {
         Ok(Self { batches, undelivered, are_files, last: None, has_ended: false })
     }
 
+    pub(super) fn has_pipe(&self) -> bool {
+        !self.are_files
+    }
+
     /// Returns the next lines; none at the end. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, Error> {
         let crashed = || Err(Error::System(std::io::Error::other("the reader has crashed")));
-        let mut next = self.batches.recv().await.unwrap_or_else(crashed);
-        match &mut next {
+        let next = self.batches.recv().await.unwrap_or_else(crashed);
+        match &next {
             Ok(Some(batch)) => {
                 if self.last.replace((batch.name().to_owned(), batch.last_line())).is_none() {
-                    self.undelivered.set_header(batch.header.take());
+                    self.undelivered.set_head(batch.head());
                 }
             }
             _ => self.has_ended = true,

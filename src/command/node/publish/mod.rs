@@ -4,13 +4,14 @@
 //!
 //! | file | has |
 //! |---|---|
-//! | `undelivered.rs` | the list |
+//! | `list_file.rs`, `undelivered.rs` | the file of the list; the list |
 //! | `input.rs` | the thread that reads |
 //! | `distributor.rs` | the three ways to send |
 //! | `sending.rs` | the waits, and the loop over the lines |
 
 mod distributor;
 mod input;
+mod list_file;
 mod sending;
 mod undelivered;
 
@@ -90,6 +91,7 @@ Distribution (--by):
 
 A line is undelivered if its subscriber ends before it has handled the line. The subscriber may have
 printed it all the same. The header of a table is not sent; it begins the file of --undelivered.
+After a signal, or a time-out on a pipe, an error names the last line that is sent or listed.
 
 Examples:
   echo hello | mainspring publish greetings             to every `mainspring subscribe greetings`

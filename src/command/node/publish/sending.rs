@@ -92,7 +92,7 @@ impl Sending<'_> {
                 Err(error) => break errors.push(error),
             };
             if lines == 0 {
-                self.undelivered.begin();
+                self.undelivered.begin(input.has_pipe());
             }
             let Some(batch) = batch else { break };
             lines += self.send_batch(&batch, to).await?;

@@ -1,8 +1,7 @@
 //! The lines that may not have been handled: counts them, and writes each of them once.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -11,6 +10,7 @@ use mainspring::Receiver;
 use mainspring::node::Undelivered;
 use parking_lot::Mutex;
 
+use super::list_file::ListFile;
 use crate::command::node::error::Error;
 use crate::command::terminal::say;
 
@@ -27,9 +27,7 @@ pub(super) struct List {
 
 #[derive(Default)]
 struct State {
-    file: Option<(String, File)>,
-    /// The header of the input, until it is written.
-    header: Option<Vec<u8>>,
+    file: Option<ListFile>,
     lines: u64,
     reason: String,
     /// Why the file is not complete.
@@ -39,25 +37,20 @@ struct State {
 impl List {
     /// Opens the file, and leaves its content.
     pub(super) fn open(path: Option<&Path>, bar: Option<ProgressBar>) -> Result<Self, Error> {
-        let open = |path: &Path| {
-            let name = path.display().to_string();
-            match File::options().append(true).create(true).open(path) {
-                Ok(file) => Ok((name, file)),
-                Err(source) => Err(Error::File { name, source }),
-            }
-        };
+        let open = |path| ListFile::open(path).map_err(|source| file_error(path, source));
         let state = State { file: path.map(open).transpose()?, ..State::default() };
         Ok(Self { bar, state: Mutex::new(state) })
     }
 
     /// The command has its subscribers and its input: empties the file of an earlier run.
-    pub(super) fn begin(&self) {
-        let empty = |file: &File| if file.metadata()?.is_file() { file.set_len(0) } else { Ok(()) };
-        self.state.lock().with_file(empty);
+    pub(super) fn begin(&self, has_pipe: bool) {
+        self.state.lock().with_file(|file| file.empty(has_pipe));
     }
 
-    pub(super) fn set_header(&self, header: Option<Vec<u8>>) {
-        self.state.lock().header = header;
+    pub(super) fn set_head(&self, head: Vec<u8>) {
+        if let Some(file) = &mut self.state.lock().file {
+            file.set_head(head);
+        }
     }
 
     /// Adds lines. They are in the file when the call returns.
@@ -72,15 +65,7 @@ impl List {
         if text.is_empty() {
             return;
         }
-        let header = state.header.take();
-        state.with_file(|mut file| {
-            if let Some(header) = header
-                && file.metadata()?.len() == 0
-            {
-                file.write_all(&[&header[..], b"\n"].concat())?;
-            }
-            file.write_all(&text)
-        });
+        state.with_file(|file| file.append(&text));
         if std::mem::replace(&mut state.reason, reason.to_owned()) != reason
             && let Some(bar) = &self.bar
         {
@@ -116,14 +101,18 @@ impl List {
 }
 
 impl State {
-    fn with_file(&mut self, work: impl FnOnce(&File) -> io::Result<()>) {
-        if let Some((name, file)) = self.file.take() {
-            match work(&file) {
-                Ok(()) => self.file = Some((name, file)),
-                Err(source) => self.failure = Some(Error::File { name, source }),
+    fn with_file(&mut self, work: impl FnOnce(&mut ListFile) -> io::Result<()>) {
+        if let Some(mut file) = self.file.take() {
+            match work(&mut file) {
+                Ok(()) => self.file = Some(file),
+                Err(source) => self.failure = Some(file_error(file.path(), source)),
             }
         }
     }
+}
+
+fn file_error(path: &Path, source: io::Error) -> Error {
+    Error::File { name: path.display().to_string(), source }
 }
 
 /// A set of numbers that mostly come in rising order: from the first of each range to the one behind it.

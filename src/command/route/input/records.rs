@@ -37,6 +37,7 @@ pub(crate) struct Records {
     inputs: Inputs,
     open: Option<OpenInput>,
     is_raw: bool,
+    skipped: u64,
     splitter: Splitter,
     /// The beginning of the next line.
     buffer: BytesMut,
@@ -49,7 +50,9 @@ pub(crate) struct Batch {
     /// With the line ends.
     pub(crate) text: Bytes,
     /// The header of the tables, if they have one.
-    pub(crate) header: Option<Vec<u8>>,
+    header: Option<Vec<u8>>,
+    /// How many lines above a table are left out.
+    skipped: u64,
     source: Arc<SourceFile>,
     spans: Vec<Span>,
     keys: Vec<Vec<u8>>,
@@ -77,7 +80,15 @@ impl Records {
         let mut has_stdin = false;
         paths.retain(|path| path != "-" || !std::mem::replace(&mut has_stdin, true));
         let inputs = Inputs::open(paths, 0, Format::Plain, &protected)?;
-        Ok(Self { inputs, open: None, is_raw, splitter, buffer: BytesMut::new(), deferred: None })
+        Ok(Self {
+            inputs,
+            open: None,
+            is_raw,
+            skipped: fields.skipped(),
+            splitter,
+            buffer: BytesMut::new(),
+            deferred: None,
+        })
     }
 
     /// Whether all inputs are regular files, which have an end.
@@ -110,7 +121,14 @@ impl Records {
             if !spans.is_empty() {
                 let header = splitter.header().map(|header| header.text.to_vec());
                 let (source, keys) = (input.position.source.clone(), splitter.selector.take_keys());
-                return Ok(Some(Batch { text, header, source, spans, keys }));
+                return Ok(Some(Batch {
+                    text,
+                    header,
+                    skipped: self.skipped,
+                    source,
+                    spans,
+                    keys,
+                }));
             }
         }
     }
@@ -121,6 +139,16 @@ impl Batch {
     pub(crate) fn lines(&self) -> impl Iterator<Item = (Bytes, &[u8])> {
         let keys = self.keys.iter().map(Vec::as_slice).chain(std::iter::repeat(&[][..]));
         self.spans.iter().map(|it| self.text.slice(it.start as usize..it.end as usize)).zip(keys)
+    }
+
+    /// Returns what has to precede these lines in a file, so that the same options read them again.
+    pub(crate) fn head(&self) -> Vec<u8> {
+        let mut head = vec![b'\n'; self.skipped as usize];
+        if let Some(header) = &self.header {
+            head.extend_from_slice(header);
+            head.push(b'\n');
+        }
+        head
     }
 
     /// The name of the input, for messages.

@@ -50,7 +50,7 @@ pub(crate) struct TableArgs {
     #[arg(long, requires = "table")]
     no_quotes: bool,
 
-    /// Read the first record as a header [default if --key names a column]
+    /// Read the first record as a header [default if a key names a column]
     #[arg(long, requires = "table")]
     header: bool,
 
@@ -70,6 +70,10 @@ impl FieldArgs {
 
     pub(crate) fn is_table(&self) -> bool {
         self.table.csv || self.table.tsv
+    }
+
+    pub(crate) fn skipped(&self) -> u64 {
+        self.table.skip.unwrap_or(0)
     }
 
     pub(crate) fn needs_text(&self) -> bool {
@@ -112,7 +116,7 @@ impl FieldArgs {
             separator,
             has_quotes: !self.table.no_quotes,
             has_header: self.has_header(),
-            skip: self.table.skip.unwrap_or(0),
+            skip: self.skipped(),
             key: self.key.clone(),
         })
     }
