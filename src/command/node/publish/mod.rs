@@ -4,13 +4,14 @@
 //!
 //! | file | has |
 //! |---|---|
-//! | `undelivered.rs` | the list |
+//! | `list_file.rs`, `undelivered.rs` | the file of the list; the list |
 //! | `input.rs` | the thread that reads |
 //! | `distributor.rs` | the three ways to send |
 //! | `sending.rs` | the waits, and the loop over the lines |
 
 mod distributor;
 mod input;
+mod list_file;
 mod sending;
 mod undelivered;
 
@@ -28,7 +29,7 @@ use mainspring::Engine;
 use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd, runtime};
 use super::error::Error;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
-use crate::command::units::parse_time;
+use crate::command::values::{number, time};
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
@@ -62,11 +63,11 @@ pub(crate) struct Args {
     raw: bool,
 
     /// Give up when no subscriber comes or handles a line for this time, as 5, 200ms or 2m
-    #[arg(short, long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
     /// Number of subscribers to wait for; with 0, a line that finds none running is undelivered
-    #[arg(short, long, value_name = "N", default_value = "1")]
+    #[arg(short, long, value_name = "N", default_value = "1", value_parser = number(0_usize..))]
     wait_for: usize,
 
     /// File for lines that may not have been handled [default: they are only counted]
@@ -90,6 +91,7 @@ Distribution (--by):
 
 A line is undelivered if its subscriber ends before it has handled the line. The subscriber may have
 printed it all the same. The header of a table is not sent; it begins the file of --undelivered.
+After a signal, or a time-out on a pipe, an error names the last line that is sent or listed.
 
 Examples:
   echo hello | mainspring publish greetings             to every `mainspring subscribe greetings`
