@@ -67,7 +67,13 @@ fn sample(word: &AtomicU64) -> Vec<f64> {
     let mut trips = (0..).step_by(2);
     while samples.len() < SAMPLES {
         let began = Instant::now();
-        trips.by_ref().take(TRIPS_PER_SAMPLE as usize).for_each(|trip| ask(word, trip));
+        for trip in trips.by_ref().take(TRIPS_PER_SAMPLE as usize) {
+            // On a busy machine, each yield can take a time slice of every other thread.
+            let has_yielded = ask(word, trip);
+            if has_yielded && Instant::now() > until {
+                return if samples.is_empty() { vec![ONE_CORE_NS] } else { samples };
+            }
+        }
         let ns = began.elapsed().as_nanos() as f64 / TRIPS_PER_SAMPLE as f64;
         if ns < ONE_CORE_NS {
             samples.push(ns);
@@ -79,27 +85,30 @@ fn sample(word: &AtomicU64) -> Vec<f64> {
     samples
 }
 
-/// Stores an odd number and waits for the next even one. Relaxed: the word publishes no other data.
-fn ask(word: &AtomicU64, trip: u64) {
+/// Stores an odd number and waits for the next even one. Returns whether it has yielded meanwhile.
+fn ask(word: &AtomicU64, trip: u64) -> bool {
+    // Relaxed: the word publishes no other data.
     word.store(trip + 1, Ordering::Relaxed);
-    spin_until(word, |now| now == trip + 2);
+    let (_, spins) = spin_until(word, |now| now == trip + 2);
+    spins >= SPINS_PER_YIELD
 }
 
 fn answer(word: &AtomicU64) {
     loop {
-        match spin_until(word, |now| now % 2 == 1) {
+        match spin_until(word, |now| now % 2 == 1).0 {
             OVER => return,
             asked => word.store(asked + 1, Ordering::Relaxed),
         }
     }
 }
 
-fn spin_until(word: &AtomicU64, seen: impl Fn(u64) -> bool) -> u64 {
+/// Returns the value that was seen, and the number of spins.
+fn spin_until(word: &AtomicU64, seen: impl Fn(u64) -> bool) -> (u64, u64) {
     let mut spins = 0;
     loop {
         let now = word.load(Ordering::Relaxed);
         if seen(now) {
-            return now;
+            return (now, spins);
         }
         spins += 1;
         match spins % SPINS_PER_YIELD {

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::ONE_CORE_NS;
 use crate::stats::{median, sorted};
-use crate::text::digits;
 
 /// A round trip belongs to a placement if it differs from the typical one by at most this factor.
 const TOLERANCE: f64 = 1.5;
@@ -36,6 +35,11 @@ pub enum Placement {
 }
 
 impl Placement {
+    /// Whether a figure holds wherever the cores are.
+    pub(crate) fn is_everywhere(self) -> bool {
+        matches!(self, Self::Any | Self::Simulated)
+    }
+
     /// The name in a table. It is empty where there are no two placements to tell apart.
     pub fn name(self) -> &'static str {
         match self {
@@ -88,8 +92,8 @@ impl Placements {
 impl fmt::Display for Placements {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0[..] {
-            [(_, near), (_, far)] => write!(f, "{} ns near, {} ns far", digits(near), digits(far)),
-            [(_, only)] => write!(f, "{} ns, one placement", digits(only)),
+            [(_, near), (_, far)] => write!(f, "{near} ns near, {far} ns far"),
+            [(_, only)] => write!(f, "{only} ns, one placement"),
             _ => write!(f, "unknown"),
         }
     }

@@ -33,8 +33,11 @@ pub(crate) fn for_page(record: &Record) -> String {
 
 fn method(head: &Head) -> String {
     let Head { part, method, date, rounds, .. } = head;
-    let mut text =
-        format!("{method} `perf/figures {part}` ran {rounds} rounds on {date}: {}.", machine(head));
+    let plural = if *rounds == 1 { "" } else { "s" };
+    let mut text = format!(
+        "{method} `perf/figures {part}` ran {rounds} round{plural} on {date}: {}.",
+        machine(head)
+    );
     if !head.placements.is_empty() {
         text += &format!(" Cache line: {}.", head.placements);
     }
@@ -48,19 +51,24 @@ pub(crate) fn machine(Head { machine, .. }: &Head) -> String {
     format!("{} cores, {}, {}", machine.cores, machine.model, machine.kernel)
 }
 
-/// The names of the placements that have a figure. Each gets columns of its own.
+/// The names of the placements that have a figure. Each gets columns of its own, and there is at least one.
 pub(crate) fn placements<'a>(
     comparisons: impl IntoIterator<Item = &'a Comparison>,
 ) -> Vec<&'static str> {
     let figures = comparisons.into_iter().flat_map(|comparison| &comparison.figures);
-    let placements: BTreeSet<_> = figures.map(|figure| figure.placement).collect();
-    let mut names: Vec<_> = placements.iter().map(|placement| placement.name()).collect();
-    names.dedup();
-    names
+    let mut placements: BTreeSet<_> = figures.map(|figure| figure.placement).collect();
+    placements.retain(|placement| !placement.is_everywhere());
+    if placements.is_empty() {
+        return vec![""];
+    }
+    placements.iter().map(|placement| placement.name()).collect()
 }
 
 pub(crate) fn figure<'a>(comparison: &'a Comparison, placement: &str) -> Option<&'a Figure> {
-    comparison.figures.iter().find(|figure| figure.placement.name() == placement)
+    comparison
+        .figures
+        .iter()
+        .find(|it| it.placement.is_everywhere() || it.placement.name() == placement)
 }
 
 /// The title of a column in one placement.

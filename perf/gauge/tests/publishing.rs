@@ -107,6 +107,22 @@ fn a_machine_with_one_placement_has_one_column() {
 }
 
 #[test]
+fn a_figure_of_one_thread_holds_for_both_placements() {
+    let mut tally = Tally::new("engine", String::new()).unwrap();
+    for (contender, value) in [("mainspring", 400.0), ("peer", 800.0)].repeat(9) {
+        tally.add(
+            Measure { what: "bytes", better: Better::Less },
+            contender,
+            Sample { value, line_ns: None },
+        );
+    }
+    let mut record = engine(&[(9, NEAR, 7.31), (9, FAR, 0.43)]);
+    record.comparisons.extend(tally.into_record().comparisons);
+    let [_, page, _] = published(&record);
+    assert!(page.contains("|bytes|peer|400|800|▲2.00|400|800|▲2.00|\n"), "{page}");
+}
+
+#[test]
 fn a_quick_record_is_refused_and_no_page_changes() {
     let (repository, mut record) = (Repository::new(), engine(&[(9, NEAR, 2.0)]));
     record.head.is_quick = true;
