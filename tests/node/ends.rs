@@ -196,6 +196,18 @@ fn a_subscriber_that_has_to_leave_the_group_gets_the_rest_and_closes() {
 }
 
 #[test]
+fn a_local_subscriber_that_leaves_the_group_gets_the_rest_and_counts_no_more() {
+    let node = Nodes::new().start("here", &[]);
+    let topic = node.topic::<u32>("messages").unwrap();
+    let (mut receiver, mut publisher) = (topic.subscribe().unwrap(), topic.publisher());
+    publisher.send(1).unwrap();
+    assert!(topic.group().leave(&receiver.address()));
+    assert!(!topic.group().leave(&receiver.address()));
+    assert_eq!(receiver.try_recv().unwrap().1, 1);
+    assert_eq!(topic.wait_for_subscribers(1).wait_timeout(Duration::ZERO), None);
+}
+
+#[test]
 fn an_idle_outbox_keeps_no_drained_subscriber_open() {
     let node = Nodes::new().start("here", &[]);
     let topic = node.topic::<u32>("messages").unwrap();

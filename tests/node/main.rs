@@ -5,6 +5,7 @@ mod basics;
 mod ends;
 mod faults;
 mod link;
+mod manual_drive;
 mod promises;
 mod refusals;
 mod regressions;

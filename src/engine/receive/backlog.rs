@@ -31,6 +31,12 @@ impl<T: Send + 'static> Address<T> {
         self.endpoint.depth()
     }
 
+    /// How many broadcasts were sent to the receiver, and have no sequence numbers.
+    pub(crate) fn unassigned_broadcasts(&self) -> u64 {
+        let of_groups = self.endpoint.lanes().into_iter().filter(|lane| lane.cursor.is_some());
+        of_groups.map(|lane| lane.counts()).map(|it| it.sent.saturating_sub(it.assigned)).sum()
+    }
+
     /// Runs a pass. Returns the sequence number of the last event that the receiver was given.
     pub(crate) fn assign_sent(&self) -> Seq {
         self.shared.pass_for_try(|| true);

@@ -16,10 +16,24 @@ use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::Lane;
 use crate::engine::receive::{Address, IncomingLane, Receiver};
 use crate::engine::shared::{Change, Origin};
+use crate::sync::Arc;
 
 /// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
 /// belongs to an engine that only its program drives.
 const PASSES_MAX: usize = 8;
+
+/// The broadcasts that had been sent at one moment: each lane, and its tail.
+struct Sent<T>(Vec<(Arc<Lane<T>>, u64)>);
+
+impl<T> Sent<T> {
+    fn is_assigned(&self) -> bool {
+        // The tail falls if the writer takes a message back.
+        let is_assigned = |(lane, tail): &(Arc<Lane<T>>, u64)| {
+            lane.state().assigned() >= lane.state().published().0.min(*tail)
+        };
+        self.0.iter().all(is_assigned)
+    }
+}
 
 impl<T: Send + 'static> Group<T> {
     /// Gives a new group its owner. [`leave`](Self::leave) and [`remove`](Self::remove) first ask `end_member`, with
@@ -30,11 +44,21 @@ impl<T: Send + 'static> Group<T> {
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        let lanes = self.state.lanes();
-        let tails: Vec<_> = lanes.iter().map(|lane| lane.state().published().0).collect();
+        self.assign(&self.sent());
+    }
+
+    fn sent(&self) -> Sent<T> {
+        let with_tail = |lane: Arc<Lane<T>>| {
+            let tail = lane.state().published().0;
+            (lane, tail)
+        };
+        Sent(self.state.lanes().into_iter().map(with_tail).collect())
+    }
+
+    fn assign(&self, sent: &Sent<T>) {
         for _ in 0..PASSES_MAX {
             self.shared().pass_for_try(|| true);
-            if lanes.iter().zip(&tails).all(|(lane, &tail)| lane.state().assigned() >= tail) {
+            if sent.is_assigned() {
                 break;
             }
         }
@@ -50,11 +74,40 @@ impl<T: Send + 'static> Group<T> {
         (receiver, joined_at)
     }
 
-    /// Ends a membership. The receiver still gets what was sent before the call.
-    pub(crate) fn dismiss(&self, member: &Address<T>) {
-        self.assign_sent();
-        self.end_membership(member, false);
-        self.shared().pass_for_try(|| true);
+    /// Ends a membership, and calls `then`. The receiver still gets what was sent before the call.
+    ///
+    /// If only the program drives the engine, both may wait for its passes: see [`dismissed`](Self::dismissed).
+    pub(crate) fn dismiss(&self, member: &Address<T>, then: impl FnOnce(&Self) + Send + 'static) {
+        let sent = self.sent();
+        self.assign(&sent);
+        self.dismiss_after(sent, member.clone(), PASSES_MAX, then);
+    }
+
+    fn dismiss_after(
+        &self,
+        sent: Sent<T>,
+        member: Address<T>,
+        passes: usize,
+        then: impl FnOnce(&Self) + Send + 'static,
+    ) {
+        if passes == 0 || sent.is_assigned() {
+            self.end_membership(&member, false);
+            self.shared().pass_for_try(|| true);
+            return then(self);
+        }
+        let group = self.clone();
+        let again = move |_| group.dismiss_after(sent, member, passes - 1, then);
+        drop(Marker::new(self.shared().clone()).submit_then(again));
+    }
+
+    /// Waits until a dismissed receiver is no member, and its last broadcasts have their sequence numbers.
+    pub(crate) async fn dismissed(&self, member: &Address<T>) {
+        for _ in 0..2 * PASSES_MAX {
+            let is_due = self.members().contains(member) || member.unassigned_broadcasts() > 0;
+            if !is_due || Marker::new(self.shared().clone()).submit().await.is_err() {
+                break;
+            }
+        }
     }
 
     /// Ends a membership as [`remove`](Self::remove) does, without asking the owner.

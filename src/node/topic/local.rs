@@ -7,8 +7,7 @@ use parking_lot::Mutex;
 use super::audience::Listener;
 use super::subscription::{Phase, Subscription};
 use crate::node::peers::Peer;
-use crate::node::reason::Ended;
-use crate::{Address, Group, Progress, Receiver, Seq};
+use crate::{Address, Progress, Receiver, Seq};
 
 /// Subscribes at another node. It keeps the subscriber's receiver open.
 pub(super) type Follow = Arc<dyn Fn(&Arc<Peer>) + Send + Sync>;
@@ -104,15 +103,6 @@ impl<T: Send + 'static> Local<T> {
         self.subscription.enter(phase);
         let follow = self.follow.lock().take();
         drop(follow);
-    }
-
-    /// Takes nothing new from this node.
-    pub(super) fn leave_group(&self, group: &Group<T>, reason: Ended) {
-        *self.listener.lock() = None;
-        match reason {
-            Ended::Removed => group.expel(&self.member),
-            _ => group.dismiss(&self.member),
-        }
     }
 
     /// Waits for the end of a drain. Returns whether the subscriber has handled everything.

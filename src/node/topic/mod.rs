@@ -244,9 +244,11 @@ impl<T: Message> Topic<T> {
         let (state, id) = (self.state.clone(), subscriber.into().id());
         let Some(local) = state.local(id) else { return Waiting::new(async { false }) };
         local.enter(Phase::Draining(Ended::Dropped));
-        local.leave_group(&state.group, Ended::Dropped);
-        state.count_subscribers();
-        Waiting::new(async move { local.drained().await })
+        state.dismiss_local(&local);
+        Waiting::new(async move {
+            state.group.dismissed(&local.member).await;
+            local.drained().await
+        })
     }
 
     /// Waits until a subscription of this node is attached at all known nodes, but no longer than `within`.
@@ -380,7 +382,7 @@ impl<T: Message> Topic<T> {
                 if let Some(Reader { progress, .. }) = &local.forwarder {
                     progress.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
                 }
-                let is_member = local.listener.lock().is_some();
+                let is_member = state.group.members().contains(&local.member);
                 return is_member.then(|| clock.now()).ok_or(ReachedError::NoSubscription);
             }
             let origin = local.subscription.origin(&node).ok_or(ReachedError::NoNode)?;

@@ -19,7 +19,7 @@ use crate::node::event::Event;
 use crate::node::peers::remember;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::LinkEnd;
-use crate::{Broadcaster, Group, Receiver};
+use crate::{Address, Broadcaster, Group, Receiver};
 
 pub(super) struct TopicState<T: Message> {
     pub(super) core: Arc<Core>,
@@ -87,15 +87,24 @@ impl<T: Message> TopicState<T> {
 
     /// The members of the group may have changed.
     pub(super) fn count_subscribers(&self) {
-        // Counted under the lock, so that the last change wins.
-        self.subscribers.send_modify(|count| *count = self.group.len());
+        count(&self.subscribers, &self.group);
     }
 
     /// Takes a subscriber of another node out of the group. Its account gets what was sent before.
     pub(super) fn dismiss(&self, remote: &Remote<T>) {
         remote.stop_listening();
-        self.group.dismiss(&remote.address);
-        self.count_subscribers();
+        self.dismiss_member(&remote.address);
+    }
+
+    /// A subscriber of this node takes nothing new from this node. It gets what was sent before.
+    pub(super) fn dismiss_local(&self, local: &Local<T>) {
+        *local.listener.lock() = None;
+        self.dismiss_member(&local.member);
+    }
+
+    fn dismiss_member(&self, member: &Address<T>) {
+        let subscribers = self.subscribers.clone();
+        self.group.dismiss(member, move |group| count(&subscribers, group));
     }
 
     /// A link has ended, and has reported so many messages.
@@ -113,8 +122,15 @@ impl<T: Message> TopicState<T> {
     pub(super) fn remove(&self, receiver: u64, at_once: bool) -> bool {
         let remote = self.remotes.lock().iter().find(|it| it.address.id() == receiver).cloned();
         let Some(remote) = remote else {
+            if at_once {
+                return self.end_subscription(receiver, Ended::Removed);
+            }
             // A subscriber of this node that only leaves the group goes on with the other nodes.
-            return at_once && self.end_subscription(receiver, Ended::Removed);
+            let is_member = |it: &Arc<Local<T>>| {
+                it.member.id() == receiver && self.group.members().contains(&it.member)
+            };
+            let local = self.local(receiver).filter(is_member);
+            return local.inspect(|local| self.dismiss_local(local)).is_some();
         };
         // First the command: the task must not take its closed receiver for the end of the node.
         remote.tell(if at_once { Command::End } else { Command::Stop }(Ended::Removed));
@@ -132,8 +148,18 @@ impl<T: Message> TopicState<T> {
         let found = self.locals.lock().extract_if(.., |local| local.has_id(receiver)).next();
         let Some(local) = found else { return false };
         local.enter(Phase::Ended(reason));
-        local.leave_group(&self.group, reason);
-        self.count_subscribers();
+        if reason == Ended::Removed {
+            *local.listener.lock() = None;
+            self.group.expel(&local.member);
+            self.count_subscribers();
+        } else {
+            self.dismiss_local(&local);
+        }
         true
     }
+}
+
+fn count<T: Message>(subscribers: &watch::Sender<usize>, group: &Group<T>) {
+    // Counted under the lock, so that the last change wins.
+    subscribers.send_modify(|count| *count = group.len());
 }

@@ -224,6 +224,8 @@ impl<T: Message> Drop for Account<T> {
         let unsettled = rest.len();
         if let Some(mut receiver) = self.receiver.take() {
             while take_more(&mut receiver, |seq, it| rest.push((Some(seq), try_clone(it)))) {}
+            // An engine that its program does not drive keeps these. They are only counted.
+            rest.extend((0..remote.address.unassigned_broadcasts()).map(|_| (None, None)));
             rest.extend(receiver.into_unread().into_iter().map(|message| (None, Some(message))));
         }
         let undelivered = rest.len() as u64;
@@ -321,7 +323,7 @@ impl<T: Message> Open<T> {
     }
 }
 
-/// The number of a message, if it has one, and its value, unless its `clone` has panicked.
+/// The number of a message, if it has one, and its value, unless there is no copy of it.
 type Unsettled<T> = (Option<Seq>, Option<T>);
 
 fn restore<T: Message>(entry: Entry<'_>, copy: Option<T>, format: &mut Format<T>) -> Unsettled<T> {

@@ -21,6 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::remote::{Command, Remote};
 use super::state::TopicState;
@@ -193,6 +194,10 @@ impl<T: Message> Publishing<T> {
     }
 
     async fn end(self, reason: Ended, streams: Streams) {
+        // The account can take back only the broadcasts that have their numbers.
+        self.topic.dismiss(&self.remote);
+        timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
+
         let Self { remote, account, commands, place, .. } = self;
         account.close(reason);
         drop((commands, place));
@@ -202,7 +207,7 @@ impl<T: Message> Publishing<T> {
         }
         if let Some(mut recv) = streams.recv {
             // The end of the connection must not overtake the reset, which tells the subscriber what it lacks.
-            tokio::time::timeout(GOODBYE, skip_to_end(&mut recv)).await.ok();
+            timeout(GOODBYE, skip_to_end(&mut recv)).await.ok();
         }
     }
 }
