@@ -37,6 +37,7 @@ fn a_local_subscriber_that_drains_gets_what_was_sent() {
     let topic = here.topic::<u32>("messages").unwrap();
     let (mut receiver, mut publisher) = (topic.subscribe().unwrap(), topic.publisher());
     (0..3).for_each(|number| publisher.send(number).unwrap());
+    drop(publisher);
     let mut drained = topic.drain(&receiver);
     assert_eq!(drained.wait_timeout(Duration::ZERO), None);
     here.engine().run_until_idle();

@@ -26,6 +26,14 @@ const PASSES_MAX: usize = 8;
 struct Sent<T>(Vec<(Arc<Lane<T>>, u64)>);
 
 impl<T> Sent<T> {
+    fn on(lanes: impl IntoIterator<Item = Arc<Lane<T>>>) -> Self {
+        let with_tail = |lane: Arc<Lane<T>>| {
+            let tail = lane.state().published().0;
+            (lane, tail)
+        };
+        Self(lanes.into_iter().map(with_tail).collect())
+    }
+
     fn is_assigned(&self) -> bool {
         // The tail falls if the writer takes a message back.
         let is_assigned = |(lane, tail): &(Arc<Lane<T>>, u64)| {
@@ -44,15 +52,7 @@ impl<T: Send + 'static> Group<T> {
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        self.assign(&self.sent());
-    }
-
-    fn sent(&self) -> Sent<T> {
-        let with_tail = |lane: Arc<Lane<T>>| {
-            let tail = lane.state().published().0;
-            (lane, tail)
-        };
-        Sent(self.state.lanes().into_iter().map(with_tail).collect())
+        self.assign(&Sent::on(self.state.lanes()));
     }
 
     fn assign(&self, sent: &Sent<T>) {
@@ -78,7 +78,9 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// If only the program drives the engine, both may wait for its passes: see [`dismissed`](Self::dismissed).
     pub(crate) fn dismiss(&self, member: &Address<T>, then: impl FnOnce(&Self) + Send + 'static) {
-        let sent = self.sent();
+        // The member still has the lane of a broadcaster that was dropped. The group has not.
+        let lanes = member.endpoint.lanes().into_iter().map(|incoming| incoming.lane);
+        let sent = Sent::on(lanes.filter(|lane| lane.state().tally.get().is_some()));
         self.assign(&sent);
         self.dismiss_after(sent, member.clone(), PASSES_MAX, then);
     }
