@@ -34,6 +34,17 @@ use super::error::{DEPTH_MAX, DESCRIPTOR_MAX, DescriptorError, TAGS_MAX};
 pub struct ObjectDescriptor(Arc<str>);
 
 /// Names a tag: any JSON value. A contract for a tag covers all objects that have an equal tag.
+///
+/// ```
+/// use mainspring::object::{ObjectDescriptor, TagDescriptor};
+///
+/// let floor = TagDescriptor::new(serde_json::json!({"floor": 2}))?;
+/// assert_eq!(floor, TagDescriptor::from_json_string(r#"{ "floor": 2.0 }"#)?);
+///
+/// let lamp = ObjectDescriptor::new([floor], "lamp")?;
+/// assert_eq!(lamp.to_string(), r#""lamp" #{"floor":2}"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TagDescriptor(Arc<str>);
 
@@ -51,6 +62,17 @@ impl ObjectDescriptor {
     }
 
     /// Creates a descriptor from JSON texts.
+    ///
+    /// ```
+    /// # use mainspring::object::*;
+    /// let lamp = ObjectDescriptor::from_json_strings(["2", "1"], r#"{"room": 7, "kind": "lamp"}"#)?;
+    /// assert_eq!(lamp.json_to_string(), r#"{"kind":"lamp","room":7}"#);
+    /// assert_eq!(lamp.tags_to_strings(), ["1", "2"]);
+    ///
+    /// let unquoted = ObjectDescriptor::from_json_strings(["1"], "lamp");
+    /// assert!(matches!(unquoted, Err(DescriptorError::NotJson(_))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

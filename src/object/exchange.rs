@@ -24,9 +24,26 @@ use crate::{AddressError, Cut, Engine};
 
 /// Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
 ///
-/// This is a handle. Clones belong to the same exchange, and contracts go on when the last one is dropped.
+/// This is a handle. Clones belong to the same exchange. Contracts go on when the last handle is dropped.
 ///
 /// An object is named by `(tags, value)`, by `(value,)`, by a `serde_json::Value` or by an [`ObjectDescriptor`].
+///
+/// ```
+/// use futures_util::StreamExt;
+/// use mainspring::object::{Exchange, JsonDeserializeState, JsonSerializeState, ObjectState};
+///
+/// # smol::block_on(async {
+/// let exchange = Exchange::new();
+/// let mut observe = exchange.object_observe_contract(("speed",)).build();
+/// let mut expose = exchange.object_expose_contract(("speed",)).build();
+///
+/// let sink = expose.next().await.unwrap();
+/// sink.publish(ObjectState::new(88).json_serialize())?;
+///
+/// let mut states = observe.next().await.unwrap();
+/// assert_eq!(states.next().await.unwrap().json_deserialize::<u32>().data, 88);
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
 ///
 /// # Deadlocks
 ///
@@ -46,11 +63,45 @@ impl Exchange {
     }
 
     /// Creates an exchange for this process. Its states are in one order with the messages of `engine`.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// let engine = mainspring::Engine::new();
+    /// let exchange = Exchange::on(&engine);
+    /// let mut observe = exchange.object_observe_contract(("limit",)).build();
+    /// let mut expose = exchange.object_expose_contract(("limit",)).build();
+    /// let (mut orders, _desk) = engine.channel();
+    ///
+    /// let sink = expose.next().await.unwrap();
+    /// sink.publish(ObjectState::new(500).json_serialize())?;
+    /// let order = orders.send_stamped_async("buy").await?;
+    ///
+    /// let limit = observe.next().await.unwrap().next().await.unwrap();
+    /// assert!(limit.version.number < order);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn on(engine: &Engine) -> Self {
         Self::builder().on(engine)
     }
 
     /// Returns the exchange of a node, which spans the cluster. It ends when the node leaves or is dropped.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::{Engine, node::Node, object::*}};
+    /// # smol::block_on(async {
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = |name| Node::builder().name(name).state_dir(folder.path()).start(&Engine::new());
+    /// let (here, there) = (start("here")?, start("there")?);
+    /// let mut expose = Exchange::of(&here).object_expose_contract(("speed",)).build();
+    /// let mut observe = Exchange::of(&there).object_observe_contract(("speed",)).build();
+    ///
+    /// let sink = expose.next().await.unwrap();
+    /// sink.publish(ObjectState::new(88).json_serialize())?;
+    /// let state = observe.next().await.unwrap().next().await.unwrap();
+    /// assert_eq!(state.json_deserialize::<u32>().data, 88);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     #[cfg(feature = "net")]
     pub fn of(node: &Node) -> Self {
         Self::builder().of(node)
@@ -67,6 +118,17 @@ impl Exchange {
     }
 
     /// Begins a contract that observes one object.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let mut observe = exchange.object_observe_contract((["sensor"], "attic")).build();
+    /// let states = observe.next().await.unwrap(); // at once, without an exposer
+    /// assert_eq!(states.descriptor().json(), "attic");
+    /// assert_eq!(states.current(), None);
+    /// # });
+    /// ```
     pub fn object_observe_contract(
         &self,
         object: impl TryInto<ObjectDescriptor, Error: Into<DescriptorError>>,
@@ -78,6 +140,20 @@ impl Exchange {
     }
 
     /// Begins a contract that offers to expose one object.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// use futures_util::FutureExt;
+    ///
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// assert!(expose.next().now_or_never().is_none()); // no election without an observer
+    ///
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// assert_eq!(expose.next().await.unwrap().descriptor().json(), "speed");
+    /// # });
+    /// ```
     pub fn object_expose_contract(
         &self,
         object: impl TryInto<ObjectDescriptor, Error: Into<DescriptorError>>,
@@ -89,6 +165,17 @@ impl Exchange {
     }
 
     /// Begins a contract that observes all objects with a tag.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let mut sensors = exchange.tag_observe_contract("sensor").build();
+    /// let _lamp = exchange.object_expose_contract((["lamp"], "hall")).build();
+    /// let _sensor = exchange.object_expose_contract((["sensor"], "attic")).build();
+    /// assert_eq!(sensors.next().await.unwrap().descriptor().json(), "attic");
+    /// # });
+    /// ```
     pub fn tag_observe_contract(
         &self,
         tag: impl Into<Value>,
@@ -97,11 +184,44 @@ impl Exchange {
     }
 
     /// Begins a contract that offers to expose all objects with a tag.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let mut lengths = exchange.tag_expose_contract("length").build();
+    /// let mut question = exchange.object_observe_contract((["length"], "spring")).build();
+    ///
+    /// let sink = lengths.next().await.unwrap();
+    /// let length = sink.descriptor().json().as_str().map(str::len);
+    /// sink.publish(ObjectState::new(length).json_serialize())?;
+    ///
+    /// let answer = question.next().await.unwrap().next().await.unwrap();
+    /// assert_eq!(answer.json_deserialize::<usize>().data, 6);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn tag_expose_contract(&self, tag: impl Into<Value>) -> ContractBuilder<TagExposeContract> {
         TagExposeContract::builder(&self.shared, TagDescriptor::new(tag).map(Target::Tag))
     }
 
     /// Returns the newest state of an object that this process observes. Takes no lock.
+    ///
+    /// A state appears when it has its sequence number. During another thread's pass, that can be after `publish`.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let speed = ObjectDescriptor::try_from(("speed",))?;
+    /// let _observe = exchange.object_observe_contract(&speed).build();
+    /// let mut expose = exchange.object_expose_contract(&speed).build();
+    /// assert_eq!(exchange.state(&speed), None);
+    ///
+    /// let sink = expose.next().await.unwrap();
+    /// sink.publish(ObjectState::new(88).json_serialize())?;
+    /// assert_eq!(*exchange.state(&speed).unwrap().data, b"88");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn state(&self, object: &ObjectDescriptor) -> Option<ObjectState> {
         self.shared.registry.get(object)?.state()
     }
@@ -109,6 +229,22 @@ impl Exchange {
     /// Returns the state that an object had in this process at the sequence number of a cut. Takes no lock.
     ///
     /// The object has to stay alive from the cut to the call.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let speed = ObjectDescriptor::try_from(("speed",))?;
+    /// let _observe = exchange.object_observe_contract(&speed).build();
+    /// let mut expose = exchange.object_expose_contract(&speed).build();
+    /// let sink = expose.next().await.unwrap();
+    ///
+    /// sink.publish(ObjectState::new(88).json_serialize())?;
+    /// let cut = exchange.engine().cut()?;
+    /// sink.publish(ObjectState::new(99).json_serialize())?;
+    /// assert_eq!(*exchange.state_at(&speed, &cut)?.unwrap().data, b"88");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Errors
     ///
@@ -136,6 +272,18 @@ impl Exchange {
     }
 
     /// Returns the objects and tags that this process knows.
+    ///
+    /// ```
+    /// # use mainspring::object::*;
+    /// let exchange = Exchange::new();
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// let _elected = exchange.object_expose_contract(("speed",)).build();
+    /// let _standby = exchange.object_expose_contract(("speed",)).build();
+    ///
+    /// let speed = &exchange.snapshot().objects[0];
+    /// assert_eq!(speed.exposer.as_deref(), Some("local"));
+    /// assert_eq!((speed.observers.len(), speed.standbys.len()), (1, 1));
+    /// ```
     pub fn snapshot(&self) -> ExchangeSnapshot {
         self.shared.with(|table| table.snapshot())
     }
@@ -144,6 +292,18 @@ impl Exchange {
     ///
     /// After that, a contract that is elected has its sink ready, and a contract for a tag has a stream for each
     /// object. The states may still be on their way. The wait also ends when the node leaves.
+    ///
+    /// ```
+    /// # use {futures_util::{FutureExt, StreamExt}, mainspring::{Engine, node::Node, object::*}};
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = Node::builder().state_dir(folder.path()).start(&Engine::new())?;
+    /// let exchange = Exchange::of(&node);
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// exchange.settled().wait();
+    /// assert!(expose.next().now_or_never().flatten().is_some()); // elected
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[cfg(feature = "net")]
     pub fn settled(&self) -> Waiting<()> {
         self.network.as_ref().map_or_else(|| Waiting::new(async {}), |network| network.settled())
@@ -172,6 +332,19 @@ impl fmt::Debug for Exchange {
 }
 
 /// The settings of a new exchange. Created by [`Exchange::builder`].
+///
+/// ```
+/// # use {futures_util::StreamExt, mainspring::object::*};
+/// # smol::block_on(async {
+/// let exchange = Exchange::builder().state_max(4).on(&mainspring::Engine::new());
+/// let _observe = exchange.object_observe_contract(("motto",)).build();
+/// let mut expose = exchange.object_expose_contract(("motto",)).build();
+///
+/// let sink = expose.next().await.unwrap();
+/// let refused = sink.publish(ObjectState::new("too long").json_serialize()).unwrap_err();
+/// assert_eq!(refused.reason, SinkReason::TooLarge { max: 4 });
+/// # });
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ExchangeBuilder {
@@ -192,6 +365,19 @@ impl ExchangeBuilder {
     /// Sets how long an exposer goes on after the last observer has gone: 100 ms by default, and at most a year.
     ///
     /// An observer that returns in this time finds the state live. In a cluster, the setting of the home counts.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// let exchange = Exchange::builder().linger(std::time::Duration::ZERO).on(&mainspring::Engine::new());
+    /// let observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// let sink = expose.next().await.unwrap();
+    ///
+    /// drop(observe);
+    /// assert!(sink.has_ended());
+    /// # });
+    /// ```
     pub fn linger(mut self, time: Duration) -> Self {
         self.linger = time.min(Duration::from_secs(365 * 24 * 3600));
         self

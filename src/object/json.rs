@@ -8,6 +8,14 @@ use serde::de::DeserializeOwned;
 use super::state::{DataFormat, JSON, ObjectState};
 
 /// Encodes the data of a state as JSON.
+///
+/// ```
+/// use mainspring::object::{JsonSerializeState, ObjectState};
+///
+/// let state = ObjectState::new([1, 2]).json_serialize();
+/// assert_eq!(*state.data, b"[1,2]");
+/// assert_eq!(*state.format, ["JSON"]);
+/// ```
 pub trait JsonSerializeState: Sized {
     /// Encodes the data, and pushes `"JSON"` onto the format.
     ///
@@ -36,6 +44,15 @@ impl<T: Serialize> JsonSerializeState for ObjectState<T> {
 }
 
 /// Decodes the data of a state from JSON.
+///
+/// ```
+/// use mainspring::object::{JsonDeserializeError, JsonDeserializeState, JsonSerializeState, ObjectState};
+///
+/// let state = ObjectState::new([1, 2]).json_serialize();
+/// assert_eq!(state.clone().try_json_deserialize::<Vec<u8>>()?.data, [1, 2]);
+/// assert!(matches!(state.try_json_deserialize::<String>(), Err(JsonDeserializeError::Json(_))));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait JsonDeserializeState: Sized {
     /// Decodes the data, and pops `"JSON"` from the format.
     ///

@@ -13,6 +13,16 @@ use crate::Seq;
 pub type DataBytes = Arc<Vec<u8>>;
 
 /// One value of an object.
+///
+/// ```
+/// use mainspring::object::{DataBytes, ObjectState};
+///
+/// let text = ObjectState::new("21,48").with_format(["CSV"]);
+/// let bytes = DataBytes::new(text.data.into());
+/// let state: ObjectState = text.with_data(bytes); // what a sink takes
+/// assert_eq!(*state.data, b"21,48");
+/// assert_eq!(*state.format, ["CSV"]);
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ObjectState<T = DataBytes> {
@@ -77,6 +87,23 @@ impl DataVersion {
 }
 
 /// Whether a state is the current one of an elected exposer.
+///
+/// ```
+/// # use {futures_util::StreamExt, mainspring::object::*};
+/// # smol::block_on(async {
+/// # let exchange = Exchange::new();
+/// let mut observe = exchange.object_observe_contract(("speed",)).build();
+/// let mut expose = exchange.object_expose_contract(("speed",)).build();
+/// let (mut states, sink) = (observe.next().await.unwrap(), expose.next().await.unwrap());
+/// sink.publish(ObjectState::new(88).json_serialize())?;
+/// assert!(states.next().await.unwrap().freshness.is_live());
+///
+/// drop(sink);
+/// let last = states.next().await.unwrap(); // the same data again
+/// assert_eq!(last.freshness.reason(), Some(StaleReason::ExposerLost));
+/// assert_eq!(*last.data, b"88");
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
     /// The exposer of the state is elected, and can be reached.
@@ -138,6 +165,15 @@ pub(super) const JSON: &str = "JSON";
 /// A stack of the names of encodings, the last applied last: `["JSON", "gzip"]`.
 ///
 /// An encoder pushes its name, and a decoder pops it. The exchange does not interpret the names.
+///
+/// ```
+/// let mut format = mainspring::object::DataFormat::default();
+/// format.push("JSON");
+/// format.push("gzip");
+/// assert!(!format.pop("JSON")); // gzip has to be undone first
+/// assert!(format.pop("gzip"));
+/// assert_eq!(*format, ["JSON"]);
+/// ```
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Vec<String>")]
 pub struct DataFormat(Names);

@@ -96,6 +96,19 @@ impl std::error::Error for Error {
 }
 
 /// Why a pipe ended, or could not be made. [`Stats::faults`](super::Stats::faults) counts them.
+///
+/// ```
+/// # use {mainspring::sp::*, std::time::Duration};
+/// # let mut session = Session::new()?;
+/// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+/// pull.set_option(ConfigOption::RecvMaxSize(4))?;
+/// push.connect(pull.bind("tcp://127.0.0.1:0")?.url())?;
+/// push.send("too long")?;
+///
+/// let stats = pull.wait_until(Duration::from_secs(60), |stats| !stats.faults.is_empty())?;
+/// assert_eq!(stats.faults[&Fault::TooLarge], 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Fault {

@@ -16,6 +16,14 @@ pub struct PipeId(pub u32);
 ///
 /// A received body shares a buffer of up to 128 KiB with its neighbours. To keep a few small messages for long, copy
 /// them with `to_vec`.
+///
+/// ```
+/// use mainspring::sp::Message;
+///
+/// let message = Message::from("sport/goal");
+/// assert!(message.starts_with(b"sport/"));
+/// assert_eq!(message.clone().as_ptr(), message.as_ptr());
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Message {

@@ -6,6 +6,17 @@ use super::error::Fault;
 use super::message::PipeId;
 
 /// The statistics of a socket since its creation.
+///
+/// ```
+/// # use mainspring::sp::*;
+/// # let mut session = Session::new()?;
+/// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+/// push.connect(pull.bind("inproc://counted")?.url())?;
+/// push.send("job")?;
+/// pull.recv()?;
+/// assert_eq!(pull.stats().received, Traffic { messages: 1, bytes: 3 });
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {

@@ -30,6 +30,25 @@ use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when it is finished or set aside, also if the
 /// receiver is a [stage](Receiver::stage). The publisher of a topic gets a message back that was set aside.
+///
+/// ```
+/// use mainspring::supervise::{Child, Kept, Supervisor};
+///
+/// let engine = mainspring::Engine::new();
+/// let ((mut jobs, inbox), (done, mut results)) = (engine.channel(), engine.channel());
+/// let (inbox, done) = (Kept::new(inbox), done.into_shared());
+/// let worker = Child::thread("worker", move |cx| {
+///     inbox.serve(&cx, |_, &job| match cx.restarts() {
+///         0 => Err("the first life fails"),
+///         _ => done.send(job).map_err(|_| "no reader"),
+///     })
+/// });
+/// let _app = Supervisor::builder("app").child(worker).start_blocking()?;
+///
+/// jobs.send("wash")?;
+/// assert_eq!(results.recv()?.1, "wash"); // from the second life
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Kept<T: Send + 'static>(Arc<Lender<T>>);
 
 /// A message that is being handled. It dereferences to the message.
@@ -141,6 +160,20 @@ impl<T: Send + 'static> Kept<T> {
     }
 
     /// Sends the messages that are set aside to `sender`. If it is full, they are [dropped](KeptStats::dropped).
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let engine = Engine::new();
+    /// let ((mut numbers, inbox), (set_aside, mut letters)) = (engine.channel::<&str>(), engine.channel());
+    /// let inbox = Kept::new(inbox).redeliver(0).dead_letters(set_aside);
+    /// let parser = Child::thread("parser", move |cx| inbox.serve(&cx, |_, text| text.parse::<u8>().map(drop)));
+    /// let _app = Supervisor::builder("app").child(parser).start_blocking()?;
+    ///
+    /// numbers.send("7")?;
+    /// numbers.send("seven")?;
+    /// assert_eq!(letters.recv()?.1.message, "seven");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[must_use]
     pub fn dead_letters(self, sender: Sender<DeadLetter<T>>) -> Self {
         let _previous = self.0.dead_letters.lock().replace(sender);
@@ -148,6 +181,24 @@ impl<T: Send + 'static> Kept<T> {
     }
 
     /// Returns what has become of the messages so far.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (mut numbers, inbox) = Engine::new().channel();
+    /// ["7", "seven", "8"].into_iter().try_for_each(|text| numbers.send(text))?;
+    /// drop(numbers);
+    ///
+    /// let inbox = Kept::new(inbox);
+    /// let lender = inbox.clone();
+    /// let parser = Child::thread("parser", move |cx| lender.serve(&cx, |_, text| text.parse::<u8>().map(drop)));
+    /// let app = Supervisor::builder("app").auto_shutdown(AutoShutdown::AnySignificant);
+    /// let app = app.child(parser.restart(Restart::Transient).significant()).start_blocking()?;
+    /// app.ended().wait();
+    ///
+    /// let stats = inbox.stats();
+    /// assert_eq!((stats.handled, stats.repeated, stats.set_aside), (2, 1, 1));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn stats(&self) -> KeptStats {
         self.0.queue.lock().stats
     }
@@ -163,7 +214,7 @@ impl<T: Send + 'static> Kept<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until then.
+    /// Blocks the thread until the child should stop, the receiver closes, or the handler fails.
     ///
     /// # Errors
     ///
@@ -205,6 +256,28 @@ impl<T: Send + 'static> Kept<T> {
     }
 
     /// Lends the next message; blocks the thread until there is one. A child that asks for a message is ready.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let engine = Engine::new();
+    /// let (mut questions, inbox) = engine.channel::<mainspring::Reply<u32>>();
+    /// let inbox = Kept::new(inbox);
+    /// let worker = Child::thread("worker", move |cx| {
+    ///     while let Ok(loan) = inbox.lend(&cx) {
+    ///         let repeats = loan.repeats();
+    ///         if repeats == 0 {
+    ///             continue; // the dropped loan returns its message
+    ///         }
+    ///         loan.done().send(repeats).ok();
+    ///     }
+    /// });
+    /// let _app = Supervisor::builder("app").child(worker).start_blocking()?;
+    ///
+    /// let (reply, mut answer) = engine.reply();
+    /// questions.send(reply)?;
+    /// assert_eq!(answer.wait()?.1, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

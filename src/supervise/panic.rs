@@ -32,6 +32,16 @@ pub struct Panic {
 ///
 /// The hook belongs to the whole process, so the library never installs it unasked. Further calls do nothing.
 ///
+/// ```
+/// # use mainspring::supervise::*;
+/// # smol::block_on(async {
+/// chain_panic_hook();
+/// let panic = Device::new().watch(async { panic!("no disk") }).await.unwrap_err();
+/// assert_eq!(&*panic.text, "no disk");
+/// assert!(panic.place.unwrap().starts_with(file!()));
+/// # });
+/// ```
+///
 /// # Panics
 ///
 /// If the calling thread is panicking.

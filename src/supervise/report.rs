@@ -95,6 +95,21 @@ impl Report {
     }
 
     /// Returns the end that began the cascade. Without a cascade, that is this report.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let (disk, writer) = (Device::new(), Device::new());
+    /// writer.link(&disk, LinkMode::Monitor);
+    /// let ended = writer.ended();
+    /// smol::spawn(writer.manage(std::future::pending::<Result<(), String>>())).detach();
+    ///
+    /// disk.disconnect(Reason::error("full"));
+    /// let report = ended.await;
+    /// assert!(matches!(report.reason, Reason::Linked { .. }));
+    /// assert_eq!(report.first_cause().reason, Reason::error("full"));
+    /// # });
+    /// ```
     pub fn first_cause(&self) -> &Self {
         match &self.reason {
             Reason::Linked { cause, .. }

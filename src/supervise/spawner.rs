@@ -13,6 +13,24 @@ pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 ///
 /// [`Threads`] needs no runtime. The feature `tokio` makes `tokio::runtime::Handle` a spawner, and the feature `smol`
 /// adds `Smol`. For another executor, implement [`spawn`](Self::spawn). For virtual time, implement all three methods.
+///
+/// ```
+/// use mainspring::supervise::{Child, Reason, Spawner, Supervisor, Task};
+///
+/// #[derive(Clone)]
+/// struct Executor;
+///
+/// impl Spawner for Executor {
+///     fn spawn(&self, _name: &str, task: Task) -> std::io::Result<()> {
+///         smol::spawn(task).detach();
+///         Ok(())
+///     }
+/// }
+///
+/// let app = Supervisor::builder("app").child(Child::task("worker", |cx| cx.stopping())).start(&Executor).wait()?;
+/// assert_eq!(app.stop().wait().reason, Reason::Stopped);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait Spawner: Send + Sync + 'static {
     /// Runs a task in the background.
     ///

@@ -109,12 +109,12 @@ impl Status {
     }
 }
 
-/// Whether a node offers to be the home of its cluster. A home keeps its office until it leaves.
+/// Whether a node offers to be the home of its cluster. A home stays the home until it leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HomeOffer {
-    /// The node waits for another one.
+    /// The node is never the home. It waits for a node that offers itself.
     Never,
-    /// The node steps in if no other one offers itself: for programs that run for a short time.
+    /// The node is the home only if no other node offers itself: for programs that run for a short time.
     IfAlone,
     /// The node offers itself. The oldest such node is chosen.
     Always,

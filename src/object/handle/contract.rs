@@ -61,6 +61,12 @@ pub struct ContractBuilder<C> {
 impl<C> ContractBuilder<C> {
     /// Makes the contract.
     ///
+    /// ```
+    /// # use mainspring::object::*;
+    /// let refused = Exchange::new().object_observe_contract((u64::MAX,)).try_build();
+    /// assert_eq!(refused.unwrap_err(), ContractError::Descriptor(DescriptorError::InexactNumber));
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the descriptor is invalid, or the node has too many contracts.
@@ -149,6 +155,23 @@ contract! {
 
 contract! {
     /// Offers to expose one object, and keeps it alive. Yields a sink each time that it is elected.
+    ///
+    /// A second contract stands by, and is elected when the first one goes:
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut first = exchange.object_expose_contract(("speed",)).build();
+    /// let mut standby = exchange.object_expose_contract(("speed",)).build();
+    /// let sink = first.next().await.unwrap();
+    ///
+    /// drop(first);
+    /// assert!(sink.has_ended());
+    /// assert!(!standby.next().await.unwrap().has_ended());
+    /// # });
+    /// ```
     ObjectExposeContract: EXPOSE => ObjectStateSink
 }
 
@@ -167,11 +190,45 @@ impl ContractBuilder<ObjectExposeContract> {
 
 impl ContractBuilder<TagExposeContract> {
     /// Sets the contract's share of the objects: 1 by default. Twice the capacity gets twice as many, and 0 gets none.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// use futures_util::FutureExt;
+    ///
+    /// let mut small = exchange.tag_expose_contract("job").build();
+    /// let mut large = exchange.tag_expose_contract("job").with_capacity(2).build();
+    /// let _jobs = [1, 2, 3].map(|job| exchange.object_observe_contract((["job"], job)).build());
+    ///
+    /// let sinks = |contract: &mut TagExposeContract| -> Vec<_> {
+    ///     std::iter::from_fn(|| contract.next().now_or_never()?).collect()
+    /// };
+    /// let (few, many) = (sinks(&mut small), sinks(&mut large));
+    /// assert_eq!((few.len(), many.len()), (1, 2));
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn with_capacity(self, capacity: u32) -> Self {
         self.amend(|it, _| *it = capacity)
     }
 
     /// Sets the most sinks that the contract has open at once. Further objects go to other contracts, or wait.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// use futures_util::FutureExt;
+    ///
+    /// let mut worker = exchange.tag_expose_contract("job").with_limit(1).build();
+    /// let _jobs = [1, 2].map(|job| exchange.object_observe_contract((["job"], job)).build());
+    /// let _first = worker.next().await.unwrap();
+    /// assert!(worker.next().now_or_never().is_none()); // the second job waits
+    ///
+    /// worker.set_limit(2);
+    /// assert_eq!(worker.next().await.unwrap().descriptor().json(), 2);
+    /// # });
+    /// ```
     pub fn with_limit(self, sinks: u32) -> Self {
         self.amend(|_, it| *it = sinks)
     }
@@ -180,6 +237,24 @@ impl ContractBuilder<TagExposeContract> {
 impl ObjectExposeContract {
     /// Changes the capacity. With 0, the contract hands the object over without a gap, as soon as another one can take
     /// it.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut old = exchange.object_expose_contract(("speed",)).build();
+    /// let mut new = exchange.object_expose_contract(("speed",)).build();
+    /// let old_sink = old.next().await.unwrap();
+    /// old_sink.publish(ObjectState::new(88).json_serialize())?;
+    ///
+    /// old.set_capacity(0);
+    /// let new_sink = new.next().await.unwrap();
+    /// assert!(!old_sink.has_ended()); // until the successor's first state
+    /// new_sink.publish(ObjectState::new(89).json_serialize())?;
+    /// assert!(old_sink.has_ended());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn set_capacity(&self, capacity: u32) {
         self.0.amend(|it, _| *it = capacity);
     }

@@ -21,6 +21,23 @@ use crate::object::table::Table;
 ///
 /// Dropping the sink resigns: the last state becomes stale, and another contract is elected. If there is no other one,
 /// the same contract gets a new sink after 100 ms.
+///
+/// ```
+/// # use {futures_util::StreamExt, mainspring::object::*};
+/// # smol::block_on(async {
+/// # let exchange = Exchange::new();
+/// use futures_util::SinkExt;
+///
+/// let observe = exchange.object_observe_contract(("speed",)).build();
+/// let mut expose = exchange.object_expose_contract(("speed",)).build();
+/// let mut sink = expose.next().await.unwrap();
+/// assert!(sink.next().await.is_some()); // begin
+/// sink.send(ObjectState::new(88).json_serialize()).await?;
+///
+/// drop(observe);
+/// assert!(sink.next().await.is_none()); // stop: the object has no observer
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
 #[must_use = "dropping a sink resigns"]
 pub struct ObjectStateSink {
     leased: Leased,
@@ -50,6 +67,22 @@ impl ObjectStateSink {
     ///
     /// At the home, the state has a lower sequence number than any message that is sent after the call. On another node
     /// the state goes to the home first, unless a newer one replaces it meanwhile.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let _observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// let sink = expose.next().await.unwrap();
+    /// sink.publish(ObjectState::new(88).json_serialize())?;
+    ///
+    /// drop(expose);
+    /// let refused = sink.publish(ObjectState::new(99).json_serialize()).unwrap_err();
+    /// assert_eq!(refused.reason, SinkReason::Deposed);
+    /// assert_eq!(*refused.state.data, b"99");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Errors
     ///

@@ -30,6 +30,25 @@ const YIELDS: u8 = 8;
 ///
 /// A stream that cannot keep up with its exposer yields its task and its thread a few times before it parks.
 ///
+/// ```
+/// # use {futures_util::StreamExt, mainspring::object::*};
+/// # smol::block_on(async {
+/// # let exchange = Exchange::new();
+/// let mut observe = exchange.object_observe_contract(("speed",)).build();
+/// let mut expose = exchange.object_expose_contract(("speed",)).build();
+/// let (mut states, sink) = (observe.next().await.unwrap(), expose.next().await.unwrap());
+///
+/// sink.publish(ObjectState::new(10).json_serialize())?;
+/// assert_eq!(*states.next().await.unwrap().data, b"10");
+///
+/// for speed in [20, 30, 40] {
+///     sink.publish(ObjectState::new(speed).json_serialize())?;
+/// }
+/// assert_eq!(*states.next().await.unwrap().data, b"40");
+/// assert_eq!(states.skipped(), 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
+///
 /// # Cancel safety
 ///
 /// Safe: the next poll yields the newest state.
@@ -65,6 +84,20 @@ impl ObjectStateStream {
     }
 
     /// Returns the newest state, without a lock. The state does not count as read.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// # let exchange = Exchange::new();
+    /// let mut observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// let (mut states, sink) = (observe.next().await.unwrap(), expose.next().await.unwrap());
+    ///
+    /// sink.publish(ObjectState::new(88).json_serialize())?;
+    /// assert_eq!(*states.current().unwrap().data, b"88");
+    /// assert_eq!(*states.next().await.unwrap().data, b"88"); // the stream still yields it
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn current(&self) -> Option<ObjectState> {
         self.leased.cell.state()
     }

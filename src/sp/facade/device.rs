@@ -14,6 +14,26 @@ const BURST: usize = 128;
 /// Forwards messages between two sockets, or from a socket to itself, until a socket closes.
 ///
 /// To stop a device, keep a [context](Socket::context) of one of its sockets, and [close](Socket::close) that.
+///
+/// ```
+/// use mainspring::sp::{Pull, Push, Session};
+///
+/// let mut session = Session::new()?;
+/// let (front, back) = (session.create_socket::<Pull>()?, session.create_socket::<Push>()?);
+/// let (mut source, mut worker) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+/// source.connect(front.bind("inproc://front")?.url())?;
+/// worker.connect(back.bind("inproc://back")?.url())?;
+///
+/// let stop = front.context();
+/// let device = session.create_bridge_device(front, back)?;
+/// let bridge = std::thread::spawn(|| device.run());
+/// source.send("job")?;
+/// assert_eq!(worker.recv()?.body, "job");
+///
+/// stop.close()?;
+/// bridge.join().unwrap()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 #[must_use = "a device forwards only while it runs"]
 pub struct Device {

@@ -9,6 +9,18 @@ use crate::sp::error::Error;
 use crate::sp::transport::{Setup, Transport};
 
 /// A URL at which a socket listens, or to which it stays connected. Dropping this handle does not close the endpoint.
+///
+/// ```
+/// # use mainspring::sp::*;
+/// # let mut session = Session::new()?;
+/// let socket = session.create_socket::<Pull>()?;
+/// let endpoint = socket.bind("inproc://door")?;
+/// assert!(matches!(socket.bind(endpoint.url()), Err(Error::AddressInUse(_))));
+///
+/// endpoint.close();
+/// socket.bind("inproc://door")?; // the name is free again
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Endpoint {
     socket: Arc<Shared>,

@@ -58,6 +58,18 @@ impl Probe {
 
     /// Waits until *all* requested directions are ready, or `timeout` has passed. Returns one result for each request.
     ///
+    /// ```
+    /// # use {mainspring::sp::*, std::time::Duration};
+    /// # let mut session = Session::new()?;
+    /// let (left, right) = (session.create_socket::<Pair>()?, session.create_socket::<Pair>()?);
+    /// let mut probe = session.create_probe([&left, &right].map(|it| it.create_poll_req(false, true)));
+    /// assert!(probe.poll(Duration::ZERO)?.iter().all(|ready| !ready.send)); // no peer yet
+    ///
+    /// left.connect(right.bind("inproc://both")?.url())?;
+    /// assert!(probe.poll(Duration::from_secs(60))?.iter().all(|ready| ready.send));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`Error::Closed`] if one of the sockets is closed. The timeout is no error.
@@ -66,6 +78,21 @@ impl Probe {
     }
 
     /// Waits until *any* requested direction is ready, or `timeout` has passed. Returns one result for each request.
+    ///
+    /// ```
+    /// # use {mainspring::sp::*, std::time::Duration};
+    /// # let mut session = Session::new()?;
+    /// let (idle, mut busy) = (session.create_socket::<Pull>()?, session.create_socket::<Pull>()?);
+    /// let mut push = session.create_socket::<Push>()?;
+    /// push.connect(busy.bind("inproc://busy")?.url())?;
+    /// push.send("job")?;
+    ///
+    /// let mut probe = session.create_probe([&idle, &busy].map(|it| it.create_poll_req(true, false)));
+    /// let ready = probe.poll_any(Duration::from_secs(60))?;
+    /// assert_eq!((ready[0].recv, ready[1].recv), (false, true));
+    /// assert_eq!(busy.try_recv()?.body, "job");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

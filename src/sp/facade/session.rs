@@ -20,6 +20,18 @@ use crate::sp::transport::{Inproc, Ipc, Tcp, Tls, Transport};
 /// One I/O thread, and the sockets that it serves.
 ///
 /// Dropping the session closes its sockets, and blocks while they linger.
+///
+/// ```
+/// use mainspring::sp::{Error, Pull, Session};
+///
+/// let mut session = Session::new()?;
+/// let mut socket = session.create_socket::<Pull>()?;
+/// assert!(matches!(socket.try_recv(), Err(Error::WouldBlock)));
+///
+/// drop(session);
+/// assert!(matches!(socket.try_recv(), Err(Error::Closed)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Session {
     engine: Engine,
@@ -61,6 +73,19 @@ impl Session {
 
     /// Creates a raw socket: it shows and sends [headers](crate::sp::Message::header), and keeps no conversations.
     ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let (mut server, mut client) = (session.create_raw_socket::<Rep>()?, session.create_socket::<Req>()?);
+    /// client.connect(server.bind("inproc://raw")?.url())?;
+    /// client.send("ping")?;
+    ///
+    /// let request = server.recv()?;
+    /// server.send(Message::from("pong").with_header(request.header))?; // the header is the way back
+    /// assert_eq!(client.recv()?.body, "pong");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`Error::Closed`] if the session has ended with its engine.
@@ -69,6 +94,14 @@ impl Session {
     }
 
     /// Creates a socket from a protocol that has settings of its own.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let news = session.create_socket_with(Sub { prefixes: [b"sport/".to_vec()].into() })?;
+    /// assert_eq!(news.subscriptions(), [b"sport/"]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -97,6 +130,21 @@ impl Session {
     }
 
     /// Creates a device that sends what a socket receives: a hub for BUS, an echo for PAIR. The socket becomes raw.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let (echo, mut client) = (session.create_socket::<Pair>()?, session.create_socket::<Pair>()?);
+    /// client.connect(echo.bind("inproc://relay")?.url())?;
+    /// let device = session.create_relay_device(echo)?;
+    /// let relay = std::thread::spawn(|| device.run());
+    ///
+    /// client.send("hello")?;
+    /// assert_eq!(client.recv()?.body, "hello");
+    /// drop(session); // ends the device
+    /// relay.join().unwrap()?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -133,6 +181,20 @@ impl SessionBuilder {
     /// Numbers received messages in the order of this engine. The session closes when the engine does.
     ///
     /// With [`Drive::Manual`](crate::Drive::Manual), a receive spins from the arrival of its message to the next pass.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// let engine = mainspring::Engine::new();
+    /// let mut session = Session::builder().engine(&engine).build()?;
+    /// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+    /// push.connect(pull.bind("inproc://numbered")?.url())?;
+    ///
+    /// let (mut log, _reader) = engine.channel();
+    /// let before = log.send_stamped("a message of the program")?;
+    /// push.send("a message of a peer")?;
+    /// assert!(pull.recv()?.seq > Some(before));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn engine(mut self, engine: &Engine) -> Self {
         self.engine = Some(engine.clone());
         self

@@ -25,6 +25,19 @@ const BUDGET: u8 = 128;
 /// [`context`](Self::context) makes further handles. The socket closes when the last one is dropped, and then lingers
 /// in the background.
 ///
+/// ```
+/// use mainspring::sp::{Pull, Push, Session};
+///
+/// let mut session = Session::new()?;
+/// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+/// let endpoint = pull.bind("tcp://127.0.0.1:0")?;
+/// push.connect(endpoint.url())?;
+///
+/// push.send("job")?; // waits for the connection
+/// assert_eq!(pull.recv()?.body, "job");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
 /// # Errors
 ///
 /// Every form of sending and receiving can fail with:
@@ -52,12 +65,39 @@ impl Socket {
     ///
     /// Contexts share endpoints, options and subscriptions. An answer goes to the context that asked. Any other message
     /// goes to one of the contexts that receive.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let (mut server, mut first) = (session.create_socket::<Rep>()?, session.create_socket::<Req>()?);
+    /// first.connect(server.bind("inproc://contexts")?.url())?;
+    /// let mut second = first.context();
+    /// first.send("one")?;
+    /// second.send("two")?; // does not cancel the first request
+    /// for _ in 0..2 {
+    ///     let request = server.recv()?;
+    ///     server.send(request.to_ascii_uppercase())?;
+    /// }
+    /// assert_eq!(second.recv()?.body, "TWO");
+    /// assert_eq!(first.recv()?.body, "ONE");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[must_use]
     pub fn context(&self) -> Self {
         Self::new(Arc::clone(&self.shared), Arc::clone(&self.transports))
     }
 
     /// Listens for peers at a URL.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let socket = session.create_socket::<Pull>()?;
+    /// let endpoint = socket.bind("tcp://127.0.0.1:0")?;
+    /// assert!(!endpoint.url().ends_with(":0")); // the system has chosen a port
+    /// assert!(matches!(socket.bind("127.0.0.1:0"), Err(Error::BadUrl { .. })));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///
@@ -71,6 +111,17 @@ impl Socket {
     }
 
     /// Connects to a URL in the background, and again whenever the connection ends.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+    /// push.connect("inproc://late")?; // before the peer listens
+    /// pull.bind("inproc://late")?;
+    /// push.send("job")?;
+    /// assert_eq!(pull.recv()?.body, "job");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -106,6 +157,14 @@ impl Socket {
     }
 
     /// Sends a message if that is possible now.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let mut push = session.create_socket::<Push>()?;
+    /// assert!(matches!(push.try_send("job"), Err(Error::WouldBlock))); // no peer
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -149,6 +208,14 @@ impl Socket {
 
     /// Receives the next message, and waits no longer than `timeout` for it.
     ///
+    /// ```
+    /// # use {mainspring::sp::*, std::time::Duration};
+    /// # let mut session = Session::new()?;
+    /// let mut pull = session.create_socket::<Pull>()?;
+    /// assert!(matches!(pull.recv_timeout(Duration::from_millis(1)), Err(Error::TimedOut)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`Error::TimedOut`], and [those of every receive](Self#errors).
@@ -166,6 +233,17 @@ impl Socket {
     }
 
     /// Receives the next message in a task, on any executor. The receive timeout does not apply.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # smol::block_on(async {
+    /// # let mut session = Session::new()?;
+    /// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+    /// push.connect(pull.bind("inproc://tasks")?.url())?;
+    /// push.send_async("job").await?;
+    /// assert_eq!(pull.recv_async().await?.body, "job");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Cancel safety
     ///
@@ -193,6 +271,16 @@ impl Socket {
 
     /// Ends a subscription, also for the messages that are queued.
     ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let news = session.create_socket::<Sub>()?;
+    /// news.subscribe("sport/")?;
+    /// news.unsubscribe("sport/")?;
+    /// assert!(matches!(news.unsubscribe("sport/"), Err(Error::NotSubscribed)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`Error::NotSubscribed`], or [`Error::Unsupported`] unless the protocol is [`Sub`].
@@ -201,12 +289,22 @@ impl Socket {
         if was_there { Ok(()) } else { Err(Error::NotSubscribed) }
     }
 
-    /// Returns the subscribed prefixes, sorted.
+    /// Returns the subscribed prefixes, sorted. The list is empty unless the protocol is [`Sub`].
     pub fn subscriptions(&self) -> Vec<Vec<u8>> {
         self.with_sub(|sub| sub.prefixes.iter().cloned().collect()).unwrap_or_default()
     }
 
     /// Sets an option, for all contexts. A protocol ignores the options of others.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let socket = session.create_socket::<Push>()?;
+    /// socket.set_option(ConfigOption::SendPriority(1))?;
+    /// assert!(matches!(socket.set_option(ConfigOption::SendPriority(17)), Err(Error::BadOption(_))));
+    /// assert_eq!(socket.options().send_priority, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -220,7 +318,7 @@ impl Socket {
         self.shared.with(|core| core.step.options.clone())
     }
 
-    /// Returns the names of the protocol.
+    /// Returns the numbers and names of the protocol and of its counterpart.
     pub fn kind(&self) -> Kind {
         self.shared.with(|core| core.protocol.kind())
     }
@@ -231,6 +329,16 @@ impl Socket {
     }
 
     /// Waits until the statistics meet a condition, such as a number of peers, and returns them.
+    ///
+    /// ```
+    /// # use {mainspring::sp::*, std::time::Duration};
+    /// # let mut session = Session::new()?;
+    /// let (mut news, reader) = (session.create_socket::<Pub>()?, session.create_socket::<Sub>()?);
+    /// reader.connect(news.bind("inproc://peers")?.url())?;
+    /// let stats = news.wait_until(Duration::from_secs(60), |stats| !stats.pipes.is_empty())?;
+    /// assert_eq!(stats.pipes[0].url, "inproc://peers");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -256,6 +364,17 @@ impl Socket {
     }
 
     /// Closes the socket for all its contexts, and waits while it lingers.
+    ///
+    /// ```
+    /// # use mainspring::sp::*;
+    /// # let mut session = Session::new()?;
+    /// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+    /// push.connect(pull.bind("inproc://last")?.url())?;
+    /// push.send("last job")?;
+    /// push.close()?;
+    /// assert_eq!(pull.recv()?.body, "last job");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///

@@ -6,6 +6,21 @@ use crate::sp::error::Error;
 /// Sends to and receives from all direct peers. Never blocks a sender: a full pipe misses the message.
 ///
 /// A received message that is sent again does not go back to its origin.
+///
+/// ```
+/// # use {mainspring::sp::*, std::time::Duration};
+/// # let mut session = Session::new()?;
+/// let mut hub = session.create_socket::<Bus>()?;
+/// let (mut left, mut right) = (session.create_socket::<Bus>()?, session.create_socket::<Bus>()?);
+/// hub.connect(left.bind("inproc://left")?.url())?;
+/// hub.connect(right.bind("inproc://right")?.url())?;
+/// hub.wait_until(Duration::from_secs(60), |stats| stats.pipes.len() == 2)?;
+///
+/// hub.send("hello")?;
+/// assert_eq!(left.recv()?.body, "hello");
+/// assert_eq!(right.recv()?.body, "hello");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Bus;
 

@@ -160,6 +160,18 @@ pub enum Command {
 }
 
 /// What a protocol sees of its socket, and where it puts its commands.
+///
+/// A test drives a protocol without a socket:
+///
+/// ```
+/// use mainspring::sp::protocol::{Command, ContextId, Event, Protocol, Step};
+/// use mainspring::sp::{PipeId, Push};
+///
+/// let mut step = Step::new(std::time::Instant::now());
+/// step.writable.insert(PipeId(7), 8);
+/// Push.handle(Event::Send(ContextId(1), "job".into()), &mut step);
+/// assert_eq!(step.commands, [Command::Write(PipeId(7), "job".into())]);
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Step {

@@ -4,6 +4,18 @@ use super::machine::{Command, ContextId, Event, Kind, Protocol, Step};
 use crate::sp::error::{Error, Fault};
 
 /// PAIR version 0, which nanomsg has: one peer, both directions. Blocks a sender while the peer is absent or full.
+///
+/// ```
+/// # use mainspring::sp::*;
+/// # let mut session = Session::new()?;
+/// let (mut left, mut right) = (session.create_socket::<Pair>()?, session.create_socket::<Pair>()?);
+/// left.connect(right.bind("inproc://pair")?.url())?;
+/// left.send("from the left")?;
+/// right.send("from the right")?;
+/// assert_eq!(left.recv()?.body, "from the right");
+/// assert_eq!(right.recv()?.body, "from the left");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Pair;
 

@@ -6,6 +6,21 @@ use crate::sp::error::Error;
 const PUSH: Kind = Kind::new((0x50, "push"), (0x51, "pull"));
 
 /// Sends each message to one peer, by priority and then in turn. Blocks while no peer can take it.
+///
+/// ```
+/// # use {mainspring::sp::*, std::time::Duration};
+/// # let mut session = Session::new()?;
+/// let mut jobs = session.create_socket::<Push>()?;
+/// let (mut one, mut other) = (session.create_socket::<Pull>()?, session.create_socket::<Pull>()?);
+/// jobs.connect(one.bind("inproc://one")?.url())?;
+/// jobs.connect(other.bind("inproc://other")?.url())?;
+/// jobs.wait_until(Duration::from_secs(60), |stats| stats.pipes.len() == 2)?;
+///
+/// jobs.send("wash")?;
+/// jobs.send("dry")?;
+/// assert_ne!(one.recv()?.body, other.recv()?.body); // one job each
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Push;
 

@@ -34,6 +34,20 @@ impl Protocol for Pub {
 }
 
 /// Receives the published messages that begin with a subscribed prefix. A raw socket receives all.
+///
+/// ```
+/// # use {mainspring::sp::*, std::time::Duration};
+/// # let mut session = Session::new()?;
+/// let (mut news, mut reader) = (session.create_socket::<Pub>()?, session.create_socket::<Sub>()?);
+/// reader.subscribe("sport/")?;
+/// reader.connect(news.bind("inproc://news")?.url())?;
+/// news.wait_until(Duration::from_secs(60), |stats| stats.pipes.len() == 1)?;
+///
+/// news.send("weather/rain")?;
+/// news.send("sport/goal")?;
+/// assert_eq!(reader.recv()?.body, "sport/goal");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Sub {
     /// The subscribed prefixes.

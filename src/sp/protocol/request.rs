@@ -14,6 +14,20 @@ pub(super) const REQ: Kind = Kind::new((0x30, "req"), (0x31, "rep"));
 ///
 /// The socket resends a request when its pipe ends, and when the resend interval has passed. A receive that times out
 /// does not cancel the request.
+///
+/// ```
+/// # use mainspring::sp::*;
+/// # let mut session = Session::new()?;
+/// let (mut server, mut client) = (session.create_socket::<Rep>()?, session.create_socket::<Req>()?);
+/// client.connect(server.bind("inproc://calls")?.url())?;
+/// assert!(matches!(client.recv(), Err(Error::NothingAsked)));
+///
+/// client.send("ping")?;
+/// assert_eq!(server.recv()?.body, "ping");
+/// server.send("pong")?;
+/// assert_eq!(client.recv()?.body, "pong");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Req {
     requests: Questions<Pending>,

@@ -5,6 +5,16 @@ use std::collections::VecDeque;
 use crate::sp::message::PipeId;
 
 /// Pipes that take turns. Only those with the lowest priority number get one.
+///
+/// ```
+/// use mainspring::sp::{PipeId, protocol::Rotation};
+///
+/// let mut pipes = Rotation::default();
+/// pipes.insert(PipeId(1), 8);
+/// pipes.insert(PipeId(2), 8);
+/// pipes.insert(PipeId(3), 16); // only a fallback
+/// assert_eq!([pipes.turn(), pipes.turn(), pipes.turn()], [1, 2, 1].map(|id| Some(PipeId(id))));
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Rotation {
     /// Sorted by priority. Among equals, the pipe that has waited longest is first.

@@ -11,8 +11,23 @@ pub(super) const SURVEYOR: Kind = Kind::new((0x62, "surveyor"), (0x63, "responde
 
 /// Sends a survey to all peers, and receives the answers that come before its deadline.
 ///
-/// After the last of these, one receive fails with [`Error::TimedOut`]. A new survey cancels the old one of its
+/// After the last of these answers, one receive fails with [`Error::TimedOut`]. A new survey cancels the old one of its
 /// context.
+///
+/// ```
+/// # use {mainspring::sp::*, std::time::Duration};
+/// # let mut session = Session::new()?;
+/// let (mut poll, mut voter) = (session.create_socket::<Surveyor>()?, session.create_socket::<Respondent>()?);
+/// poll.set_option(ConfigOption::SurveyDeadline(Duration::from_secs(60)))?;
+/// voter.connect(poll.bind("inproc://poll")?.url())?;
+/// poll.wait_until(Duration::from_secs(60), |stats| stats.pipes.len() == 1)?;
+///
+/// poll.send("lunch")?;
+/// assert_eq!(voter.recv()?.body, "lunch");
+/// voter.send("yes")?;
+/// assert_eq!(poll.recv()?.body, "yes");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug, Default)]
 pub struct Surveyor {
     deadlines: Questions<Option<Instant>>,

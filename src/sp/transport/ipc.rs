@@ -18,6 +18,21 @@ use crate::sp::wire::Prefixed;
 /// The transport of `ipc://`: a Unix domain socket at a path.
 ///
 /// Binding replaces a socket file only if no process listens there. Closing removes the file.
+///
+/// ```
+/// # use mainspring::sp::*;
+/// # let mut session = Session::new()?;
+/// # let folder = tempfile::tempdir()?;
+/// let path = folder.path().join("jobs");
+/// let (mut push, mut pull) = (session.create_socket::<Push>()?, session.create_socket::<Pull>()?);
+/// push.connect(pull.bind(&format!("ipc://{}", path.display()))?.url())?;
+/// push.send("job")?;
+/// assert_eq!(pull.recv()?.body, "job");
+///
+/// drop(session);
+/// assert!(!path.exists());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ipc;
 

@@ -18,6 +18,21 @@ use crate::sp::error::Error;
 ///
 /// Binding needs an [identity](Self::identity), and connecting needs [trust](Self::trust). With both, the two sides
 /// authenticate each other.
+///
+/// ```
+/// use mainspring::sp::{Pull, Push, Session, Tls};
+///
+/// # let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+/// # let (certificate, key) = (made.cert.pem().into_bytes(), made.signing_key.serialize_pem().into_bytes());
+/// let mut server = Session::builder().tls(Tls::default().identity(&certificate, &key)?).build()?;
+/// let mut client = Session::builder().tls(Tls::default().trust(&certificate)?).build()?;
+/// let (mut push, mut pull) = (client.create_socket::<Push>()?, server.create_socket::<Pull>()?);
+/// push.connect(pull.bind("tls+tcp://127.0.0.1:0")?.url())?;
+///
+/// push.send("confidential")?;
+/// assert_eq!(pull.recv()?.body, "confidential");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
     identity: Option<Arc<SingleCertAndKey>>,

@@ -23,6 +23,17 @@ use crate::supervise::wait::Signal;
 use crate::sync::{Arc, Guard, Mutex, wake_task};
 
 /// The address of a [`Device`](super::Device). Clones name the same device, and do not keep it from ending.
+///
+/// ```
+/// use mainspring::supervise::{Device, Reason};
+///
+/// let device = Device::new();
+/// let line = device.line();
+/// assert_eq!(line.report(), None);
+///
+/// drop(device);
+/// assert_eq!(line.report().unwrap().reason, Reason::Cancelled);
+/// ```
 #[derive(Clone)]
 pub struct Line(Arc<Core>);
 
@@ -119,6 +130,16 @@ impl Line {
     ///
     /// A device that has ended reports at once. Modes add up: `Monitor` and `Notify` make `Peer`. Repeating a link does
     /// nothing, and neither does a link from a device to itself.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let (left, right) = (Device::new(), Device::new());
+    /// let id = left.device_id();
+    /// left.link(&right, LinkMode::Peer);
+    /// drop(left);
+    /// assert!(matches!(right.receive(), Some(Message::Disconnected(report)) if report.device == id));
+    /// assert_eq!(right.receive(), None);
+    /// ```
     pub fn link(&self, other: &Self, mode: LinkMode) {
         self.change_link(other, mode, |(watcher, watching), (target, watched)| {
             let is_new = !watching.is_over && watching.targets.add(target.device_id(), target);
@@ -133,6 +154,16 @@ impl Line {
     /// Removes a link, and withdraws its report if that has not been received.
     ///
     /// Modes subtract: `Peer` without `Notify` is `Monitor`. Removing a link that does not exist does nothing.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let (boss, worker) = (Device::new(), Device::new());
+    /// let line = worker.line();
+    /// boss.link(&line, LinkMode::Monitor);
+    /// drop(worker); // its report waits for the boss
+    /// boss.unlink(&line, LinkMode::Monitor);
+    /// assert_eq!(boss.receive(), None);
+    /// ```
     pub fn unlink(&self, other: &Self, mode: LinkMode) {
         self.change_link(other, mode, |(watcher, watching), (target, watched)| {
             watching.targets.remove(target.device_id());

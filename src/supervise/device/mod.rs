@@ -40,6 +40,17 @@ pub(super) const KILL_GRACE: Duration = Duration::from_secs(1);
 ///
 /// A device dereferences to its [`Line`], which has the methods for links and senders. It is an endless `Stream` of
 /// [messages](Message). A device that is leaked never ends.
+///
+/// ```
+/// use mainspring::supervise::{Device, LinkMode, Message, Reason};
+///
+/// let (mut boss, worker) = (Device::new(), Device::new());
+/// boss.link(&worker, LinkMode::Monitor);
+/// std::thread::spawn(move || worker.disconnect(Reason::error("no disk")));
+///
+/// let Message::Disconnected(report) = boss.recv() else { panic!("no report") };
+/// assert_eq!(report.reason, Reason::error("no disk"));
+/// ```
 #[derive(Debug)]
 #[must_use = "a device that is dropped ends as cancelled"]
 pub struct Device {

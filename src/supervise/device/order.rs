@@ -27,6 +27,20 @@ impl Line {
     /// number than the [end](crate::supervise::Report::seq). Later messages come back with
     /// [`Fenced`](crate::Reason::Fenced). A clone of the sender is a sender of its own, and is not owned.
     ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (mut sender, _receiver) = Engine::new().channel();
+    /// let worker = Device::new();
+    /// worker.owns(&sender)?;
+    /// let last = sender.send_stamped("in time")?;
+    ///
+    /// let ended = worker.ended();
+    /// drop(worker);
+    /// assert!(ended.wait().seq > Some(last));
+    /// assert_eq!(sender.send("too late").unwrap_err().reason, mainspring::Reason::Fenced);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the device has ended, or has owned a sender of another engine. The sender stays as it is.
@@ -51,6 +65,19 @@ impl Line {
     /// Releases a sender that is handed on. Returns whether the device owned it.
     ///
     /// The end of the device no longer fences the sender, and is not ordered with any of its messages.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (mut sender, mut receiver) = Engine::new().channel();
+    /// let worker = Device::new();
+    /// worker.owns(&sender)?;
+    /// assert!(worker.disown(&sender));
+    ///
+    /// drop(worker);
+    /// sender.send("still open")?;
+    /// assert_eq!(receiver.recv()?.1, "still open");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn disown(&self, sender: impl Into<Source>) -> bool {
         let source = sender.into();
         let mut state = self.lock();
@@ -64,6 +91,21 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// The notice comes after every message of the senders that the device [owns](Line::owns). Each call yields one
     /// notice, at once if the device has ended. The monitor counts as a source of the receiver until then.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, Event, supervise::{Device, Reason, Report}};
+    /// let (mut sender, mut receiver) = Engine::new().channel();
+    /// let worker = Device::new();
+    /// worker.owns(&sender)?;
+    /// receiver.monitor(&worker)?;
+    /// sender.send("last words")?;
+    /// worker.disconnect(Reason::Returned);
+    ///
+    /// assert_eq!(receiver.recv()?.1, "last words");
+    /// let Event::Notice(_, notice) = receiver.recv_event()? else { panic!("no notice") };
+    /// assert_eq!(notice.get::<Report>().unwrap().reason, Reason::Returned);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

@@ -50,6 +50,17 @@ impl Device {
     ///
     /// The device does not end. To go on with the future after a message, pin it and pass a reference.
     ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let mut device = Device::new();
+    /// assert_eq!(device.watch(async { 7 }).await?, Watched::Completed(7));
+    ///
+    /// device.stop();
+    /// assert_eq!(device.watch(async { 7 }).await?, Watched::Messaged(Message::Shutdown));
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
     /// # Cancel safety
     ///
     /// No message is lost.
@@ -68,6 +79,17 @@ impl Device {
 
     /// Runs a future, drops it, and then ends the device.
     ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let device = Device::new();
+    /// let ended = device.ended();
+    /// let result = device.manage(async { "seven".parse::<u8>() }).await;
+    /// assert!(matches!(result, Err(Crash::Error(_)))); // the caller gets the error, and monitors get its text
+    /// assert_eq!(ended.await.reason, Reason::error("invalid digit found in string"));
+    /// # });
+    /// ```
+    ///
     /// # Cancel safety
     ///
     /// Dropping the returned future drops the work, and then ends the device as [`Cancelled`](Reason::Cancelled).
@@ -84,6 +106,15 @@ impl Device {
     }
 
     /// Runs a future, and returns the device with its value. The device ends only if there is no value.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let (device, port) = Device::new().part_manage(async { "7001".parse::<u16>() }).await?;
+    /// assert_eq!(port, 7001);
+    /// assert_eq!(device.report(), None); // the device can run further work
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Cancel safety
     ///
@@ -105,6 +136,13 @@ impl Device {
 
     /// Passes the device to `process`, and spawns the future that it returns. Returns the device's line.
     ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let line = Device::new().spawn(&Threads, |device| device.manage(async { "7".parse::<u8>() }))?;
+    /// assert_eq!(line.ended().wait().reason, Reason::Returned);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the spawner cannot start the task. The future is dropped then.
@@ -122,6 +160,16 @@ impl Device {
     ///
     /// Nothing can interrupt a thread. The closure should return when [`Line::is_stopping`] is true. Destructors of
     /// thread-local values run after the end.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let device = Device::new();
+    /// let ended = device.ended();
+    /// let thread = device.run_thread("parser", |_| "7".parse::<u8>())?;
+    /// assert_eq!(ended.wait().reason, Reason::Returned);
+    /// assert_eq!(thread.join().unwrap(), Ok(7));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

@@ -23,6 +23,18 @@ impl Line {
     ///
     /// A managed future is dropped at its next `.await`. A thread sees [`is_stopping`](Self::is_stopping). The owner of
     /// any other device receives [`Shutdown`](super::Message::Shutdown). A supervisor stops its children first.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let device = Device::new();
+    /// let line = device.line();
+    /// let task = smol::spawn(device.manage(std::future::pending::<Result<(), String>>()));
+    /// line.stop();
+    /// assert_eq!(task.await, Err(Crash::PowerOff));
+    /// assert_eq!(line.ended().await.reason, Reason::Stopped);
+    /// # });
+    /// ```
     pub fn stop(&self) {
         self.request(Request::Stop);
     }
@@ -30,6 +42,18 @@ impl Line {
     /// Asks the work to return by itself, and [kills](Self::kill) it after `time`. The result is the device's report.
     ///
     /// A killed future that has not been dropped after one more second is [`Overdue`](Reason::Overdue).
+    ///
+    /// ```
+    /// # use {mainspring::supervise::*, std::time::Duration};
+    /// let device = Device::new();
+    /// let line = device.line();
+    /// device.run_thread("worker", |line| {
+    ///     line.stopping().wait();
+    ///     Ok::<_, String>(())
+    /// })?;
+    /// assert_eq!(line.stop_within(Duration::from_secs(60)).wait().reason, Reason::Stopped);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Cancel safety
     ///
@@ -54,6 +78,18 @@ impl Line {
     ///
     /// A managed future is dropped at its next `.await`, and is [`Killed`](Reason::Killed). Other work cannot be
     /// dropped from outside: it is asked to stop, and its device ends at once as [`Overdue`](Reason::Overdue).
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let device = Device::new();
+    /// let line = device.line();
+    /// let task = smol::spawn(device.manage(std::future::pending::<Result<(), String>>()));
+    /// line.kill();
+    /// assert_eq!(task.await, Err(Crash::Killed));
+    /// assert!(line.ended().await.reason.is_fault());
+    /// # });
+    /// ```
     pub fn kill(&self) {
         let runner = self.lock().runner;
         if matches!(runner, Runner::Owner | Runner::Thread) {
@@ -79,6 +115,17 @@ impl Line {
     }
 
     /// Runs a future until [`is_stopping`](Self::is_stopping) is true. Then drops the future, and returns `None`.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let device = Device::new();
+    /// assert_eq!(device.until_stopping(async { 7 }).await, Some(7));
+    ///
+    /// device.stop();
+    /// assert_eq!(device.until_stopping(std::future::pending::<u8>()).await, None);
+    /// # });
+    /// ```
     pub async fn until_stopping<F: Future>(&self, work: F) -> Option<F::Output> {
         if self.is_stopping() { None } else { until(async { self.stopping().await }, work).await }
     }

@@ -8,12 +8,12 @@ use crate::supervise::report::Reason;
 /// Which children a supervisor restarts together with a child that has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Strategy {
-    /// No others.
+    /// No other child.
     #[default]
     OneForOne,
-    /// All others.
+    /// All other children.
     OneForAll,
-    /// The children that were added after it.
+    /// The children that were added after the one that has ended.
     RestForOne,
 }
 
@@ -35,13 +35,28 @@ pub enum AutoShutdown {
     /// Never. The supervisor refuses significant children.
     #[default]
     Never,
-    /// When one of them has ended by itself, and is not restarted.
+    /// When a significant child has ended by itself, and is not restarted.
     AnySignificant,
-    /// When the last of them has ended by itself, and is not restarted.
+    /// When the last significant child has ended by itself, and is not restarted.
     AllSignificant,
 }
 
 /// How long a child waits for its restart. The default is not to wait.
+///
+/// ```
+/// # use {mainspring::supervise::*, std::time::Duration};
+/// let backoff = Backoff::exponential(Duration::from_millis(1)..=Duration::from_secs(3600));
+/// let worker = Child::thread("worker", |_| Err("no disk")).backoff(backoff);
+/// let app = Supervisor::builder("app").child(worker).start_blocking()?;
+///
+/// let mut events = app.events();
+/// let delays = std::iter::from_fn(|| events.recv()).filter_map(|event| match event.change {
+///     Change::Backoff(delay) => Some(delay.as_millis()),
+///     _ => None,
+/// });
+/// assert_eq!(delays.take(3).collect::<Vec<_>>(), [1, 2, 4]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Backoff {
     first: Duration,
@@ -83,7 +98,7 @@ impl Restart {
 }
 
 impl Backoff {
-    /// Waits for the start of the range at first, and twice as long each further time, but never beyond its end.
+    /// Creates a backoff that begins with the start of the range, and doubles each time, up to the end of the range.
     ///
     /// With a range that starts at zero, every delay is zero.
     pub fn exponential(delays: RangeInclusive<Duration>) -> Self {

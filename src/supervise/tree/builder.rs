@@ -36,6 +36,13 @@ impl Supervisor {
     ///
     /// The children of a pool start and stop all at once. A child that has ended for good leaves the pool.
     /// [`grow`](Self::grow) adds a copy.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let pool = Supervisor::pool("pool", 2, Child::task("worker", |cx| cx.stopping())).start_blocking()?;
+    /// assert_eq!(pool.tree().to_string(), "pool: running\n  worker-0: running\n  worker-1: running\n");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn pool(name: impl Into<Arc<str>>, size: usize, child: Child) -> Builder {
         let Builder(mut plan) = Self::builder(name);
         plan.settings.is_pool = true;
@@ -46,6 +53,15 @@ impl Supervisor {
 
 impl Child {
     /// Describes a child that is a supervisor. It is ready when its children are, and has no deadlines of its own.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let web = Supervisor::builder("web").child(idle("listener"));
+    /// let app = Supervisor::builder("app").child(Child::supervisor(web)).start_blocking()?;
+    /// assert_eq!(app.tree().to_string(), "app: running\n  web: running\n    listener: running\n");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn supervisor(Builder(plan): Builder) -> Self {
         Self::new(plan.name.clone(), Work::Supervisor(Arc::new(plan)))
             .ready_within(Duration::MAX)
@@ -55,6 +71,18 @@ impl Child {
 
 impl Builder {
     /// Sets which children are restarted together. The default is [`OneForOne`](Strategy::OneForOne).
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app").strategy(Strategy::OneForAll);
+    /// let app = app.child(idle("store")).child(idle("web")).start_blocking()?;
+    /// let store = app.child("store").unwrap();
+    ///
+    /// app.child("web").unwrap().kill();
+    /// assert_eq!(store.ended().wait().reason, Reason::Stopped); // for a restart with its sibling
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn strategy(mut self, strategy: Strategy) -> Self {
         self.0.settings.strategy = strategy;
         self
@@ -64,12 +92,34 @@ impl Builder {
     ///
     /// In place of one more restart, the supervisor stops its children and ends with [`GaveUp`](Reason::GaveUp). With
     /// 0, that happens in place of the first.
+    ///
+    /// ```
+    /// # use {mainspring::supervise::*, std::time::Duration};
+    /// let app = Supervisor::builder("app")
+    ///     .intensity(2, Duration::from_secs(3600))
+    ///     .child(Child::thread("worker", |_| Err("no disk")))
+    ///     .start_blocking()?;
+    /// assert_eq!(app.ended().wait().to_string(), r#""app" gave up restarting "worker", which failed: no disk"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn intensity(mut self, restarts: u32, period: Duration) -> Self {
         (self.0.settings.restarts_max, self.0.settings.period) = (restarts, period);
         self
     }
 
     /// Sets when significant children end the supervisor. The default is [`Never`](AutoShutdown::Never).
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app")
+    ///     .auto_shutdown(AutoShutdown::AnySignificant)
+    ///     .child(idle("metrics"))
+    ///     .child(Child::thread("import", |_| ()).restart(Restart::Transient).significant())
+    ///     .start_blocking()?;
+    /// assert!(!app.ended().wait().reason.is_fault()); // the import has finished
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn auto_shutdown(mut self, when: AutoShutdown) -> Self {
         self.0.settings.auto_shutdown = when;
         self
@@ -88,6 +138,16 @@ impl Builder {
     }
 
     /// Starts the supervisor as a task, and its children in order. Completes when all of them are ready.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let app = Supervisor::builder("app").child(Child::task("worker", |cx| cx.stopping()));
+    /// let app = app.start(&Threads).await?; // or the spawner of a runtime
+    /// assert_eq!(app.tree().children[0].state, State::Running);
+    /// app.stop().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Cancel safety
     ///

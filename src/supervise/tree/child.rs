@@ -64,6 +64,21 @@ impl Child {
     ///
     /// The child is ready after the first poll of the future, which has 30 seconds. A panic of the factory is a failed
     /// start.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (done, mut results) = Engine::new().channel();
+    /// let worker = Child::task("worker", move |cx| {
+    ///     let mut done = done.clone(); // each life has its own sender
+    ///     async move {
+    ///         done.send_async(format!("{} is up", cx.name())).await.unwrap();
+    ///         cx.stopping().await;
+    ///     }
+    /// });
+    /// let _app = Supervisor::builder("app").child(worker).start_blocking()?;
+    /// assert_eq!(results.recv()?.1, "worker is up");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn task<F: Future<Output: Outcome> + Send + 'static>(
         name: impl Into<Arc<str>>,
         factory: impl Fn(Context) -> F + Send + Sync + 'static,
@@ -121,6 +136,19 @@ impl Child {
     }
 
     /// Makes the child ready only when it calls [`Context::ready`]. After `time` it is stopped, and its start fails.
+    ///
+    /// ```
+    /// # use {mainspring::supervise::*, std::time::Duration};
+    /// let server = Child::thread("server", |cx| {
+    ///     let _port: u16 = "http".parse()?;
+    ///     cx.ready();
+    ///     cx.stopping().wait();
+    ///     Ok::<_, std::num::ParseIntError>(())
+    /// });
+    /// let app = Supervisor::builder("app").child(server.ready_within(Duration::from_secs(60)));
+    /// assert!(matches!(app.start_blocking(), Err(Error::Start { reason: Reason::Error(_), .. })));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn ready_within(mut self, time: Duration) -> Self {
         (self.policy.ready_within, self.tells_readiness) = (time, true);
         self
@@ -129,6 +157,16 @@ impl Child {
     /// Sets how long the child has to return when it is asked to, before it is [killed](crate::supervise::Line::kill).
     ///
     /// The default is 5 seconds. `Duration::ZERO` kills at once, and `Duration::MAX` never.
+    ///
+    /// ```
+    /// # use {mainspring::supervise::*, std::time::Duration};
+    /// let stuck = Child::task("stuck", |_| std::future::pending::<()>()).stop_within(Duration::ZERO);
+    /// let app = Supervisor::builder("app").child(stuck).start_blocking()?;
+    /// let life = app.child("stuck").unwrap();
+    /// app.stop().wait();
+    /// assert!(life.report().unwrap().reason.is_fault());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn stop_within(mut self, time: Duration) -> Self {
         self.policy.stop_within = time;
         self

@@ -31,6 +31,17 @@ pub struct Event {
 ///
 /// A tree keeps its last 1,024 events, and a reader begins with the oldest of them. A slow reader
 /// [misses](Self::missed) events, and delays no supervisor.
+///
+/// ```
+/// # use mainspring::supervise::*;
+/// # let idle = |name| Child::task(name, |cx| cx.stopping());
+/// let app = Supervisor::builder("app").child(idle("worker")).start_blocking()?;
+/// let mut events = app.events();
+/// assert_eq!(events.recv().unwrap().change, Change::Starting);
+/// assert_eq!(events.recv().unwrap().change, Change::Ready);
+/// assert_eq!(events.try_recv(), None);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Events {
     log: Arc<Log>,
     listener: Listener,

@@ -19,6 +19,26 @@ use crate::supervise::wait::Completion;
 /// Dropping the last handle of a root supervisor stops the tree in order, in the background. A command takes effect
 /// when it is called, and its [`Completion`] tells the result.
 ///
+/// ```
+/// use mainspring::supervise::{Child, Context, Reason, Supervisor};
+///
+/// let (started, mut lives) = mainspring::Engine::new().channel();
+/// let started = started.into_shared();
+/// let worker = Child::thread("worker", move |cx: Context| {
+///     started.send(cx.restarts()).unwrap();
+///     if cx.restarts() == 0 {
+///         return Err("the first life fails");
+///     }
+///     cx.stopping().wait();
+///     Ok(())
+/// });
+///
+/// let app = Supervisor::builder("app").child(worker).start_blocking()?;
+/// assert_eq!((lives.recv()?.1, lives.recv()?.1), (0, 1));
+/// assert_eq!(app.stop().wait().reason, Reason::Stopped);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
 /// # Deadlocks
 ///
 /// A child that waits for its own end, or for that of its supervisor, waits until it is killed at its deadline.
@@ -43,6 +63,18 @@ impl Supervisor {
     }
 
     /// Stops the children in reverse order, each within its deadline, and then the supervisor.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app").child(idle("store")).child(idle("web")).start_blocking()?;
+    /// let mut events = app.events();
+    /// app.stop().wait();
+    ///
+    /// let stops = std::iter::from_fn(|| events.recv()).filter(|event| event.change == Change::Stopping);
+    /// assert_eq!(stops.map(|event| event.child).collect::<Vec<_>>(), ["web".into(), "store".into()]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn stop(&self) -> Completion<Report> {
         self.shared.line.stop();
         self.ended()
@@ -56,6 +88,15 @@ impl Supervisor {
     /// Appends a child, and starts it. Completes when the child is ready.
     ///
     /// A supervisor that is restarted begins with the children of its builder again.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let app = Supervisor::builder("app").start_blocking()?;
+    /// let worker = Child::task("worker", |cx| cx.stopping());
+    /// app.add(worker.clone()).wait()?;
+    /// assert!(matches!(app.add(worker).wait(), Err(Error::Duplicate(_))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -79,6 +120,13 @@ impl Supervisor {
 
     /// Adds one more child to a [pool](Self::pool). Completes with its name when the child is ready.
     ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let pool = Supervisor::pool("pool", 2, Child::task("worker", |cx| cx.stopping())).start_blocking()?;
+    /// assert_eq!(&*pool.grow().wait()?, "worker-2");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the supervisor is no pool, is full or is not running, or if the start fails.
@@ -100,6 +148,15 @@ impl Supervisor {
     /// The child keeps its place, unless it is temporary or in a pool. It starts again by [`restart`](Self::restart),
     /// or with its siblings.
     ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app").child(idle("worker")).start_blocking()?;
+    /// app.terminate("worker").wait()?;
+    /// assert_eq!(app.tree().children[0].state, State::Ended);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If no child has this name, or the supervisor is not running.
@@ -108,6 +165,15 @@ impl Supervisor {
     }
 
     /// Stops a child, and removes it. Completes when the child has ended.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app").child(idle("worker")).start_blocking()?;
+    /// app.remove("worker").wait()?;
+    /// assert!(app.tree().children.is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -119,6 +185,18 @@ impl Supervisor {
     /// Starts a child that has ended, or ends its backoff. Completes when the child is ready.
     ///
     /// The intensity does not count this start. To replace a running child, [`terminate`](Self::terminate) it first.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # let idle = |name| Child::task(name, |cx| cx.stopping());
+    /// let app = Supervisor::builder("app").child(idle("worker")).start_blocking()?;
+    /// assert!(matches!(app.restart("worker").wait(), Err(Error::Running(_))));
+    ///
+    /// app.terminate("worker").wait()?;
+    /// app.restart("worker").wait()?;
+    /// assert_eq!(app.tree().children[0].state, State::Running);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
