@@ -248,7 +248,7 @@ impl Exchange {
     ///
     /// # Errors
     ///
-    /// [`Foreign`](AddressError::Foreign) if the cut is of another engine.
+    /// [`Foreign`](AddressError::Foreign) if the cut is of another engine, and the object has had a state.
     pub fn state_at(
         &self,
         object: &ObjectDescriptor,
