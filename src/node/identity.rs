@@ -17,6 +17,17 @@ pub(super) type Name = Arc<str>;
 ///
 /// A node that is started again has the same name, and a later life. So messages, sequence numbers and subscriptions of
 /// an earlier run are never taken for those of a later one.
+///
+/// ```
+/// # use mainspring::{Engine, node::*};
+/// # let folder = tempfile::tempdir()?;
+/// let start = || Node::builder().name("orders-1").state_dir(folder.path()).start(&Engine::new());
+/// let earlier = start()?.id().clone(); // this run ends at once
+/// let later = start()?.id().clone();
+/// assert_eq!(earlier.name(), later.name());
+/// assert_ne!(earlier, later);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct NodeId {
     pub(super) name: Arc<str>,

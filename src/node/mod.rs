@@ -128,6 +128,18 @@ impl Node {
 
     /// Returns the topic of this name, with the default settings if it is new.
     ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// use mainspring::node::TopicError;
+    ///
+    /// let mut prices = node.topic::<f64>("prices")?.subscribe()?;
+    /// node.topic::<f64>("prices")?.publisher().send(1.25)?; // the same topic
+    /// assert_eq!(prices.recv()?.1, 1.25);
+    /// assert_eq!(node.topic::<String>("prices").unwrap_err(), TopicError::OtherType);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// If the name is not valid, the topic has another type on this node, or the node has left.
@@ -163,11 +175,36 @@ impl Node {
     /// Creates a receiver of what happens to this node. The first one also has what has happened since the start.
     ///
     /// A receiver that is full misses events.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// use mainspring::node::Event;
+    ///
+    /// let up = Event::MemberUp(there.id().clone());
+    /// assert!(here.events().messages().any(|(_, event)| event == up));
+    /// assert_eq!(here.members(), [there.id().clone()]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn events(&self) -> Receiver<Event> {
         self.core.events.subscribe()
     }
 
     /// Returns what this node is connected to, and which subscribers are behind.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let _prices = there.topic::<f64>("prices")?.subscribe()?;
+    /// here.topic::<f64>("prices")?.wait_for_subscribers(1).wait()?;
+    ///
+    /// let stats = here.stats();
+    /// assert_eq!(stats.peers[0].address, there.address());
+    /// assert_eq!(&stats.topics[0].subscribers[0].node, there.id());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn stats(&self) -> NodeStats {
         self.core.stats()
     }
@@ -204,6 +241,21 @@ impl Node {
     /// The result is false if a message of this node was ever undelivered, a subscriber has not finished step 1, or the
     /// last state of an object has not arrived. It is also false if a topic has lost its subscribers since the call,
     /// and a broadcast has found none.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let mut orders = there.topic::<u32>("orders")?.subscribe()?;
+    /// let desk = std::thread::spawn(move || orders.messages().count());
+    /// here.topic::<u32>("orders")?.publisher().send(7)?;
+    ///
+    /// let minute = std::time::Duration::from_secs(60);
+    /// assert!(here.leave(minute).wait()); // the desk has handled the order
+    /// assert!(there.leave(minute).wait()); // closes its receiver
+    /// assert_eq!(desk.join().unwrap(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn leave(&self, within: Duration) -> Waiting<bool> {
         drop(self.entry.lock().take());
         *self.leaves_within.lock() = Some(within);

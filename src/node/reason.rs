@@ -8,6 +8,22 @@ use serde::{Deserialize, Serialize};
 /// Why a node does not accept another one, or a subscription.
 ///
 /// Both ends are told: see [`Event::Refused`](super::Event::Refused).
+///
+/// ```
+/// use mainspring::Engine;
+/// use mainspring::node::{Event, Node, Refusal, Secret};
+///
+/// let first = Node::builder().secret(Secret::generate()).start(&Engine::new())?;
+/// let second = Node::builder().secret(Secret::generate()).join([first.address().to_string()]);
+/// let second = second.start(&Engine::new())?;
+///
+/// let refusal = second.events().messages().find_map(|(_, event)| match event {
+///     Event::Refused { reason, .. } => Some(reason),
+///     _ => None,
+/// });
+/// assert_eq!(refusal, Some(Refusal::OtherSecret));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Refusal {

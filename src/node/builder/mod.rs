@@ -42,6 +42,16 @@ const OTHER_STREAMS: u32 = 64;
 /// The settings of a new node. Created by [`Node::builder`](super::Node::builder).
 ///
 /// Without any, the nodes of one user find each other on the loopback interface.
+///
+/// ```
+/// use mainspring::{Engine, node::Node};
+///
+/// # let folder = tempfile::tempdir()?;
+/// let node = Node::builder().name("orders-1").state_dir(folder.path()).start(&Engine::new())?;
+/// assert_eq!(node.id().name(), "orders-1");
+/// assert!(node.address().ip().is_loopback());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
@@ -135,6 +145,17 @@ impl Builder {
     ///
     /// The node tries them for as long as it runs, so the nodes of a cluster can start in any order. Its own address
     /// among them does no harm.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, node::*};
+    /// let builder = Node::builder().secret(Secret::generate());
+    /// let first = builder.clone().listen("127.0.0.1:0").start(&Engine::new())?;
+    /// let second = builder.join([first.address().to_string()]).start(&Engine::new())?;
+    ///
+    /// let up = Event::MemberUp(first.id().clone());
+    /// assert!(second.events().messages().any(|(_, event)| event == up));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
         self.join.extend(addresses.into_iter().map(Into::into));
         self
@@ -178,6 +199,20 @@ impl Builder {
     /// Runs the node in this runtime, whose timers and I/O must be enabled. By default it has a thread of its own.
     ///
     /// A program whose tasks send and receive in the same runtime saves a switch between threads for each message.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, node::*};
+    /// # let folder = tempfile::tempdir()?;
+    /// let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    /// let builder = Node::builder().state_dir(folder.path()).runtime(runtime.handle().clone());
+    /// let (here, there) = (builder.clone().start(&Engine::new())?, builder.start(&Engine::new())?);
+    /// let mut prices = there.topic::<f64>("prices")?.subscribe()?;
+    /// let mut feed = here.topic::<f64>("prices")?.publisher();
+    ///
+    /// runtime.block_on(feed.send_async(1.25))?;
+    /// assert_eq!(runtime.block_on(prices.recv_async())?.1, 1.25);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn runtime(mut self, runtime: Handle) -> Self {
         self.runtime = Some(runtime);
         self
@@ -206,7 +241,7 @@ impl Builder {
 
     /// Sets how long a connection may be silent before the node opens another one: 15 seconds by default.
     ///
-    /// The shorter time of the two nodes counts. Each of them breaks the silence three times in that time.
+    /// The shorter time of the two nodes counts. Each node sends a keep-alive three times within that time.
     pub fn idle_timeout(mut self, time: Duration) -> Self {
         self.idle_timeout = time.clamp(Duration::from_millis(100), Duration::from_secs(3600));
         self

@@ -46,6 +46,15 @@ pub struct PeerStats {
 }
 
 /// A topic, as one node sees it.
+///
+/// ```
+/// # let folder = tempfile::tempdir()?;
+/// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+/// let news = node.topic::<u32>("news")?;
+/// news.broadcaster().send_stamped(7)?; // no subscriber
+/// assert_eq!(news.stats().unheard, 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TopicStats {

@@ -13,6 +13,22 @@ const TEXT_MAX: usize = 300;
 
 /// A message that a subscriber on another node may not have handled. [`Topic::undelivered`](super::Topic::undelivered)
 /// yields them.
+///
+/// ```
+/// # let folder = tempfile::tempdir()?;
+/// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+/// # let (here, there) = (start()?, start()?);
+/// let topic = here.topic::<u32>("orders")?;
+/// let mut undelivered = topic.undelivered();
+/// let mut orders = there.topic::<u32>("orders")?.subscribe()?;
+/// topic.publisher().send(7)?;
+///
+/// orders.recv()?;
+/// drop(orders); // has received the order, and has not handled it
+/// let (_, lost) = undelivered.recv()?;
+/// assert_eq!((lost.message, &lost.node), (7, there.id()));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Undelivered<T> {

@@ -73,6 +73,21 @@ use subscription::Phase;
 /// A subscriber gets the messages of one node at most once, in the order of their numbers there. What a subscriber on
 /// another node does not handle is [undelivered](Self::undelivered), and what it does not get is a [`Gap`]. The
 /// messages of two nodes have no order between them.
+///
+/// ```
+/// # let folder = tempfile::tempdir()?;
+/// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+/// # let (here, there) = (start()?, start()?);
+/// let topic = here.topic::<String>("news")?;
+/// let mut near = topic.subscribe()?;
+/// let mut far = there.topic::<String>("news")?.subscribe()?;
+/// topic.wait_for_subscribers(2).wait()?;
+///
+/// topic.broadcaster().send("rain".to_owned())?;
+/// assert_eq!(near.recv()?.1, "rain");
+/// assert_eq!(far.recv()?.1, "rain");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Topic<T: Message> {
     state: Arc<TopicState<T>>,
 }
@@ -145,6 +160,17 @@ impl<T: Message> Topic<T> {
     /// undelivered. So a program that ends after a certain message calls [`try_recv`](Receiver::try_recv) once more, or
     /// makes the receiver a stage and calls [`handled`](Receiver::handled).
     ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let mut orders = there.topic::<u32>("orders")?.subscribe()?;
+    /// here.topic::<u32>("orders")?.publisher().send(7)?;
+    /// assert_eq!(orders.recv()?.1, 7);
+    /// assert!(orders.try_recv().is_err()); // asks for the next message, so 7 is handled
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     ///
     /// [`Left`](TopicError::Left) if the node has left.
@@ -158,7 +184,19 @@ impl<T: Message> Topic<T> {
 
     /// Creates a receiver of the topic's messages, each with its node, and its number there.
     ///
-    /// Otherwise it is as [`subscribe`](Self::subscribe).
+    /// The receiver gets what any node sends from now on, and stays open until this node leaves. A message is handled
+    /// when the receiver is asked for the next one, or as a [stage](Receiver::stage) says.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let mut orders = there.topic::<u32>("orders")?.subscribe_with_origin()?;
+    /// here.topic::<u32>("orders")?.publisher().send(7)?;
+    /// let (_, order) = orders.recv()?;
+    /// assert_eq!((&order.node, order.message), (here.id(), 7));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -206,6 +244,20 @@ impl<T: Message> Topic<T> {
     }
 
     /// Returns the subscriber that is furthest behind the messages of this node, or none if there is no subscriber.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let news = node.topic::<u32>("news")?;
+    /// let (slow, mut quick) = (news.subscribe()?, news.subscribe()?);
+    /// news.broadcaster().send_stamped(7)?;
+    /// quick.recv()?;
+    ///
+    /// let slowest = news.slowest().unwrap();
+    /// assert_eq!((&slowest.address, slowest.behind), (&slow.address(), 1));
+    /// assert!(news.remove(&slowest.address));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn slowest(&self) -> Option<Subscriber<T>> {
         self.subscribers().into_iter().max_by_key(|subscriber| subscriber.behind)
     }
@@ -253,6 +305,19 @@ impl<T: Message> Topic<T> {
     ///
     /// The subscriber then gets what any of them sends, also if that node opens the topic only later. `subscriber` is
     /// the receiver, or its address. A node that has just started first dials the addresses that it is to join.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let topic = there.topic::<u32>("news")?;
+    /// let mut news = topic.subscribe()?;
+    /// topic.attached(&news, std::time::Duration::from_secs(60)).wait()?;
+    ///
+    /// here.topic::<u32>("news")?.broadcaster().send(7)?; // waits for no subscriber
+    /// assert_eq!(news.recv()?.1, 7);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
@@ -320,6 +385,21 @@ impl<T: Message> Topic<T> {
     /// or undelivered.
     ///
     /// [`stats`](Self::stats) and the receivers of [`undelivered`](Self::undelivered) then tell which of the two.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let mut orders = there.topic::<u32>("orders")?.subscribe()?;
+    /// std::thread::spawn(move || orders.messages().count());
+    /// let topic = here.topic::<u32>("orders")?;
+    /// topic.publisher().send(7)?;
+    ///
+    /// topic.flush().wait();
+    /// let stats = topic.stats();
+    /// assert_eq!((stats.subscribers[0].handled, stats.undelivered), (1, 0));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn flush(&self) -> Waiting<()> {
         self.state.group.assign_sent();
         let remotes = self.state.remotes.lock().clone();

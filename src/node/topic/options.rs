@@ -46,6 +46,19 @@ impl<'a> TopicOptions<'a> {
 
     /// Names the type of the messages, and its version, in up to 200 bytes. Publishers and subscribers that name
     /// different ones refuse each other. By default, none is named, and none compared.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// use mainspring::node::{Event, Refusal};
+    ///
+    /// let _old = here.topic_options().schema("order/1").open::<u32>("orders")?;
+    /// let _new = there.topic_options().schema("order/2").open::<u32>("orders")?.subscribe()?;
+    /// let is_refusal = |event| matches!(event, Event::Refused { reason: Refusal::OtherSchema { .. }, .. });
+    /// assert!(there.events().messages().any(|(_, event)| is_refusal(event)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn schema(mut self, name: impl Into<String>) -> Self {
         self.schema = Some(name.into());
         self
@@ -54,6 +67,20 @@ impl<'a> TopicOptions<'a> {
     /// Sets how many bytes a message for another node may have: 1 MiB by default. Larger ones are undelivered.
     ///
     /// The lower limit of the two nodes counts.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// use mainspring::node::Undeliverable;
+    ///
+    /// let topic = here.topic_options().message_max(10).open::<String>("notes")?;
+    /// let mut undelivered = topic.undelivered();
+    /// let _notes = there.topic::<String>("notes")?.subscribe()?;
+    /// topic.publisher().send("longer than the topic allows".to_owned())?;
+    /// assert!(matches!(undelivered.recv()?.1.reason, Undeliverable::TooLarge { .. }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn message_max(mut self, bytes: usize) -> Self {
         self.message_max = bytes;
         self
@@ -75,6 +102,18 @@ impl<'a> TopicOptions<'a> {
     }
 
     /// Returns the topic of this name, with these settings and this [`Codec`] if it is new.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// use mainspring::node::Json;
+    ///
+    /// let mut points = there.topic_options().open_with::<(i32, i32)>("points", Json)?.subscribe()?;
+    /// here.topic_options().open_with("points", Json)?.publisher().send([3, 4])?; // the same JSON
+    /// assert_eq!(points.recv()?.1, (3, 4));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///

@@ -60,6 +60,17 @@ impl<T: Message> Publisher<T> {
 
     /// Sends a value to all subscribers; the task waits until there is one, and while the lane is full.
     ///
+    /// ```
+    /// # smol::block_on(async {
+    /// # let folder = tempfile::tempdir()?;
+    /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+    /// # let (here, there) = (start()?, start()?);
+    /// let mut orders = there.topic::<u32>("orders")?.subscribe()?;
+    /// here.topic::<u32>("orders")?.publisher().send_async(7).await?;
+    /// assert_eq!(orders.recv_async().await?.1, 7);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
     /// # Cancel safety
     ///
     /// A future that is dropped before it is ready has not sent the value, and drops it.
@@ -72,6 +83,15 @@ impl<T: Message> Publisher<T> {
     }
 
     /// Sends a value to all subscribers; waits for a subscriber and a free slot, but no longer than `timeout`.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let mut publisher = node.topic::<u32>("orders")?.publisher();
+    /// let sent = publisher.send_timeout(7, std::time::Duration::from_millis(1)); // no subscriber
+    /// assert_eq!(sent, Err(mainspring::SendTimeoutError::Timeout(7)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///
@@ -121,6 +141,19 @@ impl<T: Message> Publisher<T> {
     }
 
     /// Sends a value to all subscribers, if there is one and the lane has a free slot now.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let topic = node.topic::<u32>("orders")?;
+    /// let mut publisher = topic.publisher();
+    /// assert_eq!(publisher.try_send(7), Err(mainspring::TrySendError::NoMember(7)));
+    ///
+    /// let mut orders = topic.subscribe()?;
+    /// publisher.try_send(8)?;
+    /// assert_eq!(orders.recv()?.1, 8);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     ///
