@@ -233,8 +233,8 @@ impl Node {
     /// 2. The topics refuse further messages, and the subscribers of this node close.
     /// 3. The subscribers on other nodes handle what was sent on this one.
     ///
-    /// Messages of this node to its own subscribers are never undelivered: the receivers keep them after the end. Step 1
-    /// waits for that work while it moves on at least once a second.
+    /// Messages of this node to its own subscribers are never undelivered: the receivers keep them after the end.
+    /// Step 1 waits for that work while it moves on at least once a second.
     ///
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///
