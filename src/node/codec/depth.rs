@@ -1,6 +1,6 @@
 //! The limit of nesting, which keeps a recursive type from overflowing the stack.
 
-use super::error::{Error, Result};
+use super::error::{Error, Result, catching};
 
 /// How many levels a message may nest. A deeper message is undelivered.
 ///
@@ -12,6 +12,20 @@ pub const DEPTH_MAX: usize = 512;
 const STACK_BYTES_MAX: usize = 1536 << 10;
 /// The level at which the measurement of the stack begins. Most messages stay below it.
 const MEASURED_FROM: usize = 4;
+
+/// The stack for a recursion that cannot be measured: 256 KiB for each level. Only the pages in use take memory.
+const LARGE_STACK_BYTES: usize = DEPTH_MAX / 2 * (256 << 10);
+
+/// Runs the user's code on a thread with a large stack, and waits for it.
+pub(super) fn on_large_stack<T: Send>(run: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().stack_size(LARGE_STACK_BYTES);
+        let thread = builder.spawn_scoped(scope, || catching(run)).map_err(|error| {
+            Error::new(format_args!("no thread can be started for a deep message: {error}"))
+        })?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
 
 #[derive(Default)]
 pub(super) struct Depth {

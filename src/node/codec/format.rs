@@ -10,6 +10,7 @@ use super::described;
 use super::error::{EncodeError, Error, Result, catching};
 use super::message::Message;
 use super::named::{Codec, Postcard};
+use super::tokens::is_equal;
 
 /// The first byte of an automatic message in postcard.
 const COMPACT: u8 = 0;
@@ -41,15 +42,13 @@ pub(super) enum Method<T> {
 pub(in crate::node) struct Format<T> {
     method: Method<T>,
     shape: Arc<Shape>,
-    /// Whether the type may take a message of its own for another value.
-    may_be_ambiguous: bool,
     /// Empty between two calls.
     scratch: Vec<u8>,
 }
 
 impl<T: Message> Format<T> {
     pub(super) fn new(method: Method<T>, shape: Arc<Shape>) -> Self {
-        Self { method, may_be_ambiguous: !shape.is_complete(), shape, scratch: Vec::new() }
+        Self { method, shape, scratch: Vec::new() }
     }
 
     /// Appends a message to `out`.
@@ -94,9 +93,7 @@ impl<T: Message> Format<T> {
         }
 
         catching(|| match (&self.method, bytes) {
-            (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => {
-                compact::read(rest, |_, len| Err(Error::left_over(len)))
-            }
+            (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => read_compact(rest),
             _ => self.read_other(bytes),
         })
         .map_err(|error| error.to_string())
@@ -129,24 +126,43 @@ impl<T: Message> Format<T> {
         let fit = compact::write(message, &self.shape, &mut self.scratch)?;
         limit(self.scratch.len() - 1, message_max)?;
         if is_same_shape && fit == Fit::Exact {
-            Ok(())
-        } else {
-            self.write_described(message, message_max)
+            return Ok(());
         }
+
+        self.write_described(message, is_same_shape, fit)?;
+        limit(self.scratch.len(), self.wire_max(message_max))
     }
 
+    /// Replaces the postcard in `scratch` with CBOR, unless only postcard keeps the value.
     #[inline(never)]
-    fn write_described(&mut self, message: &T, message_max: usize) -> Result<(), EncodeError> {
-        self.scratch.clear();
+    fn write_described(&mut self, message: &T, is_same_shape: bool, fit: Fit) -> Result {
+        let compact_len = self.scratch.len();
         self.scratch.push(DESCRIBED);
         described::write(message, &mut self.scratch)?;
-        limit(self.scratch.len(), self.wire_max(message_max))?;
 
-        if self.may_be_ambiguous && described::changes(message, &self.scratch[1..])? {
-            let reason =
-                "the type reads this message as another value, as an ambiguous untagged enum does";
-            return Err(Error::new(reason).into());
+        // The type does not read what it writes, or its shape does not show that. So the message is read back.
+        if fit >= Fit::Unproven {
+            let (compact, described) = self.scratch.split_at(compact_len);
+            let is_kept = catching(|| is_equal(message, &described::read(&described[1..])?));
+
+            // A subscriber with the same complete shape reads postcard as this type does.
+            if !matches!(is_kept, Ok(true))
+                && is_same_shape
+                && self.shape.is_complete()
+                && catching(|| is_equal(message, &read_compact(&compact[1..])?)).unwrap_or(false)
+            {
+                self.scratch.truncate(compact_len);
+                return Ok(());
+            }
+
+            // A failure to read is left to the subscriber, whose type may be another.
+            if matches!(is_kept, Ok(false)) {
+                return Err(Error::new(
+                    "the type reads this message as another value, as an ambiguous untagged enum does",
+                ));
+            }
         }
+        self.scratch.drain(..compact_len);
         Ok(())
     }
 
@@ -192,6 +208,11 @@ impl<T: Message> Format<T> {
         self.scratch.clear();
         self.scratch.shrink_to(SCRATCH_BYTES_MAX);
     }
+}
+
+#[inline]
+fn read_compact<T: Message>(bytes: &[u8]) -> Result<T> {
+    compact::read(bytes, |_, len| Err(Error::left_over(len)))
 }
 
 #[inline]

@@ -3,7 +3,7 @@
 use super::compact::{self, Fit, Shape};
 use super::error::{Error, Result};
 use super::message::Message;
-use super::tokens::digest;
+use super::tokens::{is_equal, tokenize};
 
 pub(super) const POSTCARD: &str = "postcard";
 pub(super) const JSON: &str = "json";
@@ -45,7 +45,7 @@ impl Postcard {
         let start = out.len();
         match compact::write(message, shape, out)? {
             Fit::Exact => Ok(()),
-            Fit::Unproven => compare::<T>(POSTCARD, digest(message)?, Self::read(&out[start..])),
+            Fit::Partial | Fit::Unproven => compare(POSTCARD, message, Self::read(&out[start..])),
             Fit::Unwritable => {
                 Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
             }
@@ -88,12 +88,12 @@ impl<T: Message> Codec<T> for Json {
     }
 
     fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
-        // The digest comes first: it limits the depth, and serde_json's writer does not.
-        let original = digest(message)?;
+        // The tokenizer limits the depth, and serde_json's writer does not.
+        tokenize(message, &mut |_| {})?;
         let start = out.len();
         serde_json::to_writer(&mut *out, message)?;
         let copy = serde_json::from_slice(&out[start..]).map_err(Error::new);
-        Ok(compare::<T>("JSON", original, copy)?)
+        Ok(compare("JSON", message, copy)?)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
@@ -101,10 +101,10 @@ impl<T: Message> Codec<T> for Json {
     }
 }
 
-/// Fails unless the copy that was read back has the digest of the original.
-fn compare<T: Message>(format: &str, original: u64, copy: Result<T>) -> Result {
+/// Fails unless the copy that was read back is equal to the original.
+fn compare<T: Message>(format: &str, original: &T, copy: Result<T>) -> Result {
     match copy {
-        Ok(copy) if digest(&copy)? == original => Ok(()),
+        Ok(copy) if is_equal(original, &copy)? => Ok(()),
         Ok(_) => Err(Error::new(format_args!("{format} would change the value"))),
         Err(error) => Err(Error::new(format_args!("{format} cannot hold the value: {error}"))),
     }

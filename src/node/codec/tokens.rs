@@ -1,7 +1,7 @@
 //! A value as a stream of tokens, and a digest of that stream to compare values that have no `PartialEq`.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::mem::take;
+use std::mem::{discriminant, take};
 
 use serde::ser::{self, Serialize, Serializer};
 
@@ -67,8 +67,14 @@ pub(super) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>))
     value.serialize(&mut Tokenizer { sink, depth: Depth::default() })
 }
 
+/// Returns whether two values are equal, as far as their `Serialize` shows it.
+pub(super) fn is_equal<T: Serialize>(first: &T, second: &T) -> Result<bool> {
+    // Two variants of an untagged enum can have the same tokens.
+    Ok(discriminant(first) == discriminant(second) && digest(first)? == digest(second)?)
+}
+
 /// Returns a hash of a value. It ignores the order within collections, because two equal `HashSet`s differ in it.
-pub(super) fn digest<T: Serialize>(value: &T) -> Result<u64> {
+fn digest<T: Serialize>(value: &T) -> Result<u64> {
     #[derive(Default)]
     struct Level {
         hasher: DefaultHasher,

@@ -12,6 +12,8 @@ use crate::node::codec::error::{Error, Result};
 pub(in crate::node::codec) enum Fit {
     /// A reader of the shape asks for exactly what was written.
     Exact,
+    /// The message fits but for fields that one side skips. A reader that goes by name gets the others.
+    Partial,
     /// The bytes are postcard, but a reader of the shape may take them for something else.
     Unproven,
     /// A sequence or map did not state its length. The bytes only tell the size of the message.
@@ -85,6 +87,17 @@ impl Writer<'_> {
     #[cold]
     fn lower(&mut self, fit: Fit) {
         self.fit = self.fit.max(fit);
+    }
+
+    /// Writes a field that the reader does not ask for, as with `skip_deserializing`. Its value need not fit.
+    #[cold]
+    fn surplus<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        let before = self.fit;
+        value.serialize(Cursor { writer: self, part: Part::Unknown })?;
+        if self.fit != Fit::Unwritable {
+            self.fit = before.max(Fit::Partial);
+        }
+        Ok(())
     }
 }
 
@@ -309,11 +322,21 @@ impl Open<'_, '_> {
     }
 
     #[inline]
-    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+    fn is_next(&self, name: &str) -> bool {
         // The two derived implementations mostly share their literals.
-        let is_same = |expected: &&str| std::ptr::eq(*expected, name) || *expected == name;
-        self.writer.require(self.names.get(self.written).is_some_and(is_same));
-        self.next(value)
+        self.names.get(self.written).is_some_and(|next| std::ptr::eq(*next, name) || *next == name)
+    }
+
+    #[inline]
+    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+        if self.is_next(name) { self.next(value) } else { self.writer.surplus(value) }
+    }
+
+    #[inline]
+    fn skip(&mut self, name: &str) -> Result {
+        self.written += usize::from(self.is_next(name));
+        self.writer.lower(Fit::Partial);
+        Ok(())
     }
 
     #[inline]
@@ -333,7 +356,12 @@ macro_rules! containers {
             $(#[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
                 self.$write($($name,)? value)
-            })*
+            }
+
+            $(#[inline]
+            fn skip_field(&mut self, $name: &'static str) -> Result {
+                self.skip($name)
+            })?)*
 
             #[inline]
             fn end(self) -> Result {

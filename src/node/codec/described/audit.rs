@@ -69,26 +69,25 @@ pub(super) fn no_known_field(example: &str) -> Error {
 
 #[derive(Default)]
 pub(super) struct Audit<'de> {
-    /// Whether the type has taken a value without saying what it expects.
-    pub(super) is_needed: bool,
-    /// The numbers among those values that a float may have rounded.
+    /// The numbers that the type has taken without saying what it expects, and that not every type can hold.
     pub(super) precise: Vec<Number>,
     /// The fields that were given to each struct with `flatten`. No list is empty.
     pub(super) flattened: BTreeSet<Vec<&'de str>>,
 }
 
 impl Audit<'_> {
-    /// Fails if a number of `bytes` is missing in the value, and its rounded form has appeared instead.
+    /// Fails if a number of `bytes` is missing in the value, and its rounded form or a null has appeared instead.
     pub(super) fn check_numbers<T: Serialize>(&self, bytes: &[u8], value: &T) -> Result {
         if self.precise.is_empty() {
             return Ok(());
         }
 
         let mut gained = HashMap::<Number, isize>::new();
-        let mut count = |token: Token<'_>, change| {
-            if let Token::Number(number) = token {
-                *gained.entry(number.normalized()).or_default() += change;
-            }
+        let mut gained_nulls = 0;
+        let mut count = |token: Token<'_>, change| match token {
+            Token::Number(number) => *gained.entry(number.normalized()).or_default() += change,
+            Token::Null => gained_nulls += change,
+            _ => {}
         };
         tokenize(value, &mut |token| count(token, 1))?;
         let mut input = Input::new(bytes);
@@ -97,11 +96,16 @@ impl Audit<'_> {
         }
 
         let gained = |number| gained.get(&number).copied().unwrap_or(0);
-        let rounded = self.precise.iter().find(|number| {
-            gained(number.normalized()) < 0
-                && number.roundings().into_iter().any(|it| gained(it) > 0)
-        });
-        rounded.map_or(Ok(()), |number| Err(number.rounding_error()))
+        for &number in self.precise.iter().filter(|number| gained(number.normalized()) < 0) {
+            if number.roundings().into_iter().any(|it| gained(it) > 0) {
+                return Err(number.rounding_error());
+            }
+            // `serde_json::Value` does that.
+            if gained_nulls > 0 && !number.nearest_f64().is_finite() {
+                return Err(Error::new("a number that is not finite would become null"));
+            }
+        }
+        Ok(())
     }
 
     /// Fails if the value has none of the fields that one of its structs was given.

@@ -6,6 +6,8 @@
 mod audit;
 mod cbor;
 mod read;
+#[cfg(test)]
+mod tests;
 
 pub(super) use cbor::write;
-pub(super) use read::{changes, read};
+pub(super) use read::read;

@@ -7,48 +7,69 @@ use serde::de::{
 
 use super::audit::{Audit, no_known_field};
 use super::cbor::{Input, malformed};
-use crate::node::codec::depth::Depth;
-use crate::node::codec::error::{Error, Result, catching};
+use crate::node::codec::depth::{Depth, on_large_stack};
+use crate::node::codec::error::{Error, Result};
 use crate::node::codec::message::Message;
-use crate::node::codec::tokens::{Number, Token, digest};
+use crate::node::codec::tokens::{Number, Token};
 
 type Names = &'static [&'static str];
 
-pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
-    let mut reader = Reader::new(bytes);
-    let message = T::deserialize(&mut reader)?;
-    reader.input.finish()?;
-    reader.audit.check_numbers(bytes, &message)?;
-    reader.audit.check_fields(&message)?;
-    Ok(message)
-}
+/// How many levels that may be in serde's buffer are read on the caller's stack.
+///
+/// For `flatten` and for tagged and untagged enums, serde reads into a buffer. Then it recurses through the buffer
+/// without calling the reader, so [`Depth`] cannot measure that stack.
+const SHALLOW_LEVELS_MAX: usize = 16;
 
-/// Returns whether a message's own type takes its bytes for another value, as an ambiguous untagged enum does.
-pub(in crate::node::codec) fn changes<T: Message>(message: &T, bytes: &[u8]) -> Result<bool> {
-    let mut reader = Reader::new(bytes);
-    match catching(|| T::deserialize(&mut reader)) {
-        Ok(copy) if reader.audit.is_needed => Ok(digest(&copy)? != digest(message)?),
-        // A refusal is left to the subscriber, whose type may be another.
-        _ => Ok(false),
+pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+    let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX);
+    let message = reader.message(bytes);
+    if reader.needs_large_stack {
+        return on_large_stack(|| Reader::new(bytes, usize::MAX).message(bytes));
     }
+    message
 }
 
 struct Reader<'de> {
     input: Input<'de>,
     depth: Depth,
+    /// How many more levels serde's buffer may have on this stack.
+    buffered_levels_left: usize,
+    needs_large_stack: bool,
     audit: Audit<'de>,
     /// The name of a field that has just been read.
     identifier: Option<&'de str>,
 }
 
 impl<'de> Reader<'de> {
-    fn new(bytes: &'de [u8]) -> Self {
+    fn new(bytes: &'de [u8], buffered_levels_left: usize) -> Self {
         Self {
             input: Input::new(bytes),
             depth: Depth::default(),
+            buffered_levels_left,
+            needs_large_stack: false,
             audit: Audit::default(),
             identifier: None,
         }
+    }
+
+    fn message<T: Message>(&mut self, bytes: &[u8]) -> Result<T> {
+        let message = T::deserialize(&mut *self)?;
+        self.input.finish()?;
+        self.audit.check_numbers(bytes, &message)?;
+        self.audit.check_fields(&message)?;
+        Ok(message)
+    }
+
+    /// Reads a container that may go into serde's buffer. Its level counts twice, as serde passes it twice.
+    fn buffered<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        if self.buffered_levels_left == 0 {
+            self.needs_large_stack = true;
+            return Err(Error::new("the message needs a larger stack"));
+        }
+        self.buffered_levels_left -= 1;
+        let value = self.nested(|reader| reader.value(visitor));
+        self.buffered_levels_left += 1;
+        value
     }
 
     fn nested<T>(&mut self, visit: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -181,14 +202,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.audit.is_needed = true;
         match self.input.peek()? {
-            // The level counts twice: serde recurses through its buffer again, where the stack is not measured.
-            Token::Some | Token::Array | Token::Map => {
-                return self.nested(|reader| reader.value(visitor));
-            }
-            Token::Number(number) if number.exact_f32().is_none() => {
-                self.audit.precise.push(number)
+            Token::Some | Token::Array | Token::Map => return self.buffered(visitor),
+            Token::Number(number) if !number.exact_f32().is_some_and(f32::is_finite) => {
+                self.audit.precise.push(number);
             }
             _ => {}
         }
