@@ -2,6 +2,7 @@
 
 mod account;
 mod basics;
+mod codecs;
 mod ends;
 mod faults;
 mod link;

@@ -1,0 +1,16 @@
+//! A message arrives with an equal value, or it is undelivered with a reason.
+//!
+//! | File | Subject |
+//! |---|---|
+//! | `support` | a topic between two nodes, and what becomes of one message |
+//! | `same_type`, `other_type` | the automatic format, with one type and with two |
+//! | `limits` | depth, size, and user code that fails |
+//! | `named` | postcard, JSON, a user's codec, and plain bytes |
+//! | `random` | random values, and random bytes |
+
+mod limits;
+mod named;
+mod other_type;
+mod random;
+mod same_type;
+mod support;
