@@ -7,6 +7,28 @@ use serde_json::{Value, json};
 
 use super::support::{Pair, messages};
 
+/// Sends each case to a subscriber of another type, which gets a value or refuses it with these words.
+///
+/// The cases are the variants of one topic, because each type of topic takes long to compile.
+macro_rules! cases {
+    ($($name:ident: $from:ty => $to:ty, $sent:expr => $expected:expr;)*) => {{
+        messages! {
+            enum Sent { $($name($from)),* }
+
+            enum Read { $($name($to)),* }
+        }
+        let pair = Pair::new();
+        let mut link = pair.link::<Sent, Read>();
+        $(
+            let expected: Result<$to, &str> = $expected;
+            match expected {
+                Ok(read) => assert_eq!(link.send(Sent::$name($sent)), Ok(Read::$name(read))),
+                Err(words) => link.refuses(Sent::$name($sent), words),
+            }
+        )*
+    }};
+}
+
 messages! {
     struct Point { x: u8, y: u8 }
 
@@ -16,62 +38,55 @@ messages! {
     struct Flat<T> { #[serde(flatten)] inner: T }
 }
 
+const POINT: Point = Point { x: 1, y: 2 };
+
+fn tagged<T>(value: T) -> Tagged<T> {
+    Tagged::Only { value }
+}
+
 #[test]
 fn a_type_gains_a_field_with_a_default_in_both_directions() {
     messages! {
-        struct Newer { x: u8, #[serde(default)] tags: Vec<(String, u128)>, y: u8, z: Option<f64> }
+        struct Newer { x: u8, #[serde(default)] tags: Vec<(String, u64)>, y: u8, z: Option<f64> }
 
         struct Empty {}
 
         struct First { #[serde(default)] x: u8 }
     }
-    let older = Point { x: 1, y: 2 };
+    fn everywhere<T: Clone>(value: T) -> (Vec<T>, Tagged<T>, Flat<T>) {
+        (vec![value.clone(); 2], tagged(value.clone()), Flat { inner: value })
+    }
+    let older = (everywhere(POINT), Empty {});
     let newer = Newer { x: 1, tags: vec![("a".into(), 7)], y: 2, z: Some(0.1) };
     let upgraded = Newer { x: 1, tags: Vec::new(), y: 2, z: None };
 
     let pair = Pair::new();
-    pair.converts(vec![older.clone(); 2], vec![upgraded.clone(); 2]);
-    pair.converts(vec![newer.clone(); 2], vec![older.clone(); 2]);
-    pair.converts(Tagged::Only { value: older.clone() }, Tagged::Only { value: upgraded.clone() });
-    pair.converts(Tagged::Only { value: newer.clone() }, Tagged::Only { value: older.clone() });
-    pair.converts(Flat { inner: older.clone() }, Flat { inner: upgraded });
-    pair.converts(Flat { inner: newer }, Flat { inner: older });
-    pair.converts(Empty {}, First { x: 0 });
-    pair.converts(First { x: 1 }, Empty {});
+    pair.converts(older.clone(), (everywhere(upgraded), First { x: 0 }));
+    pair.converts((everywhere(newer), First { x: 1 }), older);
 }
 
+/// In postcard, each subscriber here would read the bytes without an error.
 #[test]
-fn fields_are_matched_by_name() {
+fn the_same_layout_makes_no_same_type() {
     messages! {
         struct Reordered { y: u8, x: u8 }
 
-        struct Renamed { #[serde(alias = "x")] left: u8, #[serde(alias = "y")] top: u8 }
-
         struct Size { width: u8, height: u8 }
-
-        struct Optional { width: Option<u8>, height: Option<u8> }
-
-        #[serde(deny_unknown_fields)]
-        struct Strict { x: u8 }
     }
-    let (pair, point) = (Pair::new(), || Point { x: 1, y: 2 });
-    pair.converts(point(), Reordered { y: 2, x: 1 });
-    pair.converts(point(), Renamed { left: 1, top: 2 });
-    pair.converts(point(), json!({"x": 1, "y": 2}));
-    pair.converts(json!({"y": 2, "x": 1}), point());
-    pair.refuses::<Size>(point(), "missing field `width`");
-    pair.refuses::<Optional>(point(), "none of the message's fields");
-    pair.refuses::<Flat<Optional>>(point(), "none of the message's fields");
-    pair.refuses::<Strict>(point(), "unknown field `y`");
-    pair.refuses::<Point>(BTreeMap::from([(0_u8, 1_u8), (1, 2)]), "name of a field");
+    let pair = Pair::new();
+    pair.converts(POINT, Reordered { y: 2, x: 1 });
+    pair.refuses::<Size>(POINT, "missing field `width`");
+    pair.refuses::<Point>((1_u8, 2_u8), "sequence");
+    pair.refuses::<(u8, u8)>(POINT, "map");
+    pair.converts(100_i32, 100_u32);
 }
 
 #[test]
 fn variants_are_matched_by_name() {
     messages! {
-        enum Older { Buy(u8), Sell(u8) }
+        enum Older { Buy(u8), Sell(u8), Wait }
 
-        enum Newer { Hold, Sell(u8), Buy(u8) }
+        enum Newer { Sell(u8), Buy(u8), Hold }
     }
     let pair = Pair::new();
     pair.converts(Older::Buy(1), Newer::Buy(1));
@@ -82,58 +97,56 @@ fn variants_are_matched_by_name() {
 }
 
 #[test]
+fn fields_are_matched_by_name_and_elements_by_place() {
+    messages! {
+        struct Renamed { #[serde(alias = "x")] left: u8, #[serde(alias = "y")] top: u8 }
+
+        struct Optional { width: Option<u8>, height: Option<u8> }
+
+        #[serde(deny_unknown_fields)]
+        struct Strict { x: u8 }
+    }
+    cases! {
+        Alias: Point => Renamed, POINT => Ok(Renamed { left: 1, top: 2 });
+        ToJson: Point => Value, POINT => Ok(json!({"x": 1, "y": 2}));
+        FromJson: Value => Point, json!({"y": 2, "x": 1}) => Ok(POINT);
+        Foreign: Point => Optional, POINT => Err("none of the message's fields");
+        Flattened: Point => Flat<Optional>, POINT => Err("none of the message's fields");
+        Denied: Point => Strict, POINT => Err("unknown field `y`");
+        Indices: BTreeMap<u8, u8> => Point, [(0, 1), (1, 2)].into() => Err("name of a field");
+        Longer: [u8; 3] => [u8; 2], [1, 2, 3] => Err("more elements");
+        Shorter: [u8; 2] => [u8; 3], [1, 2] => Err("length 2");
+        List: [u8; 2] => Vec<u16>, [1, 2] => Ok(vec![1, 2]);
+        ToBytes: Vec<u8> => Bytes, vec![1, 255] => Ok(vec![1, 255].into());
+        FromBytes: Bytes => Vec<u8>, vec![1, 255].into() => Ok(vec![1, 255]);
+        Text: Vec<u8> => String, vec![b'a'] => Err("sequence");
+        Present: u8 => Option<u8>, 7 => Ok(Some(7));
+        Absent: Option<u8> => u8, None => Err("unit");
+    }
+}
+
+#[test]
 fn a_number_arrives_only_with_its_value() {
-    let pair = Pair::new();
-    pair.converts(200_u8, 200_i128);
-    pair.converts(100_i64, 100_u64);
-    pair.converts(1.25_f64, 1.25_f32);
-    pair.converts(0.1_f32, f64::from(0.1_f32));
-    pair.converts(3_u64, 3.0_f32);
-    pair.refuses::<u8>(256_u64, "256");
-    pair.refuses::<u64>(-1_i64, "-1");
-    pair.refuses::<u64>(1.5_f64, "1.5");
-    pair.refuses::<f32>(0.1_f64, "rounded");
-    pair.refuses::<f32>(1e300_f64, "rounded");
-    pair.refuses::<f64>(u64::MAX, "rounded");
-    pair.refuses::<f64>(u128::MAX, "rounded");
-    pair.refuses::<bool>(1_u8, "boolean");
-}
-
-#[test]
-fn a_number_in_serdes_buffer_arrives_only_with_its_value() {
-    let pair = Pair::new();
-    pair.converts(Tagged::Only { value: 1.25_f64 }, Tagged::Only { value: 1.25_f32 });
-    pair.refuses::<Tagged<f32>>(Tagged::Only { value: 0.1_f64 }, "rounded");
-    pair.refuses::<Tagged<f64>>(Tagged::Only { value: (1_u64 << 53) + 1 }, "rounded");
-    pair.refuses::<Tagged<u8>>(Tagged::Only { value: 256_u16 }, "256");
-}
-
-#[test]
-fn a_float_that_json_lacks_does_not_become_null() {
-    let pair = Pair::new();
-    let mut link = pair.link::<Vec<Option<f64>>, Value>();
-    link.refuses(vec![Some(f64::NAN)], "null");
-    link.refuses(vec![None, Some(f64::INFINITY)], "null");
-    assert_eq!(link.send(vec![None, Some(0.1)]), Ok(json!([null, 0.1])));
-}
-
-#[test]
-fn the_same_bytes_in_postcard_make_no_same_type() {
-    let pair = Pair::new();
-    pair.refuses::<Point>((1_u8, 2_u8), "sequence");
-    pair.refuses::<(u8, u8)>(Point { x: 1, y: 2 }, "map");
-    pair.refuses::<(u8, u8)>((1_u8, 2_u8, 3_u8), "more elements");
-    pair.refuses::<(u8, u8, u8)>((1_u8, 2_u8), "length 2");
-    pair.refuses::<Option<u8>>((true, 2_u8), "sequence");
-    pair.refuses::<String>(vec![b'a'], "sequence");
-    pair.refuses::<u8>(None::<u8>, "unit");
-}
-
-#[test]
-fn an_equal_value_may_change_its_container() {
-    let pair = Pair::new();
-    pair.converts(7_u8, Some(7_u8));
-    pair.converts([1_u8, 2], vec![1_u16, 2]);
-    pair.converts((vec![1_u8, 255],), (Bytes::from_static(&[1, 255]),));
-    pair.converts((Bytes::from_static(&[1, 255]),), (vec![1_u8, 255],));
+    cases! {
+        Wider: u8 => i128, 200 => Ok(200);
+        Narrower: u64 => u8, 255 => Ok(255);
+        Large: u64 => u8, 256 => Err("256");
+        Negative: i64 => u64, -1 => Err("-1");
+        Truth: u8 => bool, 1 => Err("boolean");
+        Fraction: f64 => u64, 1.5 => Err("1.5");
+        Whole: u64 => f32, 3 => Ok(3.0);
+        Double: f32 => f64, 0.1 => Ok(0.1_f32.into());
+        Single: f64 => f32, 1.25 => Ok(1.25);
+        Precise: f64 => f32, 0.1 => Err("rounded");
+        Huge: f64 => f32, 1e300 => Err("rounded");
+        Long: u64 => f64, u64::MAX => Err("rounded");
+        Longest: u128 => f64, u128::MAX => Err("rounded");
+        TaggedSingle: Tagged<f64> => Tagged<f32>, tagged(1.25) => Ok(tagged(1.25));
+        TaggedPrecise: Tagged<f64> => Tagged<f32>, tagged(0.1) => Err("rounded");
+        TaggedLong: Tagged<u64> => Tagged<f64>, tagged((1 << 53) + 1) => Err("rounded");
+        TaggedLarge: Tagged<u16> => Tagged<u8>, tagged(256) => Err("256");
+        Json: [Option<f64>; 2] => Value, [None, Some(0.1)] => Ok(json!([null, 0.1]));
+        JsonNan: f64 => Value, f64::NAN => Err("null");
+        JsonInfinite: [Option<f64>; 2] => Value, [None, Some(f64::INFINITY)] => Err("null");
+    }
 }
