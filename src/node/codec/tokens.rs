@@ -89,7 +89,7 @@ fn digest<T: Serialize>(value: &T) -> Result<u64> {
         match token {
             Token::Array | Token::Map => outer.push(take(&mut level)),
             Token::Separator => {
-                level.sum = level.sum.wrapping_add(take(&mut level.hasher).finish())
+                level.sum = level.sum.wrapping_add(take(&mut level.hasher).finish());
             }
             Token::End => {
                 let inner = std::mem::replace(&mut level, outer.pop().unwrap_or_default());

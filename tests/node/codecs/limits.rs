@@ -13,10 +13,10 @@ fn nest<T>(levels: usize, innermost: T, wrap: impl Fn(Box<T>) -> T) -> T {
 #[test]
 fn a_message_may_nest_up_to_the_limit() {
     messages! {
-        enum Chain { End, Link(Box<Chain>) }
+        enum Chain { End, Link(Box<Self>) }
 
         /// Its other shape makes the messages travel in CBOR.
-        enum Reordered { Link(Box<Reordered>), End }
+        enum Reordered { Link(Box<Self>), End }
     }
     let chain = |levels| nest(levels, Chain::End, Chain::Link);
     let pair = Pair::new();
@@ -52,10 +52,10 @@ fn with_large_frame<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 #[test]
 fn a_type_with_large_frames_does_not_overflow_the_stack() {
     messages! {
-        enum Plain { End, Link(#[serde(deserialize_with = "with_large_frame")] Box<Plain>) }
+        enum Plain { End, Link(#[serde(deserialize_with = "with_large_frame")] Box<Self>) }
 
         #[serde(tag = "kind")]
-        enum Tagged { End, Link { #[serde(deserialize_with = "with_large_frame")] next: Box<Tagged> } }
+        enum Tagged { End, Link { #[serde(deserialize_with = "with_large_frame")] next: Box<Self> } }
     }
     let pair = Pair::new();
     pair.refuses::<Plain>(nest(DEPTH_MAX, Plain::End, Plain::Link), "stack");

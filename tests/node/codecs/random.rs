@@ -19,13 +19,13 @@ messages! {
         Text(String, char),
         Blob(Bytes),
         Address(Ipv4Addr),
-        Maybe(Option<Option<Box<Tree>>>),
-        List(Vec<Tree>),
-        Map(BTreeMap<(i8, Option<bool>), Tree>),
+        Maybe(Option<Option<Box<Self>>>),
+        List(Vec<Self>),
+        Map(BTreeMap<(i8, Option<bool>), Self>),
         Sparse {
             #[serde(default, skip_serializing_if = "Option::is_none")]
             first: Option<u8>,
-            second: Box<Tree>,
+            second: Box<Self>,
         },
         Json(Value),
         Internal(Box<Internal>),

@@ -41,10 +41,10 @@ impl Output<'_> {
             Token::Bool(false) => self.header(Header::Simple(simple::FALSE)),
             Token::Bool(true) => self.header(Header::Simple(simple::TRUE)),
             Token::Number(Number::Unsigned(value)) => {
-                self.integer(value, Header::Positive, tag::BIGPOS)
+                self.integer(value, Header::Positive, tag::BIGPOS);
             }
             Token::Number(Number::Negative(value)) => {
-                self.integer(!value as u128, Header::Negative, tag::BIGNEG)
+                self.integer(!value as u128, Header::Negative, tag::BIGNEG);
             }
             Token::Number(Number::Float(bits)) => self.header(Header::Float(f64::from_bits(bits))),
             Token::Text(text) => self.string(Header::Text, text.as_bytes()),
