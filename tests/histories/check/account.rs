@@ -123,9 +123,13 @@ fn reason(facts: &Facts<'_>, message: &Message<'_>, line: Line, report: &Report)
     let mut subs = facts.subs_on(report.to, message.sent.topic);
     let may_break = facts.may_break([message.sent.node, report.to], message.line, line);
     let has_cause = match report.reason {
-        Undeliverable::Ended(Ended::Removed) => facts.log.entries().any(|(line, entry)| {
- window.contains(&line) && matches!(*entry, Entry::Removed { topic, on, .. } if on == report.to && topic == message.sent.topic)
-}),
+        Undeliverable::Ended(Ended::Removed) => {
+            let is_removal = |entry: &Entry| match *entry {
+                Entry::Removed { topic, on, .. } => on == report.to && topic == message.sent.topic,
+                _ => false,
+            };
+            facts.log.entries().any(|(line, entry)| window.contains(&line) && is_removal(entry))
+        }
         Undeliverable::Ended(Ended::Down) => may_break,
         Undeliverable::Ended(Ended::Dropped | Ended::Left) => {
             may_break || subs.any(|sub| window.contains(&facts.aborted(sub)))
