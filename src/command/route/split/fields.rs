@@ -10,6 +10,7 @@ use super::table::{Table, TableOptions};
 use crate::command::route::distribute::{Column, KeyField};
 use crate::command::route::error::Error;
 use crate::command::route::warning::Warnings;
+use crate::command::values::number;
 
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("fields").args(["key", "csv", "tsv"]).multiple(true)))]
@@ -18,7 +19,7 @@ pub(crate) struct FieldArgs {
     ///
     /// Lines with equal keys go to the same receiver. If a line lacks a field, the field is empty.
     #[arg(short, long, value_name = "FIELD", action = ArgAction::Set, value_delimiter = ',',
-          value_parser = Column::parse)]
+          allow_negative_numbers = true, value_parser = Column::parse)]
     key: Vec<Column>,
 
     /// The character between fields (`\t` is a tab) [default: any number of spaces and tabs]
@@ -49,12 +50,12 @@ pub(crate) struct TableArgs {
     #[arg(long, requires = "table")]
     no_quotes: bool,
 
-    /// Read the first record as a header [default if --key names a column]
+    /// Read the first record as a header [default if a key names a column]
     #[arg(long, requires = "table")]
     header: bool,
 
     /// Leave out the first N lines of each table, such as a title above the header
-    #[arg(long, value_name = "N", requires = "table")]
+    #[arg(long, value_name = "N", requires = "table", value_parser = number(0_u64..))]
     skip: Option<u64>,
 }
 
@@ -69,6 +70,10 @@ impl FieldArgs {
 
     pub(crate) fn is_table(&self) -> bool {
         self.table.csv || self.table.tsv
+    }
+
+    pub(crate) fn skipped(&self) -> u64 {
+        self.table.skip.unwrap_or(0)
     }
 
     pub(crate) fn needs_text(&self) -> bool {
@@ -111,7 +116,7 @@ impl FieldArgs {
             separator,
             has_quotes: !self.table.no_quotes,
             has_header: self.has_header(),
-            skip: self.table.skip.unwrap_or(0),
+            skip: self.skipped(),
             key: self.key.clone(),
         })
     }
