@@ -321,13 +321,13 @@ impl Open<'_, '_> {
         self.part(1, value)
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn is_next(&self, name: &str) -> bool {
-        // The two derived implementations mostly share their literals.
-        self.names.get(self.written).is_some_and(|next| std::ptr::eq(*next, name) || *next == name)
+        // Inlined into the type's `Serialize`, this is a comparison with a constant.
+        self.names.get(self.written).is_some_and(|next| *next == name)
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
         if self.is_next(name) { self.next(value) } else { self.writer.surplus(value) }
     }
@@ -353,7 +353,7 @@ macro_rules! containers {
             type Ok = ();
             type Error = Error;
 
-            $(#[inline]
+            $(#[cfg_attr(not(debug_assertions), inline(always))]
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
                 self.$write($($name,)? value)
             }
