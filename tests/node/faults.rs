@@ -7,7 +7,7 @@ use mainspring::cluster::Config;
 use mainspring::node::{Down, Event, Node, ReachedError};
 use mainspring::{Engine, Seq};
 
-use super::support::{LONG, Nodes, Relay, behind_relay, connect, free_address, wait_for};
+use super::support::{LONG, Nodes, Relay, behind_relay, connect, free_address, pair, wait_for};
 
 fn cut(ways: &[&Relay], is_cut: bool) {
     ways.iter().for_each(|way| way.lose(if is_cut { 100 } else { 0 }));
@@ -161,9 +161,7 @@ fn a_publisher_that_starts_again_is_another_one() {
 #[test]
 fn as_many_stuck_subscriptions_as_are_allowed_hold_up_only_themselves() {
     const STUCK: usize = 127;
-    let nodes = Nodes::new();
-    let there = nodes.start("there", &[]);
-    let here = nodes.start("here", &[there.address()]);
+    let (here, there) = pair();
     let topic = |node: &Node, name: &str| {
         node.topic_options().capacity(8).open::<bytes::Bytes>(name).unwrap()
     };

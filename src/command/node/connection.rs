@@ -84,6 +84,8 @@ pub(super) struct Connection {
 pub(super) enum OnEarlyEnd {
     /// The node leaves. So the command's subscriptions close, and it ends by itself.
     Close,
+    /// The node leaves, and the process exits a moment later if it still runs: its output may block for ever.
+    CloseThenExit,
     /// The node leaves, and the process exits: the command may wait for input for ever.
     Exit,
 }
@@ -116,7 +118,9 @@ impl ConnectionArgs {
             builder = builder.secret(secret);
         }
         // Before the node starts, so that no signal is missed.
-        let signals = [Signal::Interrupt, Signal::Terminate].map(|it| (it, it.catch()));
+        let mut signals = vec![Signal::Interrupt, Signal::Terminate];
+        signals.extend((!Signal::Hangup.is_ignored()).then_some(Signal::Hangup));
+        let signals: Vec<_> = signals.into_iter().map(|it| (it, it.catch())).collect();
         let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
         let connection = Connection { node, on_end, early_end: watch::Sender::new(None) };
         for (signal, socket) in signals {
@@ -163,7 +167,10 @@ impl Connection {
             }
             early_end.send_modify(|first| _ = first.get_or_insert(reason));
             node.leave(FAREWELL).wait();
-            if on_end == OnEarlyEnd::Exit {
+            if on_end == OnEarlyEnd::CloseThenExit {
+                thread::sleep(FAREWELL);
+            }
+            if on_end != OnEarlyEnd::Close {
                 process::exit(code.into());
             }
         };

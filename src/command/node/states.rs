@@ -21,7 +21,7 @@ impl States {
     /// Passes each state to `offer`.
     pub(super) fn read(mut self, mut offer: impl FnMut(Bytes)) -> Result<(), Error> {
         let is_file = self.records.are_files();
-        let (mut has_text, mut ends_blank) = (false, false);
+        let (mut has_text, mut ends_blank, mut has_warned) = (false, false, false);
         while let Some(batch) = self.records.next_batch().map_err(Error::Input)? {
             if self.is_whole {
                 let text = self.read_rest(&batch)?;
@@ -34,10 +34,13 @@ impl States {
                     continue;
                 }
                 ends_blank = line.trim_ascii().is_empty();
-                if !ends_blank && !std::mem::replace(&mut has_text, true) && opens_json(&line) {
-                    if is_file {
-                        return self.read_json(&batch).map(offer);
-                    }
+                let is_first = !ends_blank && !std::mem::replace(&mut has_text, true);
+                if is_first && is_file && opens_json(&line) {
+                    return self.read_json(&batch).map(offer);
+                }
+                // A comment may stand before the JSON.
+                let may_open = is_first || matches!(line.trim_ascii(), b"{" | b"[");
+                if may_open && opens_json(&line) && !std::mem::replace(&mut has_warned, true) {
                     warn(
                         "each line is a state of its own: give --whole for JSON over several lines",
                     );

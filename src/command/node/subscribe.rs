@@ -62,7 +62,7 @@ Exit codes:
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_stdout().map_err(Error::Input)?;
     let engine = Engine::new();
-    let connection = args.connection.start(&engine, OnEarlyEnd::Close)?;
+    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit)?;
     let topic = connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
     let printed = print(args, &topic);
     // What this node has not printed is undelivered at its publishers.

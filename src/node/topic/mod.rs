@@ -425,7 +425,8 @@ impl<T: Message> Topic<T> {
     ///
     /// Create the receiver before the messages are sent: it has what is undelivered from then on. It applies no
     /// backpressure. While it has a million unread messages, it only counts further ones, as
-    /// [missed](Receiver::missed). It closes when this node has left.
+    /// [missed](Receiver::missed). It closes when this node has left. A closed engine delivers nothing, so the
+    /// receiver then only counts.
     pub fn undelivered(&self) -> Receiver<Undelivered<T>> {
         self.state.undelivered.subscribe(&self.state.core.engine)
     }

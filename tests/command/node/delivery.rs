@@ -136,15 +136,50 @@ fn a_time_out_lists_all_lines_whether_the_subscriber_is_missing_or_stuck() {
 
 #[test]
 fn a_signal_lists_the_lines_that_wait_for_a_subscriber() {
+    for (signal, code) in [("TERM", 143), ("HUP", 129)] {
+        let user = User::new();
+        fs::write(user.path("rest"), "earlier\n").unwrap();
+        let mut publisher = user.piped("publish t -u rest");
+        writeln!(publisher.0.stdin.as_ref().unwrap(), "one\ntwo").unwrap();
+        let mut said = lines_of(&mut publisher.0.stderr).map(Result::unwrap);
+        assert!(said.next().unwrap().contains("waiting for a subscriber"));
+        send_signal(&publisher.0, signal);
+        assert_eq!(publisher.0.wait().unwrap().code(), Some(code));
+        assert_eq!(user.lines("rest"), ["earlier", "one", "two"]);
+    }
+}
+
+#[test]
+fn a_signal_ends_a_subscriber_whose_output_is_not_read() {
     let user = User::new();
-    fs::write(user.path("rest"), "earlier\n").unwrap();
-    let mut publisher = user.piped("publish t -u rest");
-    writeln!(publisher.0.stdin.as_ref().unwrap(), "one\ntwo").unwrap();
-    let mut said = lines_of(&mut publisher.0.stderr).map(Result::unwrap);
-    assert!(said.next().unwrap().contains("waiting for a subscriber"));
-    send_signal(&publisher.0, "TERM");
-    assert_eq!(publisher.0.wait().unwrap().code(), Some(143));
-    assert_eq!(user.lines("rest"), ["earlier", "one", "two"]);
+    let (_node, topic) = user.node();
+    let mut undelivered = topic.undelivered();
+    let mut subscriber = user.piped("subscribe t");
+    // No pipe holds this line. Its first byte shows that the command is writing it.
+    topic.publisher().send_timeout(vec![b'x'; 1 << 20].into(), LONG).unwrap();
+    subscriber.0.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    send_signal(&subscriber.0, "TERM");
+    assert_eq!(subscriber.0.wait().unwrap().code(), Some(143));
+    assert_eq!(undelivered.recv_timeout(LONG).unwrap().1.message.len(), 1 << 20);
+}
+
+#[test]
+fn an_exposer_fails_if_the_home_that_observes_has_gone_before_the_last_state() {
+    for signal in ["TERM", "KILL"] {
+        let user = User::new();
+        let mut observer = user.piped("observe 1 --name reader");
+        let is_home = || text(&user.run(&["objects"]).stdout).contains("The home is reader.");
+        assert!((0..100).any(|_| is_home()));
+        let mut exposer = user.piped("expose 1 --exit");
+        writeln!(exposer.0.stdin.as_ref().unwrap(), "first").unwrap();
+        let mut printed = lines_of(&mut observer.0.stdout).map(Result::unwrap);
+        assert_eq!(printed.next().unwrap(), "first");
+
+        send_signal(&observer.0, signal);
+        observer.0.wait().unwrap();
+        writeln!(exposer.0.stdin.as_ref().unwrap(), "last").unwrap();
+        assert_eq!(exposer.0.wait().unwrap().code(), Some(1), "{signal}");
+    }
 }
 
 #[test]

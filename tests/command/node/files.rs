@@ -148,6 +148,25 @@ fn a_publisher_that_gives_up_appends_only_what_fits_the_earlier_lines() {
 }
 
 #[test]
+fn a_log_that_is_the_undelivered_file_keeps_its_lines() {
+    let user = User::new();
+    fs::write(user.path("log"), "earlier\n").unwrap();
+    fs::write(user.path("in"), "one\n").unwrap();
+    let mut command = user.command(&["publish", "t", "in", "-w0", "-u/dev/stdout"]);
+    command.stdout(File::options().append(true).open(user.path("log")).unwrap());
+    assert_eq!(command.output().unwrap().status.code(), Some(1));
+    assert_eq!(user.lines("log"), ["earlier", "one"]);
+}
+
+#[test]
+fn json_behind_a_comment_is_a_warning() {
+    let user = User::new();
+    fs::write(user.path("in"), "// limits\n{\n  \"limit\": 21\n}\n").unwrap();
+    let mut exposer = user.piped("expose 1 in");
+    assert!(lines_of(&mut exposer.0.stderr).next().unwrap().unwrap().contains("--whole"));
+}
+
+#[test]
 fn an_empty_input_is_no_whole_state() {
     let output = User::new().run(&["expose", "1", "--whole", "--exit"]);
     assert_ended(&output, 1, "error: the last state has not arrived: the input is empty\n");

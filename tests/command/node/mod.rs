@@ -15,13 +15,14 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 use tempfile::TempDir;
 
-use super::process::send_signal;
+use super::process::{heed_signals, send_signal};
 
 /// The home of a user, in which the nodes of one test find each other.
 struct User(TempDir);
 
 impl User {
     fn new() -> Self {
+        heed_signals();
         Self(TempDir::new().unwrap())
     }
 

@@ -5,10 +5,10 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Arc, Once};
 
-use signal_hook::consts::{SIGHUP, SIGINT};
 use tempfile::TempDir;
+
+use crate::process::heed_signals;
 
 /// A line of an output.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,14 +26,7 @@ pub(crate) struct Workspace(TempDir);
 
 impl Workspace {
     pub(crate) fn new() -> Self {
-        // Under `nohup` or `&` the command would inherit ignored signals. It does not inherit a handler.
-        static HEED_SIGNALS: Once = Once::new();
-        HEED_SIGNALS.call_once(|| {
-            for signal in [SIGINT, SIGHUP] {
-                signal_hook::flag::register_conditional_default(signal, Arc::new(true.into()))
-                    .unwrap();
-            }
-        });
+        heed_signals();
         Self(TempDir::new().unwrap())
     }
 

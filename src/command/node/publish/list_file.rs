@@ -1,8 +1,9 @@
 //! The file of `--undelivered`. `publish` reads it again with the options that it had for its input.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 pub(super) struct ListFile {
@@ -35,7 +36,7 @@ impl ListFile {
     /// Removes the lines of an earlier run. A pipe that `may_carry_them` keeps reading the old file.
     pub(super) fn empty(&mut self, may_carry_them: bool) -> io::Result<()> {
         let metadata = self.file.metadata()?;
-        if !metadata.is_file() || metadata.len() == 0 {
+        if !metadata.is_file() || metadata.len() == 0 || is_standard_output(&metadata) {
             return Ok(());
         }
         if !may_carry_them {
@@ -51,9 +52,11 @@ impl ListFile {
     /// Appends whole lines.
     pub(super) fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         if !std::mem::replace(&mut self.has_lines, true) {
-            match self.file.metadata()?.len() {
-                0 => self.file.write_all(&self.head)?,
-                len => self.continue_earlier(len)?,
+            let metadata = self.file.metadata()?;
+            if metadata.len() == 0 || is_standard_output(&metadata) {
+                self.file.write_all(&self.head)?;
+            } else {
+                self.continue_earlier(metadata.len())?;
             }
         }
         self.file.write_all(lines)
@@ -75,6 +78,14 @@ impl ListFile {
         }
         Ok(())
     }
+}
+
+/// Whether the shell has opened this file as one of the two outputs. It has then chosen whether to empty it.
+fn is_standard_output(file: &Metadata) -> bool {
+    [io::stdout().as_fd(), io::stderr().as_fd()].into_iter().any(|output| {
+        let output = output.try_clone_to_owned().and_then(|it| File::from(it).metadata());
+        output.is_ok_and(|output| (output.dev(), output.ino()) == (file.dev(), file.ino()))
+    })
 }
 
 fn append_to(path: &Path) -> io::Result<File> {
