@@ -1,6 +1,6 @@
 //! The pages of the manual under `docs/`, each as a module of the documentation.
 //!
-//! `build.rs` prepares the pages for rustdoc. The `mod.rs` of each layer includes that layer's page.
+//! `docs/build.rs` prepares the pages for rustdoc. The `mod.rs` of each layer includes that layer's page.
 
 // The pages link to the public items by their names.
 #[cfg(doc)]

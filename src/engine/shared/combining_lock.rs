@@ -1,4 +1,4 @@
-//! A lock that no thread waits for: a thread that finds it held asks the holder to do the work once more.
+//! A lock without a queue of waiters: a thread that finds it held asks the holder to do the work once more.
 //!
 //! ```text
 //!   FREE ──try_lock, lock_or_request──▶ HELD ──lock_or_request──▶ AGAIN
