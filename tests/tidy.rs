@@ -86,7 +86,7 @@ fn files() -> Vec<File> {
     for folder in ["src", "tests", "loom-tests", "benches", "perf"] {
         collect(&root().join(folder), &mut files);
     }
-    files.push(File::read("build.rs"));
+    files.push(File::read("docs/build.rs"));
     assert!(files.len() > 20, "found {} files only", files.len());
     files
 }
