@@ -82,6 +82,7 @@ struct Readme;
 #[macro_use]
 mod sync;
 
+mod base;
 mod engine;
 mod guide;
 
@@ -92,8 +93,8 @@ pub mod node;
 #[cfg(feature = "object")]
 #[cfg_attr(docsrs, doc(cfg(feature = "object")))]
 pub mod object;
-#[cfg(all(feature = "net", unix))]
-#[cfg_attr(docsrs, doc(cfg(all(feature = "net", unix))))]
+#[cfg(all(feature = "sp", unix))]
+#[cfg_attr(docsrs, doc(cfg(all(feature = "sp", unix))))]
 pub mod sp;
 pub mod supervise;
 

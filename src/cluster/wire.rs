@@ -12,6 +12,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use super::identity::{IDENTITY_MAX, Identity};
+use crate::base::varint;
 
 /// The largest datagram that a member sends or accepts, in bytes.
 pub const DATAGRAM_MAX: usize = 1100;
@@ -178,21 +179,12 @@ pub(super) fn hash(bytes: &[u8]) -> u32 {
 
 // ── writing ────────────────────────────────────────────────────────────────────────────────────────────────
 
-#[inline]
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 impl<T: Identity> Claim<T> {
     /// Without what not every claim has.
     fn encode(&self, out: &mut Vec<u8>) {
         self.id.encode(out);
-        put_varint(out, self.life);
-        put_varint(out, self.incarnation.into());
+        varint::put(out, self.life);
+        varint::put(out, self.incarnation.into());
     }
 }
 
@@ -201,7 +193,7 @@ impl<T: Identity> Header<T> {
         out.push(VERSION << 4 | self.kind as u8);
         out.extend_from_slice(&cluster.to_be_bytes());
         self.from.encode(out);
-        put_varint(out, self.number.into());
+        varint::put(out, self.number.into());
         if let Some(target) = &self.target {
             target.encode(out);
         }
@@ -217,20 +209,20 @@ impl<T: Identity> Item<'_, T> {
             Self::Claim(claim) => {
                 out.push(claim.state as u8);
                 claim.encode(out);
-                put_varint(out, claim.metadata.into());
+                varint::put(out, claim.metadata.into());
                 claim.accusers.iter().flatten().for_each(|accuser| accuser.encode(out));
             }
             Self::Metadata { id, life, version, data } => {
                 out.push(METADATA);
                 id.encode(out);
-                put_varint(out, *life);
-                put_varint(out, (*version).into());
+                varint::put(out, *life);
+                varint::put(out, (*version).into());
                 out.extend_from_slice(data);
             }
             Self::Broadcast { key, version, data } => {
                 out.push(BROADCAST);
-                put_varint(out, *key);
-                put_varint(out, *version);
+                varint::put(out, *key);
+                varint::put(out, *version);
                 out.extend_from_slice(data);
             }
             Self::Unknown => {}
@@ -240,7 +232,7 @@ impl<T: Identity> Item<'_, T> {
             out[start] = len as u8;
         } else {
             let mut prefix = Vec::new();
-            put_varint(&mut prefix, len as u64);
+            varint::put(&mut prefix, len as u64);
             out.splice(start..=start, prefix);
         }
     }
@@ -248,18 +240,10 @@ impl<T: Identity> Item<'_, T> {
 
 // ── reading ────────────────────────────────────────────────────────────────────────────────────────────────
 
+/// Takes a number that is at most `max`.
 #[inline]
 fn take_varint(bytes: &mut &[u8], max: u64) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = *bytes.split_off_first()?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            // The tenth byte has room for one bit.
-            return (value <= max && (shift < 63 || byte < 2)).then_some(value);
-        }
-    }
-    None
+    varint::take(bytes).ok()?.filter(|&value| value <= max)
 }
 
 /// Takes an identity that is not too long: a datagram has room for several.

@@ -12,12 +12,13 @@ use parking_lot::Mutex;
 
 use super::descriptor::ObjectDescriptor;
 use super::error::{SinkError, SinkReason};
-use super::lease::{Lease, WakeUps};
+use super::lease::Lease;
 use super::state::{
     DataBytes, DataFormat, DataVersion, Freshness, ObjectState, Office, StaleReason,
 };
 use super::time::Uptime;
 use crate::engine::{Notify, SlotInner, VersionListGuard};
+use crate::sync::WakeUps;
 use crate::{Engine, Seq, Snapshot};
 
 pub(super) struct Cell {

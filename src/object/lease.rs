@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{DataVersion, ObjectState};
 use crate::Seq;
+use crate::sync::WakeUps;
 
 /// The place of an object, a contract or a node in the table. Places are used again.
 pub(super) type Key = u32;
@@ -17,33 +18,6 @@ pub(super) type Key = u32;
 pub(super) struct ContractId {
     pub(super) serial: u32,
     pub(super) key: Key,
-}
-
-/// Wakes tasks when it is dropped, which its owner does outside all locks.
-#[derive(Default)]
-pub(super) struct WakeUps {
-    /// The first one needs no memory.
-    first: Option<Waker>,
-    others: Vec<Waker>,
-}
-
-impl WakeUps {
-    pub(super) fn add(&mut self, waker: Option<Waker>) {
-        match self.first {
-            None => self.first = waker,
-            Some(_) => self.others.extend(waker),
-        }
-    }
-}
-
-impl Drop for WakeUps {
-    #[inline]
-    fn drop(&mut self) {
-        if let Some(first) = self.first.take() {
-            first.wake();
-            self.others.drain(..).for_each(Waker::wake);
-        }
-    }
 }
 
 pub(super) struct Lease {
@@ -78,8 +52,14 @@ struct Posted {
 
 impl Lease {
     pub(super) fn new(serial: u64, contract: ContractId, object: Key) -> Self {
-        let (is_over, has_begun, inner) = Default::default();
-        Self { serial, contract, object, is_over, has_begun, inner }
+        Self {
+            serial,
+            contract,
+            object,
+            is_over: AtomicBool::new(false),
+            has_begun: AtomicBool::new(false),
+            inner: Mutex::default(),
+        }
     }
 
     /// Returns true at the first call.

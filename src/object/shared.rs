@@ -4,7 +4,7 @@
 //! one is released.
 
 use std::sync::{Arc, Weak};
-use std::thread::{self, Thread};
+use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use super::registry::Registry;
 use super::table::Table;
 use super::time::{self, Uptime};
 use crate::Engine;
+use crate::sync::TimerThread;
 
 /// The limits of an exchange. All nodes of a cluster have the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,14 +29,19 @@ pub(super) struct Shared {
     pub(super) limits: Limits,
     /// The time of a simulation, which handles the timers itself.
     pub(super) simulated: Option<Mutex<Instant>>,
+    /// Each exchange has its own: handling the timers of a large table takes long, and waits for its lock.
+    timer: TimerThread,
     inner: Mutex<Inner>,
 }
 
 struct Inner {
     table: Table,
-    /// The thread that handles the timers while there are any, and when it wakes next.
-    timer: Option<(Thread, Instant)>,
+    /// When `timer` wakes the [`Alarm`]. A cancelled timer of the table leaves it, and costs one wake-up.
+    alarm_at: Option<Instant>,
 }
+
+/// Handles the table's timers when it is woken.
+struct Alarm(Weak<Shared>);
 
 impl Shared {
     pub(super) fn new(
@@ -46,9 +52,14 @@ impl Shared {
     ) -> Arc<Self> {
         let registry = Arc::new(Registry::new());
         let table = Table::new(engine.clone(), registry.clone(), linger, time::now());
-        let (inner, simulated) =
-            (Mutex::new(Inner { table, timer: None }), simulated.map(Mutex::new));
-        Arc::new(Self { engine: engine.clone(), registry, limits, simulated, inner })
+        Arc::new(Self {
+            engine: engine.clone(),
+            registry,
+            limits,
+            simulated: simulated.map(Mutex::new),
+            timer: TimerThread::new("mainspring-objects"),
+            inner: Mutex::new(Inner { table, alarm_at: None }),
+        })
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -64,52 +75,31 @@ impl Shared {
     /// Works on the table, and then wakes the tasks that the work concerns.
     pub(super) fn with<R>(self: &Arc<Self>, work: impl FnOnce(&mut Table) -> R) -> R {
         let mut inner = self.inner.lock();
-        let Inner { table, timer } = &mut *inner;
+        let Inner { table, alarm_at } = &mut *inner;
         table.now = self.now();
         let result = work(table);
         table.serve_waiting();
-        if let Some(next) = table.next_timer().filter(|_| self.simulated.is_none()) {
-            match timer {
-                Some((thread, wakes_at)) if next < *wakes_at => thread.unpark(),
-                Some(_) => {}
-                // If the system refuses a thread, the next call tries again.
-                None => *timer = self.start_timer().map(|thread| (thread, next)),
-            }
+
+        if let Some(next) = table.next_timer().filter(|_| self.simulated.is_none())
+            && alarm_at.is_none_or(|at| next < at)
+        {
+            let alarm = Waker::from(Arc::new(Alarm(Arc::downgrade(self))));
+            // If the system refuses a thread, the next call tries again.
+            *alarm_at = self.timer.set(0, next, alarm).then_some(next);
         }
+
         let wake_ups = std::mem::take(&mut table.wake_ups);
         drop(inner);
         drop(wake_ups);
         result
     }
-
-    fn start_timer(self: &Arc<Self>) -> Option<Thread> {
-        let shared = Arc::downgrade(self);
-        let run = move || {
-            while let Some(pause) = Self::handle_timers(&shared) {
-                thread::park_timeout(pause);
-            }
-        };
-        let spawned = thread::Builder::new().name("mainspring-objects".to_owned()).spawn(run);
-        Some(spawned.ok()?.thread().clone())
-    }
-
-    /// Returns the time until the next timer, or none if the thread is to end.
-    fn handle_timers(shared: &Weak<Self>) -> Option<Duration> {
-        let shared = shared.upgrade()?;
-        shared.with(Table::handle_timers);
-        let Inner { table, timer } = &mut *shared.inner.lock();
-        let (thread, planned) = timer.take()?;
-        // The thread waits for a timer that was cancelled, too. Otherwise each short-lived one would start a thread.
-        let next = table.next_timer().or_else(|| Some(planned).filter(|at| *at > table.now))?;
-        *timer = Some((thread, next));
-        Some(next.saturating_duration_since(table.now))
-    }
 }
 
-impl Drop for Shared {
-    fn drop(&mut self) {
-        if let Some((thread, _)) = &self.inner.get_mut().timer {
-            thread.unpark();
+impl Wake for Alarm {
+    fn wake(self: Arc<Self>) {
+        if let Some(shared) = self.0.upgrade() {
+            shared.inner.lock().alarm_at = None;
+            shared.with(Table::handle_timers);
         }
     }
 }

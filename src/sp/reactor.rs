@@ -1,6 +1,6 @@
 //! The I/O thread: it waits for descriptors, requests and alarms, and gives a turn to each socket that has work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use super::core::{Core, Shared};
 use super::mailbox::{Key, Mailbox, Request, SocketId};
 use super::wait::now;
+use crate::base::Deadlines;
 use crate::{Engine, Receiver, Sender};
 
 /// The sockets of a session, each until it has closed and lingered.
@@ -27,7 +28,7 @@ pub(super) struct Reactor {
     poll: mio::Poll,
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) sockets: Arc<Mutex<Sockets>>,
-    alarms: Alarms,
+    alarms: Deadlines<Instant, SocketId>,
     /// The sockets that get a turn, each with its ready pipes and endpoints.
     due: BTreeMap<SocketId, Vec<Key>>,
     /// A channel without messages, which ends when the engine closes.
@@ -42,7 +43,7 @@ impl Reactor {
             mailbox: Arc::new(Mailbox::new(poll.registry())?),
             poll,
             sockets: Arc::default(),
-            alarms: Alarms::default(),
+            alarms: Deadlines::new(),
             due: BTreeMap::new(),
             engine_end: engine_end.map_err(io::Error::other)?,
         })
@@ -52,7 +53,7 @@ impl Reactor {
         let mut events = mio::Events::with_capacity(1024);
         self.handle(Request::CheckEngine);
         while !self.is_done() {
-            let timeout = self.alarms.first().map(|(at, _)| at.saturating_duration_since(now()));
+            let timeout = self.alarms.first().map(|at| at.saturating_duration_since(now()));
             if let Err(error) = self.poll.poll(&mut events, timeout) {
                 assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot wait for I/O: {error}");
             }
@@ -60,8 +61,8 @@ impl Reactor {
             for request in ready.chain(self.mailbox.take()) {
                 self.handle(request);
             }
-            while let Some((_, socket)) = self.alarms.first().filter(|(at, _)| *at <= now()) {
-                self.alarms.clear(socket);
+            let now = now();
+            while let Some(socket) = self.alarms.take_due(now) {
                 self.handle(Request::Turn(socket));
             }
             while let Some((socket, ready)) = self.due.pop_first() {
@@ -123,30 +124,5 @@ impl Drop for Reactor {
     /// Leaves no caller waiting if the thread has panicked.
     fn drop(&mut self) {
         self.end_all(Core::abort);
-    }
-}
-
-/// At most one time for each socket.
-#[derive(Default)]
-struct Alarms {
-    by_time: BTreeSet<(Instant, SocketId)>,
-    by_socket: BTreeMap<SocketId, Instant>,
-}
-
-impl Alarms {
-    fn first(&self) -> Option<(Instant, SocketId)> {
-        self.by_time.first().copied()
-    }
-
-    fn set(&mut self, socket: SocketId, at: Instant) {
-        self.clear(socket);
-        self.by_socket.insert(socket, at);
-        self.by_time.insert((at, socket));
-    }
-
-    fn clear(&mut self, socket: SocketId) {
-        if let Some(at) = self.by_socket.remove(&socket) {
-            self.by_time.remove(&(at, socket));
-        }
     }
 }

@@ -18,9 +18,9 @@ use std::task::{self, Poll, Waker, ready};
 use super::panic::catch;
 use super::rules::Change;
 use super::tree::Context;
-use super::wait::{Signal, block_on};
+use super::wait::Signal;
 use crate::engine::Outcome;
-use crate::sync::{Arc, Mutex};
+use crate::sync::{Arc, Mutex, block_on};
 use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
 
 /// A receiver that lends its messages to the lives of a child, one at a time. Clones share the receiver.

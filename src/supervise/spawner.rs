@@ -4,7 +4,8 @@ use std::io;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use super::wait::{Sleep, block_on};
+use super::wait::Sleep;
+use crate::sync::block_on;
 
 /// A future for a [`Spawner`].
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;

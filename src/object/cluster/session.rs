@@ -14,10 +14,11 @@ use crate::object::descriptor::ObjectDescriptor;
 use crate::object::handle::contract::Contract;
 use crate::object::handle::sink::ObjectStateSink;
 use crate::object::handle::stream::ObjectStateStream;
-use crate::object::lease::{ContractId, Key, WakeUps};
+use crate::object::lease::{ContractId, Key};
 use crate::object::shared::Shared;
 use crate::object::state::{DataVersion, ObjectState, Office, StaleReason};
 use crate::object::table::{Target, Terms};
+use crate::sync::WakeUps;
 
 pub(super) struct Session {
     shared: Arc<Shared>,

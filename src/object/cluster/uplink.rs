@@ -13,10 +13,11 @@ use super::wire::{BATCH, Channel, Frame, Violation};
 use crate::object::cell::Cell;
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::handle::contract::Contract;
-use crate::object::lease::{ContractId, Lease, WakeUps};
+use crate::object::lease::{ContractId, Lease};
 use crate::object::shared::Shared;
 use crate::object::state::{DataVersion, StaleReason};
 use crate::object::table::{LOCAL, Table, Target, Terms};
+use crate::sync::WakeUps;
 
 /// Keeps an object and its state alive on this node.
 pub(super) struct Hold {

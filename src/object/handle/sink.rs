@@ -10,9 +10,9 @@ use futures_sink::Sink;
 use super::leased::Leased;
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::{SinkError, SinkReason};
-use crate::object::lease::WakeUps;
 use crate::object::state::{DataBytes, DataFormat, ObjectState};
 use crate::object::table::Table;
+use crate::sync::WakeUps;
 
 /// Takes the states of an object from its elected exposer.
 ///

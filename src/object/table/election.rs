@@ -217,17 +217,15 @@ impl Table {
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn take_waits(&mut self, key: Key) -> Waits {
-        let waits = self.object_mut(key).take_waits();
-        if let Some(at) = waits.timer {
-            self.timers.remove(&(at, key));
-        }
-        waits
+        self.timers.clear(key);
+        self.object_mut(key).take_waits()
     }
 
-    fn put_waits(&mut self, key: Key, mut waits: Waits) {
+    fn put_waits(&mut self, key: Key, waits: Waits) {
         let pauses = waits.resigned.iter().map(|(_, until)| *until).filter(|it| *it > self.now);
-        waits.timer = pauses.chain(waits.linger).chain(waits.warm_up).min();
-        self.timers.extend(waits.timer.map(|at| (at, key)));
+        if let Some(first) = pauses.chain(waits.linger).chain(waits.warm_up).min() {
+            self.timers.set(key, first);
+        }
         if waits != Waits::default() {
             *self.object_mut(key).waits_mut() = waits;
         }
@@ -235,13 +233,11 @@ impl Table {
 
     /// When [`handle_timers`](Self::handle_timers) has work next.
     pub(in crate::object) fn next_timer(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
+        self.timers.first()
     }
 
     pub(in crate::object) fn handle_timers(&mut self) {
-        while self.next_timer().is_some_and(|at| at <= self.now)
-            && let Some((_, object)) = self.timers.pop_first()
-        {
+        while let Some(object) = self.timers.take_due(self.now) {
             self.review(object);
         }
     }

@@ -34,10 +34,12 @@ use smallvec::SmallVec;
 
 use super::cell::Cell;
 use super::descriptor::{ObjectDescriptor, TagDescriptor};
-use super::lease::{ContractId, Key, Lease, WakeUps};
+use super::lease::{ContractId, Key, Lease};
 use super::registry::Registry;
 use super::state::Office;
 use crate::Engine;
+use crate::base::Deadlines;
+use crate::sync::WakeUps;
 use object::Object;
 use role::{Changes, LastState};
 
@@ -99,8 +101,8 @@ pub(super) struct Table {
     offers: BTreeMap<(Key, u64), Arc<Lease>>,
     /// The tasks that wait for an offer, by contract.
     wakers: HashMap<Key, Waker>,
-    /// When objects need a review. Each has at most one entry.
-    timers: BTreeSet<(Instant, Key)>,
+    /// When objects need a review.
+    timers: Deadlines<Instant, Key>,
     /// Contracts that were at their limits, and can take another object.
     freed: Vec<ContractId>,
     /// What the home has yet to learn, if this node is attached to one.
@@ -169,7 +171,7 @@ impl Table {
             nodes: Slab::from_iter([(LOCAL as usize, local)]),
             offers: BTreeMap::new(),
             wakers: HashMap::new(),
-            timers: BTreeSet::new(),
+            timers: Deadlines::new(),
             freed: Vec::new(),
             changes: None,
             last_states: BTreeMap::new(),
@@ -418,6 +420,6 @@ impl Table {
             }
             self.end_streams(key, None);
         }
-        self.wakers.drain().for_each(|(_, waker)| self.wake_ups.add(Some(waker)));
+        self.wake_ups.add(self.wakers.drain().map(|(_, waker)| waker));
     }
 }

@@ -41,8 +41,6 @@ pub(super) struct Waits {
     pub(super) warm_up: Option<Instant>,
     /// The contracts that have resigned, and the ends of their pauses.
     pub(super) resigned: Vec<(ContractId, Instant)>,
-    /// The object's entry among the timers.
-    pub(super) timer: Option<Instant>,
 }
 
 impl Object {

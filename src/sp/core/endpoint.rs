@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::link::Origin;
 use super::pipes::Pipes;
+use crate::base::RetryPauses;
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Watcher;
 use crate::sp::protocol::Step;
@@ -38,8 +39,7 @@ pub(in crate::sp) struct Port {
     pub(super) origin: Arc<Origin>,
     side: Side,
     state: State,
-    /// The wait after the next failure.
-    backoff: Duration,
+    pauses: RetryPauses,
 }
 
 impl Port {
@@ -49,8 +49,11 @@ impl Port {
         watcher: Watcher,
         origin: Arc<Origin>,
     ) -> Self {
-        let backoff = origin.options.retry_ivl;
-        Self { connector, watcher, origin, side, state: State::Asking, backoff }
+        let first = origin.options.retry_ivl;
+        // Only the pauses of a dialer grow.
+        let longest = origin.options.retry_ivl_max.filter(|_| side == Side::Dialer);
+        let pauses = RetryPauses::new(first, longest.unwrap_or(first).max(first));
+        Self { connector, watcher, origin, side, state: State::Asking, pauses }
     }
 
     /// Makes the I/O thread ask the connector in its next round.
@@ -85,7 +88,7 @@ impl Port {
     pub(super) fn handle_pipe_end(&mut self, was_open: bool, pipes: &mut Pipes, now: Instant) {
         if self.side == Side::Dialer {
             if was_open {
-                self.backoff = self.origin.options.retry_ivl;
+                self.pauses.reset();
             }
             self.back_off(pipes, now);
         }
@@ -102,11 +105,9 @@ impl Port {
     }
 
     fn back_off(&mut self, pipes: &mut Pipes, now: Instant) {
+        let pause = self.pauses.take();
         // The jitter spreads the dialers that have lost the same peer.
-        let wait = self.backoff - (self.backoff / 4).mul_f32(fastrand::f32());
+        let wait = pause - (pause / 4).mul_f32(fastrand::f32());
         self.state = State::Backoff { until: pipes.schedule.after(now, wait) };
-        if let (Side::Dialer, Some(max)) = (self.side, self.origin.options.retry_ivl_max) {
-            self.backoff = self.backoff.saturating_mul(2).min(max).max(self.backoff);
-        }
     }
 }

@@ -29,7 +29,6 @@ pub(super) use waiters::Change;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::Waker;
 use std::time::{Duration, Instant};
 use std::{fmt, mem};
 
@@ -88,7 +87,7 @@ impl Shared {
             let replaced = mem::take(&mut core.waiters.replaced);
             drop(core);
             drop(replaced);
-            due.into_iter().for_each(Waker::wake);
+            drop(due);
         }
         result
     }

@@ -5,6 +5,7 @@ use std::mem;
 use std::task::Waker;
 
 use crate::sp::protocol::ContextId;
+use crate::sync::WakeUps;
 
 /// What a caller can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,7 +26,7 @@ pub(in crate::sp) enum Change {
 pub(in crate::sp) struct Waiters {
     waiting: BTreeMap<(Change, u64), Waker>,
     /// To be woken when the socket's lock is free.
-    pub(super) due: Vec<Waker>,
+    pub(super) due: WakeUps,
     /// To be dropped when the socket's lock is free.
     pub(super) replaced: Vec<Waker>,
 }
@@ -40,18 +41,18 @@ impl Waiters {
     pub(in crate::sp) fn remove(&mut self, owner: u64, context: ContextId) {
         let all = [Change::Writable, Change::Delivered, Change::Context(context), Change::Stats];
         // Dropping a waker can drop its task with a handle of this socket, so that must not happen under the lock.
-        self.due.extend(all.into_iter().filter_map(|change| self.waiting.remove(&(change, owner))));
+        self.due.add(all.into_iter().filter_map(|change| self.waiting.remove(&(change, owner))));
     }
 
     #[inline]
     pub(super) fn wake(&mut self, change: Change) {
         if !self.waiting.is_empty() {
             let found = self.waiting.extract_if((change, 0)..=(change, u64::MAX), |_, _| true);
-            self.due.extend(found.map(|(_, waker)| waker));
+            self.due.add(found.map(|(_, waker)| waker));
         }
     }
 
     pub(super) fn wake_all(&mut self) {
-        self.due.extend(mem::take(&mut self.waiting).into_values());
+        self.due.add(mem::take(&mut self.waiting).into_values());
     }
 }

@@ -6,7 +6,7 @@ use std::task::{Poll, Waker, ready};
 use super::socket::Socket;
 use crate::sp::error::Error;
 use crate::sp::message::Message;
-use crate::sp::wait::block_on;
+use crate::sp::wait::poll_until_ready;
 
 /// One direction forwards this many messages before the other has its turn.
 const BURST: usize = 128;
@@ -46,7 +46,7 @@ impl Device {
     ///
     /// The error of a user's protocol that refuses a call. The built-in protocols have none.
     pub fn run(mut self) -> Result<(), Error> {
-        block_on(None, |waker| self.poll(waker))
+        poll_until_ready(None, |waker| self.poll(waker))
     }
 
     /// Forwards in a task until a socket or the session closes.

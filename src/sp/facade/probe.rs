@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::sp::core::{Change, Shared};
 use crate::sp::error::Error;
 use crate::sp::protocol::ContextId;
-use crate::sp::wait::block_on;
+use crate::sp::wait::poll_until_ready;
 use crate::sync::unique_id;
 
 /// What a probe asks about one socket. [`Socket::create_poll_req`](crate::sp::Socket::create_poll_req) makes it.
@@ -80,7 +80,7 @@ impl Probe {
         is_enough: impl Fn(&[PollRes]) -> bool,
     ) -> Result<Vec<PollRes>, Error> {
         let mut found = Vec::new();
-        let waited = block_on(Some(timeout), |waker| {
+        let waited = poll_until_ready(Some(timeout), |waker| {
             let checks = self.requests.iter().map(|request| request.check(self.id, waker));
             found = checks.collect::<Result<_, _>>()?;
             if is_enough(&found) { Poll::Ready(Ok(())) } else { Poll::Pending }

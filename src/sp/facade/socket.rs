@@ -14,7 +14,7 @@ use crate::sp::message::Message;
 use crate::sp::options::{ConfigOption, Options};
 use crate::sp::protocol::{ContextId, Kind, Sub};
 use crate::sp::stats::Stats;
-use crate::sp::wait::block_on;
+use crate::sp::wait::poll_until_ready;
 use crate::sync::unique_id;
 
 /// A task yields once in this many polls, so that a busy socket does not starve its executor.
@@ -240,7 +240,7 @@ impl Socket {
         timeout: Duration,
         mut condition: impl FnMut(&Stats) -> bool,
     ) -> Result<Stats, Error> {
-        block_on(Some(timeout), |waker| {
+        poll_until_ready(Some(timeout), |waker| {
             let stats = self.shared.with(|core| {
                 core.waiters.add(self.context.0, &[Change::Stats], waker);
                 core.check_open().map(|()| core.stats())
@@ -268,7 +268,7 @@ impl Socket {
         let before = self.stats().unsent_bytes;
         self.shared.with(Core::close);
         let done = |core: &mut Core| if core.is_done() { Ok(()) } else { Err(Error::WouldBlock) };
-        block_on(None, |waker| self.poll(&[Change::Stats], waker, done))?;
+        poll_until_ready(None, |waker| self.poll(&[Change::Stats], waker, done))?;
         match self.stats().unsent_bytes - before {
             0 => Ok(()),
             bytes => Err(Error::Unsent(bytes)),
@@ -294,7 +294,7 @@ impl Socket {
             result => return result,
         }
         let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.send_timeout));
-        block_on(timeout, |waker| self.poll_send(&mut message, waker))
+        poll_until_ready(timeout, |waker| self.poll_send(&mut message, waker))
     }
 
     fn recv_within(&mut self, timeout: Option<Duration>) -> Result<Message, Error> {
@@ -303,7 +303,7 @@ impl Socket {
             result => return result,
         }
         let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.recv_timeout));
-        block_on(timeout, |waker| self.poll_recv(waker))
+        poll_until_ready(timeout, |waker| self.poll_recv(waker))
     }
 
     pub(super) fn poll_send(

@@ -4,14 +4,14 @@ use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::traits::bad_address;
+use crate::base::tls;
 use crate::sp::error::Error;
 
 /// The certificates for `tls+tcp://` and `wss://`, which use TLS 1.2 or 1.3.
@@ -32,7 +32,7 @@ impl Tls {
     /// [`Error::Tls`] if one cannot be read, or if the key is not the certificate's.
     pub fn identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, Error> {
         let key = PrivateKeyDer::from_pem_slice(key).map_err(bad("private key"))?;
-        let key = CertifiedKey::from_der(certificates(chain)?, key, &default_provider());
+        let key = CertifiedKey::from_der(certificates(chain)?, key, &tls::provider());
         self.identity = Some(Arc::new(key.map_err(bad("pair of certificate and key"))?.into()));
         Ok(self)
     }
@@ -52,7 +52,7 @@ impl Tls {
 
     pub(super) fn client(&self) -> io::Result<Arc<ClientConfig>> {
         let missing = || bad_address("connecting with TLS needs a trusted authority");
-        let builder = ClientConfig::builder_with_provider(default_provider().into())
+        let builder = ClientConfig::builder_with_provider(tls::provider().into())
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
             .with_root_certificates(self.roots.clone().ok_or_else(missing)?);
@@ -65,7 +65,7 @@ impl Tls {
     pub(super) fn server(&self) -> io::Result<Arc<ServerConfig>> {
         let missing = || bad_address("binding with TLS needs a certificate and its key");
         let identity = self.identity.clone().ok_or_else(missing)?;
-        let provider = Arc::new(default_provider());
+        let provider = Arc::new(tls::provider());
         let verifier = match self.roots.clone() {
             Some(roots) => WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
                 .build()
@@ -79,15 +79,11 @@ impl Tls {
     }
 }
 
-#[expect(deprecated, reason = "post-quantum algorithms need a second library, in C")]
-fn default_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
-}
-
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(bad("certificate"))?;
-    if found.is_empty() { Err(Error::Tls("no certificate in PEM form".into())) } else { Ok(found) }
+fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
+    tls::certificates(CertificateDer::pem_slice_iter(text)).map_err(|error| match error {
+        pem::Error::NoItemsFound => Error::Tls("no certificate in PEM form".into()),
+        error => bad("certificate")(error),
+    })
 }
 
 fn bad<E: Display>(what: &str) -> impl Fn(E) -> Error {

@@ -30,7 +30,7 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use super::report::{Reason, Report};
-use super::wait::{block_on, within};
+use crate::sync::{block_on, block_on_timeout};
 use line::DeviceState;
 
 /// How long an executor has to drop a killed future, before the device ends as overdue.
@@ -89,7 +89,7 @@ impl Device {
 
     /// Takes the next message; blocks the thread until there is one, for `timeout` at most.
     pub fn recv_timeout(&mut self, timeout: Duration) -> Option<Message> {
-        block_on(within(timeout, self.recv_async()))
+        block_on_timeout(timeout, self.recv_async())
     }
 
     /// Takes the next message; the task waits until there is one.

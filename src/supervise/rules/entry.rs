@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::policy::{Policy, Restart};
 use crate::Seq;
+use crate::base::RetryPauses;
 use crate::supervise::report::{Reason, Report};
 
 /// What a child or a supervisor is doing.
@@ -66,10 +67,8 @@ pub(crate) struct Entry<C, W> {
     pub(crate) last: Option<Report>,
     pub(super) policy: Policy,
     pub(super) life: Life,
-    /// When the state times out. The machine's `timers` has the same time.
-    pub(super) deadline: Option<Duration>,
-    /// The last backoff, without jitter.
-    pub(super) delay: Duration,
+    /// The delays of the next restarts, without jitter.
+    pub(super) delays: RetryPauses,
     /// The caller that has asked for the next start, and what follows if that start fails.
     pub(super) start_waiter: Option<(W, Then)>,
     pub(super) stop_waiters: Vec<W>,
@@ -94,8 +93,7 @@ impl<C, W> Entry<C, W> {
             last: None,
             policy,
             life: Life::default(),
-            deadline: None,
-            delay: Duration::ZERO,
+            delays: policy.backoff.delays(),
             start_waiter: None,
             stop_waiters: Vec::new(),
         }
@@ -114,7 +112,7 @@ impl<C, W> Entry<C, W> {
                 report.reason = Reason::NotReady;
             }
             Some(since) if now.saturating_sub(since) >= self.policy.backoff.reset_after => {
-                self.delay = Duration::ZERO;
+                self.delays.reset();
             }
             _ => {}
         }

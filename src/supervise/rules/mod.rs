@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use super::device::KILL_GRACE;
 use super::report::{Reason, Report};
+use crate::base::Deadlines;
 
 /// Names a child. Keys rise in the order of adding, and are not reused.
 pub(super) type Key = u64;
@@ -79,7 +80,8 @@ pub(super) struct Machine<C, W> {
     in_backoff: BTreeSet<Key>,
     /// How many live children have not been ready.
     unready: usize,
-    timers: BTreeSet<(Duration, Key)>,
+    /// When the state of a child times out.
+    timers: Deadlines<Duration, Key>,
     /// The times of the restarts within the period: `restarts_max` at most.
     restarts: VecDeque<Duration>,
     chance: fastrand::Rng,
@@ -102,7 +104,7 @@ impl<C, W> Machine<C, W> {
             to_start: BTreeSet::new(),
             in_backoff: BTreeSet::new(),
             unready: 0,
-            timers: BTreeSet::new(),
+            timers: Deadlines::new(),
             restarts: VecDeque::new(),
             chance: fastrand::Rng::with_seed(seed),
             changes: Vec::new(),
@@ -119,7 +121,7 @@ impl<C, W> Machine<C, W> {
         }
         (entry.state, entry.life.ready_at) = (State::Running, Some(now));
         self.unready -= 1;
-        self.clear_timer(key);
+        self.timers.clear(key);
         self.emit(key, Change::Ready);
         self.answer_start(key, Reason::Returned);
         self.stop_if_unordered(key);
@@ -134,7 +136,7 @@ impl<C, W> Machine<C, W> {
         let failure = (!was_ready && report.reason.is_fault()).then(|| report.reason.clone());
         self.unready -= usize::from(!was_ready);
         self.to_stop.remove(&key);
-        self.clear_timer(key);
+        self.timers.clear(key);
         self.emit(key, Change::Ended(report));
 
         let has_failed = failure.is_some();
@@ -154,8 +156,7 @@ impl<C, W> Machine<C, W> {
     /// Time has passed.
     pub(super) fn handle_time(&mut self, now: Duration) {
         self.set_time(now);
-        while let Some(&(_, key)) = self.timers.first().filter(|(due, _)| *due <= now) {
-            self.clear_timer(key);
+        while let Some(key) = self.timers.take_due(now) {
             let entry = self.entry(key);
             match entry.state {
                 State::Waiting => self.count_restart(key),
@@ -195,7 +196,7 @@ impl<C, W> Machine<C, W> {
 
     /// When `handle_time` has something to do.
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.timers.first().map(|&(due, _)| due)
+        self.timers.first()
     }
 
     pub(super) fn state(&self) -> State {

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crate::base::RetryPauses;
 use crate::supervise::report::Reason;
 
 /// Which children a supervisor restarts together with a child that has ended.
@@ -103,9 +104,9 @@ impl Backoff {
         Self { reset_after: time, ..self }
     }
 
-    /// The delay that follows `previous`, without jitter.
-    pub(super) fn after(&self, previous: Duration) -> Duration {
-        previous.saturating_mul(2).max(self.first).min(self.longest)
+    /// The delays of one child, without jitter.
+    pub(super) fn delays(&self) -> RetryPauses {
+        RetryPauses::new(self.first, self.longest)
     }
 
     /// Applies the jitter. `chance` is in `0.0..1.0`.

@@ -23,8 +23,8 @@ impl<C, W> Machine<C, W> {
     fn plan_restart(&mut self, key: Key) {
         let entry = self.entry(key);
         entry.state = State::Waiting;
-        entry.delay = entry.policy.backoff.after(entry.delay);
-        let (backoff, delay) = (entry.policy.backoff, entry.delay);
+        let backoff = entry.policy.backoff;
+        let delay = entry.delays.take();
         if let Some(first) = self.first_of_group(key) {
             let group = self.entries.range(first..).filter(|(_, it)| it.state != State::Waiting);
             self.retire_in_order(group.map(|(&key, _)| key).collect(), Then::Start);

@@ -98,7 +98,7 @@ impl<C, W> Machine<C, W> {
 
     /// Replaces the plan for a child that does not run.
     pub(super) fn settle(&mut self, key: Key, then: Then) {
-        self.clear_timer(key);
+        self.timers.clear(key);
         self.to_start.remove(&key);
         self.in_backoff.remove(&key);
         let leaves_pool = self.settings.is_pool && then == Then::Stay;
@@ -127,18 +127,11 @@ impl<C, W> Machine<C, W> {
         Some(after_failure)
     }
 
-    /// Sets the timer of a child that has none.
+    /// Sets the timer of a child. `Duration::MAX` never passes.
     pub(super) fn set_timer(&mut self, key: Key, time: Duration) {
         let due = self.now.saturating_add(time);
         if due < Duration::MAX {
-            self.entry(key).deadline = Some(due);
-            self.timers.insert((due, key));
-        }
-    }
-
-    pub(super) fn clear_timer(&mut self, key: Key) {
-        if let Some(due) = self.entry(key).deadline.take() {
-            self.timers.remove(&(due, key));
+            self.timers.set(key, due);
         }
     }
 

@@ -9,8 +9,8 @@ use std::task::{Context, Poll};
 use futures_core::Stream;
 
 use crate::supervise::rules::Change;
-use crate::supervise::wait::{Listener, Signal, block_on};
-use crate::sync::{Arc, Mutex};
+use crate::supervise::wait::{Listener, Signal};
+use crate::sync::{Arc, Mutex, block_on};
 
 const EVENTS_MAX: usize = 1024;
 

@@ -1,4 +1,5 @@
-//! Waiting without a runtime. Every wait is written once, as a future; a thread runs it with [`block_on`].
+//! Waiting without a runtime. Every wait is written once, as a future; a thread runs it with
+//! [`block_on`](crate::sync::block_on).
 //!
 //! `signal` wakes many waiters, and `timer` wakes a waiter at a time.
 
@@ -11,11 +12,10 @@ pub(super) use timer::Sleep;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crossbeam_utils::sync::{Parker, Unparker};
+use crate::sync::Awaitable;
 
 /// The result of an operation that has begun. A task awaits it, and a thread calls [`wait`](Self::wait).
 ///
@@ -23,16 +23,16 @@ use crossbeam_utils::sync::{Parker, Unparker};
 ///
 /// Dropping a completion ends the wait, and does not undo the operation.
 #[must_use = "await it or `wait` for it; `drop` it if you do not need the result"]
-pub struct Completion<T>(Pin<Box<dyn Future<Output = T> + Send>>);
+pub struct Completion<T>(Awaitable<T>);
 
 impl<T> Completion<T> {
     pub(super) fn new(result: impl Future<Output = T> + Send + 'static) -> Self {
-        Self(Box::pin(result))
+        Self(Awaitable::new(result))
     }
 
     /// Blocks the thread until the result is there.
     pub fn wait(self) -> T {
-        block_on(self)
+        self.0.wait()
     }
 
     /// Blocks the thread until the result is there, for `timeout` at most.
@@ -41,7 +41,7 @@ impl<T> Completion<T> {
     ///
     /// If the time is up. The error is this completion, for another wait.
     pub fn wait_timeout(mut self, timeout: Duration) -> Result<T, Self> {
-        block_on(within(timeout, &mut self)).ok_or(self)
+        self.0.wait_timeout(timeout).ok_or(self)
     }
 }
 
@@ -49,35 +49,13 @@ impl<T> Future for Completion<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        self.0.as_mut().poll(cx)
+        self.0.poll(cx)
     }
 }
 
 impl<T> fmt::Debug for Completion<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Completion").finish_non_exhaustive()
-    }
-}
-
-/// Runs a future on this thread.
-pub(super) fn block_on<F: Future>(future: F) -> F::Output {
-    struct Unpark(Unparker);
-
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-
-    // Not the thread's own parker: a blocking call inside the future could use up its token.
-    let parker = Parker::new();
-    let waker = Waker::from(Arc::new(Unpark(parker.unparker().clone())));
-    let mut future = pin!(future);
-    loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => parker.park(),
-        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use slab::Slab;
 
-use crate::sync::{Mutex, wake_task};
+use crate::sync::{Mutex, WakeUps};
 
 #[derive(Default)]
 pub(crate) struct Signal {
@@ -35,9 +35,8 @@ impl Signal {
     }
 
     pub(crate) fn wake_all(&self) {
-        let wakers: Vec<_> =
-            self.wakers.lock().iter_mut().filter_map(|(_, it)| it.take()).collect();
-        wakers.into_iter().for_each(wake_task);
+        let mut wake_ups = WakeUps::default();
+        wake_ups.add(self.wakers.lock().iter_mut().filter_map(|(_, waker)| waker.take()));
     }
 }
 

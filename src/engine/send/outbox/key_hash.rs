@@ -4,26 +4,26 @@
 
 use std::hash::{Hash, Hasher};
 
+use fnv::FnvHasher;
+
 pub(super) fn hash(key: &(impl Hash + ?Sized)) -> u64 {
-    let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
+    let mut hasher = KeyHasher(FnvHasher::default());
     key.hash(&mut hasher);
     hasher.finish()
 }
 
 /// FNV-1a with 64 bits. Integers are mixed as a whole.
-struct Fnv(u64);
+struct KeyHasher(FnvHasher);
 
-impl Hasher for Fnv {
+impl Hasher for KeyHasher {
     fn write(&mut self, bytes: &[u8]) {
-        for &byte in bytes {
-            self.0 = (self.0 ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
+        self.0.write(bytes);
     }
 
     #[inline]
     fn write_u64(&mut self, word: u64) {
         // Not byte by byte, which is slower. No other program relies on these hashes.
-        self.0 = mix(self.0 ^ word);
+        self.0 = FnvHasher::with_key(mix(self.0.finish() ^ word));
     }
 
     fn write_u16(&mut self, word: u16) {
@@ -45,7 +45,7 @@ impl Hasher for Fnv {
 
     #[inline]
     fn finish(&self) -> u64 {
-        mix(self.0)
+        mix(self.0.finish())
     }
 }
 
@@ -55,4 +55,19 @@ pub(super) fn mix(mut word: u64) -> u64 {
     word = (word ^ (word >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     word = (word ^ (word >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     word ^ (word >> 33)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::hash;
+
+    /// Another hash would move keys to other members when a program is updated.
+    #[test]
+    fn keys_keep_their_hashes() {
+        assert_eq!(hash(""), 0x1bbd_5c81_3c69_a8d7);
+        assert_eq!(hash("orders"), 0x773b_ab4e_eb08_2adb);
+        assert_eq!(hash(&7_u8), 0xd8c9_bb07_5c49_3102);
+        assert_eq!(hash(&7_u64), 0x5060_a9a6_3fd0_ad55);
+        assert_eq!(hash(&(7_u32, "é", u128::MAX)), 0xfca4_7a3d_2613_8b0c);
+    }
 }

@@ -1,0 +1,17 @@
+//! What several layers need. Nothing here has I/O, threads or a clock, or imports from the rest of the crate.
+//!
+//! | file | content |
+//! |---|---|
+//! | `backoff` | growing pauses between attempts |
+//! | `deadlines` | which key is due when |
+//! | `tls` | certificates in PEM form, and the algorithms of TLS |
+//! | `varint` | numbers on the wire, seven bits a byte |
+
+mod backoff;
+mod deadlines;
+#[cfg(any(feature = "net", all(feature = "sp", unix)))]
+pub(crate) mod tls;
+pub(crate) mod varint;
+
+pub(crate) use backoff::RetryPauses;
+pub(crate) use deadlines::Deadlines;

@@ -1,0 +1,18 @@
+//! What the TLS of nodes and of sockets have in common.
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, pem};
+
+/// The algorithms of all connections.
+#[expect(deprecated, reason = "post-quantum algorithms need a second library, in C")]
+pub(crate) fn provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+/// Collects the certificates of a PEM text. A text without any is the error [`pem::Error::NoItemsFound`].
+pub(crate) fn certificates(
+    sections: impl Iterator<Item = Result<CertificateDer<'static>, pem::Error>>,
+) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+    let found: Vec<_> = sections.collect::<Result<_, _>>()?;
+    if found.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(found) }
+}

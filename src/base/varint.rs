@@ -1,0 +1,90 @@
+//! Numbers on the wire (LEB128): seven bits a byte, the lowest first. The high bit says that another byte follows.
+
+/// The longest number, in bytes. Its last byte has one bit.
+const LEN_MAX: usize = 10;
+
+/// The bytes are no number of 64 bits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Overflow;
+
+/// Appends a number.
+#[inline]
+pub(crate) fn put(out: &mut impl Extend<u8>, mut value: u64) {
+    while value >= 0x80 {
+        out.extend([value as u8 | 0x80]);
+        value >>= 7;
+    }
+    out.extend([value as u8]);
+}
+
+/// Takes a number from the beginning of `bytes`. Takes nothing if the number is not there as a whole.
+#[inline]
+pub(crate) fn take(bytes: &mut &[u8]) -> Result<Option<u64>, Overflow> {
+    if let [byte @ ..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(Some(u64::from(*byte)));
+    }
+
+    let mut value = 0;
+    for (index, &byte) in bytes.iter().enumerate().take(LEN_MAX) {
+        if index == LEN_MAX - 1 && byte > 1 {
+            return Err(Overflow);
+        }
+        value |= u64::from(byte & 0x7f) << (7 * index);
+        if byte < 0x80 {
+            *bytes = &bytes[index + 1..];
+            return Ok(Some(value));
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Overflow, put, take};
+
+    /// Released versions write these bytes.
+    const NUMBERS: [(u64, &[u8]); 6] = [
+        (0, &[0]),
+        (127, &[0x7f]),
+        (128, &[0x80, 1]),
+        (300, &[0xac, 2]),
+        (1 << 32, &[0x80, 0x80, 0x80, 0x80, 0x10]),
+        (u64::MAX, &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1]),
+    ];
+
+    #[test]
+    fn numbers_keep_their_bytes() {
+        for (number, bytes) in NUMBERS {
+            let mut written = Vec::new();
+            put(&mut written, number);
+            assert_eq!(written, bytes);
+
+            written.push(0xaa);
+            let mut rest = &written[..];
+            assert_eq!(take(&mut rest), Ok(Some(number)));
+            assert_eq!(rest, [0xaa]);
+        }
+    }
+
+    #[test]
+    fn a_part_of_a_number_is_not_taken() {
+        for (_, bytes) in NUMBERS {
+            for len in 0..bytes.len() {
+                let mut rest = &bytes[..len];
+                assert_eq!(take(&mut rest), Ok(None));
+                assert_eq!(rest.len(), len);
+            }
+        }
+    }
+
+    #[test]
+    fn padding_is_accepted_and_a_65th_bit_is_not() {
+        assert_eq!(take(&mut &[0x80, 0][..]), Ok(Some(0)));
+        for last in [2, 0x7f, 0x80, 0x81] {
+            let mut bytes = [0x80; 10];
+            bytes[9] = last;
+            assert_eq!(take(&mut &bytes[..]), Err(Overflow));
+        }
+    }
+}
