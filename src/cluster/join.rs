@@ -7,12 +7,13 @@
 
 use std::time::Duration;
 
+use fastrand::Rng;
+
+use super::config::Config;
 use super::identity::Identity;
-use super::runtime::{Event, Notification, Runtime};
-use super::table::ME;
-use super::timers::Task;
-use super::wire::{Kind, State};
-use super::{Entry, Membership};
+use super::table::{Entry, Table};
+use super::timers::{Task, Timers};
+use crate::base::RetryPauses;
 
 /// The first pause between two attempts to join. Each later one is twice as long.
 const FIRST_RETRY: Duration = Duration::from_millis(200);
@@ -26,122 +27,138 @@ const TOLD: usize = 8;
 /// and is done when so many know.
 const CONFIRMED: usize = 3;
 
+/// How often a member takes a new life because the cluster knows of a later one. After that it gives way: the other
+/// process lives.
+const LIVES_MAX: u32 = 3;
+
+/// This member's way into the cluster, and out of it.
 #[derive(Default)]
-pub(super) struct Join {
-    /// How often this member has tried.
-    attempts: u32,
+pub(super) struct Presence {
+    join: Join,
+    leave: Option<Leave>,
+    /// How often this process had to take a new life.
+    new_lives: u32,
+    /// This process is no member any more.
+    has_ended: bool,
+}
+
+#[derive(Default)]
+struct Join {
+    /// None before the first attempt.
+    pauses: Option<RetryPauses>,
     /// Another member has answered.
     is_done: bool,
 }
 
-/// A member that leaves.
-pub(super) struct Leave {
+struct Leave {
     until: Duration,
+    /// The places of the members that know.
     confirmed: Vec<u32>,
 }
 
-impl<T: Identity> Membership<T> {
-    /// Joins the cluster through another member, and repeats the request until that has answered.
-    ///
-    /// Several members can be named, one call each; one of them has to be there. [`Notification::Active`] tells that
-    /// this member has joined. Now and then it goes on to ask the named ones that are not there.
-    ///
-    /// Only [`Runtime::send_to`] and [`Runtime::send_stream`] use `other`: what they do not need can be a placeholder.
-    pub fn announce(&mut self, other: T, runtime: &mut impl Runtime<T>) {
-        self.call(runtime, |members, runtime| {
-            let known = members.members.find(&other);
-            let place = known.unwrap_or_else(|| members.members.insert(other.clone()));
-            if place == ME || std::mem::replace(&mut members.members[place].is_contact, true) {
-                return;
-            }
-            members.send_state(Kind::StateRequest, &other, runtime);
-            if members.join.attempts == 0 && !members.join.is_done {
-                members.retry_later();
-            }
-        });
+/// What a member that leaves has to do next.
+pub(super) enum LeaveStep {
+    /// Tell the members at these places.
+    Tell(Vec<u32>),
+    /// End: enough members know, or the time is up.
+    End { confirmed: usize },
+}
+
+impl Presence {
+    // ── joining ────────────────────────────────────────────────────────────────────────────────────────────
+
+    /// A request to join was sent. The first one begins the retries.
+    pub(super) fn note_request(&mut self, timers: &mut Timers, rng: &mut Rng) {
+        if self.join.pauses.is_none() && !self.join.is_done {
+            self.plan_retry(timers, rng);
+        }
     }
 
-    fn retry_later(&mut self) {
-        let pause = (FIRST_RETRY * (1 << self.join.attempts.min(8))).min(LAST_RETRY);
-        self.join.attempts += 1;
+    /// Returns the members to ask again: none if this member has joined.
+    pub(super) fn retry<T: Identity>(
+        &mut self,
+        members: &Table<T>,
+        timers: &mut Timers,
+        rng: &mut Rng,
+    ) -> Vec<u32> {
+        if self.join.is_done {
+            return Vec::new();
+        }
+        let contacts = members.pick(CONTACTS_AT_ONCE, rng, Entry::is_absent_contact);
+        self.plan_retry(timers, rng);
+        contacts
+    }
+
+    fn plan_retry(&mut self, timers: &mut Timers, rng: &mut Rng) {
+        let pauses =
+            self.join.pauses.get_or_insert_with(|| RetryPauses::new(FIRST_RETRY, LAST_RETRY));
         // At random, so that members which start together do not try together.
-        let pause = pause.mul_f64(0.5 + self.rng.f64());
-        self.timers.add(self.now + pause, Task::Join);
+        timers.add(pauses.take().mul_f64(0.5 + rng.f64()), Task::Join);
     }
 
-    /// Tries again to join.
-    pub(super) fn join_again(&mut self, runtime: &mut dyn Runtime<T>) {
-        if !self.join.is_done {
-            for place in self.pick(CONTACTS_AT_ONCE, Entry::is_absent_contact) {
-                let id = self.members[place].id.clone();
-                self.send_state(Kind::StateRequest, &id, runtime);
-            }
-            self.retry_later();
-        }
+    /// Another member knows of this one. Returns whether that is new.
+    pub(super) fn note_joined(&mut self) -> bool {
+        !std::mem::replace(&mut self.join.is_done, true)
     }
 
-    /// Another member knows of this one.
-    pub(super) fn note_joined(&mut self, runtime: &mut dyn Runtime<T>) {
-        if !std::mem::replace(&mut self.join.is_done, true) {
-            runtime.notify(Notification::Active);
-        }
+    /// No other member is left, so this one has to join again.
+    pub(super) fn note_alone(&mut self) {
+        self.join = Join::default();
     }
 
     // ── leaving ────────────────────────────────────────────────────────────────────────────────────────────
-
-    /// Leaves the cluster. The other members hear that at once, and do not have to find out.
-    ///
-    /// [`Event::Left`] and [`Notification::Defunct`] tell that some other members know, or that
-    /// [`Config::leave_timeout`](super::Config::leave_timeout) is over. Go on handling data and timers until then.
-    /// After it, this member does nothing more. A process comes back as a new [`Membership`].
-    pub fn leave(&mut self, runtime: &mut impl Runtime<T>) {
-        self.call(runtime, |members, runtime| {
-            if members.leave.is_none() {
-                let until = members.now + members.config.leave_timeout;
-                members.leave = Some(Leave { until, confirmed: Vec::new() });
-                members.members[ME].state = State::Left;
-                members.spread(ME);
-                members.say_farewell(runtime);
-            }
-        });
-    }
 
     pub(super) fn is_leaving(&self) -> bool {
         self.leave.is_some()
     }
 
-    /// Tells some others that this member leaves.
-    pub(super) fn say_farewell(&mut self, runtime: &mut dyn Runtime<T>) {
-        let Some(leave) = &self.leave else { return };
+    /// Begins to leave, and waits for confirmations until this time.
+    pub(super) fn begin_leave(&mut self, until: Duration) {
+        self.leave = Some(Leave { until, confirmed: Vec::new() });
+    }
+
+    /// Returns the next step if this member leaves, and plans the step after it.
+    pub(super) fn next_leave_step<T: Identity>(
+        &self,
+        members: &Table<T>,
+        config: &Config,
+        timers: &mut Timers,
+        rng: &mut Rng,
+    ) -> Option<LeaveStep> {
+        let leave = self.leave.as_ref()?;
         let confirmed = leave.confirmed.len();
-        if self.now >= leave.until || confirmed >= CONFIRMED.min(self.members.active) {
-            runtime.notify_more(Event::Left { confirmed });
-            return self.end(runtime);
+        if timers.now() >= leave.until || confirmed >= CONFIRMED.min(members.active()) {
+            return Some(LeaveStep::End { confirmed });
         }
-        for place in self.pick(TOLD, Entry::is_active) {
-            let id = self.members[place].id.clone();
-            self.stream(Kind::Leave, &id, 0, runtime);
-        }
-        let pause = self.config.probe_timeout / 4;
-        self.timers.add(self.now + pause, Task::Leave);
+
+        timers.add(config.probe_timeout / 4, Task::Leave);
+        Some(LeaveStep::Tell(members.pick(TOLD, rng, Entry::is_active)))
     }
 
-    /// A member knows that this one leaves.
-    pub(super) fn hear_farewell_confirmed(&mut self, from: u32, runtime: &mut dyn Runtime<T>) {
-        if let Some(leave) = &mut self.leave
-            && !leave.confirmed.contains(&from)
-        {
-            leave.confirmed.push(from);
-            if leave.confirmed.len() == CONFIRMED.min(self.members.active) {
-                self.say_farewell(runtime);
-            }
+    /// One of so many `others` knows that this member leaves. Returns whether that makes enough.
+    pub(super) fn confirm_leave(&mut self, from: u32, others: usize) -> bool {
+        let Some(leave) = &mut self.leave else { return false };
+        if leave.confirmed.contains(&from) {
+            return false;
         }
+        leave.confirmed.push(from);
+        leave.confirmed.len() == CONFIRMED.min(others)
     }
 
-    /// This member is none any more.
-    pub(super) fn end(&mut self, runtime: &mut dyn Runtime<T>) {
-        if !std::mem::replace(&mut self.has_ended, true) {
-            runtime.notify(Notification::Defunct);
-        }
+    // ── the end ────────────────────────────────────────────────────────────────────────────────────────────
+
+    /// Counts a new life of this process. Returns false if it has had too many.
+    pub(super) fn take_new_life(&mut self) -> bool {
+        self.new_lives += 1;
+        self.new_lives <= LIVES_MAX
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
+    /// Ends this member. Returns false if it had ended before.
+    pub(super) fn end(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_ended, true)
     }
 }

@@ -8,52 +8,62 @@
 //!   datagrams, timers ──▶ Membership ──▶ Runtime: datagrams, timers, notifications
 //! ```
 //!
-//! The protocol is SWIM with the improvements of Lifeguard. In reading order:
+//! The protocol is SWIM with the improvements of Lifeguard. The state consists of parts with private fields. A part
+//! borrows the other parts that it needs, and returns what is to be sent. Only the last three files join the parts.
+//!
+//! In reading order:
 //!
 //! | file | content |
 //! |---|---|
 //! | `identity`, `config`, `runtime` | what users provide |
-//! | `wire` | messages |
-//! | `table` | what is known of the members |
-//! | `timers` | what is due when |
-//! | `receive` | what a message changes |
-//! | `probe` | asking members whether they are there |
-//! | `suspicion` | from no answer to the end of a member |
-//! | `news` | telling what has changed |
-//! | `exchange` | telling everything |
-//! | `join` | joining and leaving |
+//! | `wire` | messages as bytes |
+//! | `table` | the part with what is known of the members |
+//! | `timers` | the part with the time, and what is due when |
+//! | `news`, `outgoing` | the part with what has changed; writing messages |
+//! | `probe` | the part that asks members whether they are there |
+//! | `suspicion` | when a member without an answer is down; the part that knows whether this one is deaf |
+//! | `limits` | the parts that limit what other members can cause |
+//! | `join` | the part that joins and leaves |
+//! | `update` | what a claim changes |
+//! | `tasks` | what a timer causes |
+//! | `receive` | what a message causes |
 //!
 #![doc = include_str!("../../docs/cluster.md")]
 
 mod config;
-mod exchange;
 mod identity;
 mod join;
+mod limits;
 mod news;
+mod outgoing;
 mod probe;
 mod receive;
 mod runtime;
 mod suspicion;
 mod table;
+mod tasks;
 mod timers;
+mod update;
 mod wire;
 
 pub use config::Config;
 pub use identity::{IDENTITY_MAX, Identity};
 pub use news::TooLarge;
 pub use runtime::{Cause, Event, Notification, OwnedNotification, Runtime, Timer};
+pub use table::Member;
 pub use wire::{BROADCAST_MAX, DATAGRAM_MAX, DataError, METADATA_MAX, State};
 
 use std::fmt;
-use std::time::{Duration, Instant};
 
-use join::{Join, Leave};
-use news::{Broadcasts, Queue};
+use join::Presence;
+use limits::{Plausibility, Quotas};
+use news::News;
+use outgoing::Outgoing;
 use probe::Prober;
-use receive::Quotas;
-use table::{Entry, ME, Table};
-use timers::{Task, Timers};
-use wire::{Header, Item, Kind, LIFE_MAX};
+use suspicion::Hearing;
+use table::{ME, Table};
+use timers::Timers;
+use wire::{Kind, LIFE_MAX};
 
 /// Knows which processes of a cluster are there, and tells them that this one is.
 ///
@@ -92,73 +102,15 @@ pub struct Membership<T: Identity> {
     /// The name of the cluster, as it stands in messages.
     cluster: u32,
     members: Table<T>,
-    /// Members of which there is news to send.
-    updates: Queue<u32>,
-    broadcasts: Broadcasts,
-    /// A gossip is due.
-    gossips: bool,
-    prober: Prober,
-    quotas: Quotas,
-    join: Join,
-    leave: Option<Leave>,
-    /// The latest life that a member has said it has.
-    latest_life: u64,
-    /// How often this process had to take a new life.
-    lives: u32,
-    /// This member is none any more.
-    has_ended: bool,
     timers: Timers,
+    news: News,
+    prober: Prober,
+    hearing: Hearing,
+    quotas: Quotas,
+    plausibility: Plausibility,
+    presence: Presence,
+    /// The only source of chance, so a seed repeats a run.
     rng: fastrand::Rng,
-    /// The time of the first call; all other times count from there.
-    began: Option<Instant>,
-    now: Duration,
-    /// When another member was heard last.
-    heard: Duration,
-}
-
-/// A member of the cluster.
-#[derive(Clone, Copy)]
-pub struct Member<'a, T> {
-    entry: &'a Entry<T>,
-    metadata: &'a [u8],
-}
-
-impl<'a, T> Member<'a, T> {
-    /// Returns its identity.
-    pub fn id(&self) -> &'a T {
-        &self.entry.id
-    }
-
-    /// Returns the number of its process: a later process of the same identity has a higher one.
-    pub fn life(&self) -> u64 {
-        self.entry.life
-    }
-
-    /// Returns how often the member had to show that it lives.
-    pub fn incarnation(&self) -> u32 {
-        self.entry.incarnation
-    }
-
-    /// Returns how this member sees it.
-    pub fn state(&self) -> State {
-        self.entry.state
-    }
-
-    /// Returns its [metadata](Membership::set_metadata).
-    pub fn metadata(&self) -> &'a [u8] {
-        self.metadata
-    }
-}
-
-impl<T: fmt::Debug> fmt::Debug for Member<'_, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Member")
-            .field("id", self.id())
-            .field("life", &self.life())
-            .field("incarnation", &self.incarnation())
-            .field("state", &self.state())
-            .finish_non_exhaustive()
-    }
 }
 
 impl<T: Identity> Membership<T> {
@@ -172,31 +124,25 @@ impl<T: Identity> Membership<T> {
     ///
     /// If the identity takes more than [`IDENTITY_MAX`] bytes.
     pub fn new(me: T, config: Config, seed: u64) -> Self {
-        let life = runtime::microseconds_since_1970();
         let mut encoded = Vec::new();
         me.encode(&mut encoded);
         assert!(encoded.len() <= IDENTITY_MAX, "an identity takes at most {IDENTITY_MAX} bytes");
         // As others name it: what is not encoded would tell it from itself.
         let me = T::decode(&mut &encoded[..]).unwrap_or(me);
+
+        let life = runtime::microseconds_since_1970();
         Self {
             cluster: wire::hash(config.cluster.as_bytes()),
             config: config.within_limits(),
             members: Table::new(me, life.max(1)),
-            updates: Queue::default(),
-            broadcasts: Broadcasts::default(),
-            gossips: false,
-            prober: Prober::default(),
-            quotas: Quotas::default(),
-            join: Join::default(),
-            leave: None,
-            latest_life: 1,
-            lives: 0,
-            has_ended: false,
             timers: Timers::default(),
+            news: News::default(),
+            prober: Prober::default(),
+            hearing: Hearing::default(),
+            quotas: Quotas::default(),
+            plausibility: Plausibility::new(),
+            presence: Presence::default(),
             rng: fastrand::Rng::with_seed(seed),
-            began: None,
-            now: Duration::ZERO,
-            heard: Duration::ZERO,
         }
     }
 
@@ -211,7 +157,7 @@ impl<T: Identity> Membership<T> {
             (1..=LIFE_MAX / 2).contains(&life),
             "a life is a number from 1 to 2^61, not {life}"
         );
-        self.members[ME].life = life;
+        self.members.me_mut().life = life;
         self
     }
 
@@ -225,7 +171,7 @@ impl<T: Identity> Membership<T> {
         data: &[u8],
         runtime: &mut impl Runtime<T>,
     ) -> Result<(), DataError> {
-        self.call(runtime, |members, runtime| members.receive(data, runtime)).unwrap_or(Ok(()))
+        self.call(runtime, |this, runtime| this.receive(data, runtime)).unwrap_or(Ok(()))
     }
 
     /// Handles a timer that this member has asked for by [`Runtime::submit_after`].
@@ -233,54 +179,138 @@ impl<T: Identity> Membership<T> {
     /// After a pause of the process, handle what has arrived first, and then the timers.
     pub fn handle_timer(&mut self, timer: Timer<T>, runtime: &mut impl Runtime<T>) {
         self.timers.take_timer(timer.number);
-        self.call(runtime, |members, runtime| {
-            while !members.has_ended
-                && let Some((due, task)) = members.timers.take_due(members.now)
+        self.call(runtime, |this, runtime| {
+            while !this.presence.has_ended()
+                && let Some((task, delay)) = this.timers.take_due()
             {
-                members.run(task, due, runtime);
+                this.run(task, delay, runtime);
             }
         });
     }
 
-    fn run(&mut self, task: Task, due: Duration, runtime: &mut dyn Runtime<T>) {
-        match task {
-            Task::Probe => self.probe(runtime),
-            Task::AskOthers(number) => self.ask_others(number, runtime),
-            Task::EndProbe(number) => self.end_probe(number, due, runtime),
-            Task::AnswerForOther(number) => self.answer_for_other(number, runtime),
-            Task::Gossip => self.gossip(runtime),
-            Task::Exchange => self.exchange(runtime),
-            Task::Reconnect => self.reconnect(runtime),
-            Task::Join => self.join_again(runtime),
-            Task::Leave => self.say_farewell(runtime),
+    /// Joins the cluster through another member, and repeats the request until that has answered.
+    ///
+    /// Several members can be named, one call each; one of them has to be there. [`Notification::Active`] tells that
+    /// this member has joined. Now and then it goes on to ask the named ones that are not there.
+    ///
+    /// Only [`Runtime::send_to`] and [`Runtime::send_stream`] use `other`: what they do not need can be a placeholder.
+    pub fn announce(&mut self, other: T, runtime: &mut impl Runtime<T>) {
+        self.call(runtime, |this, runtime| {
+            if this.members.add_contact(&other) {
+                this.outgoing(runtime).send_state(Kind::StateRequest, other);
+                this.presence.note_request(&mut this.timers, &mut this.rng);
+            }
+        });
+    }
+
+    /// Leaves the cluster. The other members hear that at once, and do not have to find out.
+    ///
+    /// [`Event::Left`] and [`Notification::Defunct`] tell that some other members know, or that
+    /// [`Config::leave_timeout`] is over. Go on handling data and timers until then.
+    /// After it, this member does nothing more. A process comes back as a new [`Membership`].
+    pub fn leave(&mut self, runtime: &mut impl Runtime<T>) {
+        self.call(runtime, |this, runtime| {
+            if !this.presence.is_leaving() {
+                this.presence.begin_leave(this.timers.now() + this.config.leave_timeout);
+                this.members.me_mut().state = State::Left;
+                this.spread(ME);
+                this.go_on_leaving(runtime);
+            }
+        });
+    }
+
+    /// Sends `data` to all members, each of which hears of it by [`Event::Broadcast`].
+    ///
+    /// Of several versions of a key, a member hears only later and later ones, and at least the last. It hears of one
+    /// within seconds, or, rarely, with its next [exchange](Config::exchange_period). So do members that join
+    /// later. That suits what changes now and then, such as a setting, not a stream of messages: the cluster keeps 256
+    /// keys, those with the highest versions.
+    ///
+    /// Returns false, and sends nothing, if this member knows the same or a later version of the key: perhaps one from
+    /// before the process was started again. The time is a good version.
+    ///
+    /// # Errors
+    ///
+    /// If the data is larger than [`BROADCAST_MAX`].
+    pub fn broadcast(
+        &mut self,
+        key: u64,
+        version: u64,
+        data: &[u8],
+        runtime: &mut impl Runtime<T>,
+    ) -> Result<bool, TooLarge> {
+        if data.len() > BROADCAST_MAX {
+            return Err(TooLarge { len: data.len(), max: BROADCAST_MAX });
+        }
+        let is_new = self.call(runtime, |this, _| {
+            this.news.plan_gossip(&this.config, &mut this.timers, &mut this.rng);
+            this.news.add_broadcast(key, version, data)
+        });
+        Ok(is_new == Some(true))
+    }
+
+    /// Sets the metadata of this member, for example its role and where to find its services. All other members hear of
+    /// it.
+    ///
+    /// ```
+    /// use mainspring::cluster::{Membership, Runtime, TooLarge};
+    ///
+    /// fn introduce(
+    ///     members: &mut Membership<u32>,
+    ///     runtime: &mut impl Runtime<u32>,
+    /// ) -> Result<(), TooLarge> {
+    ///     members.set_metadata(b"role=trader", runtime)?;
+    ///     assert_eq!(members.me().metadata(), b"role=trader");
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// If the metadata is larger than [`METADATA_MAX`].
+    pub fn set_metadata(
+        &mut self,
+        data: &[u8],
+        runtime: &mut impl Runtime<T>,
+    ) -> Result<(), TooLarge> {
+        if data.len() > METADATA_MAX {
+            return Err(TooLarge { len: data.len(), max: METADATA_MAX });
+        }
+        self.call(runtime, |this, _| {
+            let version = this.members.metadata_version(ME) + 1;
+            this.members.set_metadata(ME, version, data);
+            this.spread(ME);
+        });
+        Ok(())
+    }
+
+    /// Probes this member next, out of its turn: something points to its end, such as a connection that broke.
+    pub fn check(&mut self, id: &T) {
+        if let Some(place) = self.members.find_other(id) {
+            self.prober.add_urgent(place);
         }
     }
 
     /// Returns all other members that are there, suspected ones included, in no particular order.
     pub fn members(&self) -> impl Iterator<Item = Member<'_, T>> {
         let active = self.members.others().filter(|(_, entry)| entry.is_active());
-        active.map(|(place, _)| self.member(place))
+        active.map(|(place, _)| self.members.member(place))
     }
 
     /// Returns what is known of a member, also if it is down.
     pub fn get(&self, id: &T) -> Option<Member<'_, T>> {
         let place = self.members.find(id).filter(|&place| self.members[place].life > 0);
-        place.map(|place| self.member(place))
+        place.map(|place| self.members.member(place))
     }
 
     /// Returns this member itself.
     pub fn me(&self) -> Member<'_, T> {
-        self.member(ME)
-    }
-
-    fn member(&self, place: u32) -> Member<'_, T> {
-        let metadata = self.members.metadata.get(&place).map_or(&[][..], |it| &it.data);
-        Member { entry: &self.members[place], metadata }
+        self.members.member(ME)
     }
 
     /// Returns how many other members are there.
     pub fn len(&self) -> usize {
-        self.members.active
+        self.members.active()
     }
 
     /// Returns whether this member knows no other.
@@ -290,12 +320,12 @@ impl<T: Identity> Membership<T> {
 
     /// Returns how well this member seems to work, from 0 (well) to 7. It rises if the network or this process is slow.
     pub fn health(&self) -> u32 {
-        self.prober.health
+        self.prober.health()
     }
 
     /// Returns how many pieces of news this member has yet to send.
     pub fn backlog(&self) -> usize {
-        self.updates.len() + self.broadcasts.queue.len()
+        self.news.len()
     }
 
     /// Changes the settings, from the next period on.
@@ -304,10 +334,8 @@ impl<T: Identity> Membership<T> {
         self.config = config.within_limits();
         let periods =
             [self.config.probe_period, self.config.exchange_period, self.config.reconnect_period];
-        self.timers.hasten(self.now + periods.into_iter().max().unwrap_or_default());
+        self.timers.hasten(periods.into_iter().max().unwrap_or_default());
     }
-
-    // ── tools of the parts ─────────────────────────────────────────────────────────────────────────────────
 
     /// Does the work of a public method, with the time before and the next timer after it. None if this member is none
     /// any more.
@@ -316,71 +344,33 @@ impl<T: Identity> Membership<T> {
         runtime: &mut dyn Runtime<T>,
         work: impl FnOnce(&mut Self, &mut dyn Runtime<T>) -> R,
     ) -> Option<R> {
-        if self.has_ended {
+        if self.presence.has_ended() {
             return None;
         }
-        let time = runtime.now();
-        let began = *self.began.get_or_insert_with(|| {
-            let mut part = |of: Duration| of.mul_f64(self.rng.f64());
-            self.timers.add(part(self.config.probe_period), Task::Probe);
-            self.timers.add(part(self.config.reconnect_period), Task::Reconnect);
-            // The first one comes soon: when many members start, some news of them get lost.
-            let first_exchange = self.config.exchange_period / 12;
-            self.timers.add(first_exchange + part(first_exchange), Task::Exchange);
-            time
-        });
-        // A clock that goes back stands still.
-        self.now = self.now.max(time.saturating_duration_since(began));
+        let is_first_call = self.timers.set_time(runtime.now());
+        if is_first_call {
+            self.plan_first_tasks();
+        }
+
         let result = work(self, runtime);
-        if !self.has_ended
-            && let Some((at, number)) = self.timers.next_timer()
+
+        if !self.presence.has_ended()
+            && let Some((timer, after)) = self.timers.next_timer()
         {
-            // So new settings take effect soon.
-            let after = at.saturating_sub(self.now).min(Duration::from_secs(60));
-            runtime.submit_after(Timer::new(at, number), after);
+            runtime.submit_after(timer, after);
         }
         Some(result)
     }
 
-    fn seconds(&self) -> u32 {
-        self.now.as_secs() as u32
-    }
-
-    /// Begins a message of this member.
-    fn begin_message(&self, kind: Kind, number: u32, target: Option<T>) -> Vec<u8> {
-        let header = Header { kind, from: self.members.claim(ME), number, target };
-        let mut message = Vec::with_capacity(64);
-        header.encode(self.cluster, &mut message);
-        message
-    }
-
-    /// Sends a datagram, with as much news as it has room for.
-    fn send(&mut self, kind: Kind, to: u32, number: u32, runtime: &mut dyn Runtime<T>) {
-        self.send_about(kind, to, number, None, runtime);
-    }
-
-    fn send_about(
-        &mut self,
-        kind: Kind,
-        to: u32,
-        number: u32,
-        target: Option<T>,
-        runtime: &mut dyn Runtime<T>,
-    ) {
-        let mut message = self.begin_message(kind, number, target);
-        if self.members[to].life > 0 && self.members[to].state != State::Alive {
-            // So it can answer at once, and the suspicion ends.
-            Item::Claim(self.members.claim(to)).encode(&mut message);
+    /// Lends the parts that write a message.
+    fn outgoing<'a>(&'a mut self, runtime: &'a mut dyn Runtime<T>) -> Outgoing<'a, T> {
+        Outgoing {
+            config: &self.config,
+            cluster: self.cluster,
+            members: &mut self.members,
+            news: &mut self.news,
+            runtime,
         }
-        self.fill(&mut message);
-        runtime.send_to(self.members[to].id.clone(), &message);
-    }
-
-    /// Sends a short message over a connection, with what there is to say of this member.
-    fn stream(&self, kind: Kind, to: &T, number: u32, runtime: &mut dyn Runtime<T>) {
-        let mut message = self.begin_message(kind, number, None);
-        Item::Claim(self.members.claim(ME)).encode(&mut message);
-        runtime.send_stream(to.clone(), &message);
     }
 }
 

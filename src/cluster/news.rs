@@ -1,19 +1,20 @@
 //! News: what has changed is sent a few times, with every datagram that has room, and then forgotten.
 //!
 //! Each piece of news is sent so often that it very likely reaches all members: some times the logarithm of their
-//! number. What was sent least goes first. What does not reach a member is in the next [exchange](super::exchange).
+//! number. What was sent least goes first. What does not reach a member is in the next [exchange](super::tasks).
 //!
 //! A queue names only what the news are about, and a message says what is true when it is written. So a later change
 //! replaces an earlier one by itself.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::Membership;
+use fastrand::Rng;
+
+use super::config::Config;
 use super::identity::Identity;
-use super::runtime::{Event, Runtime};
-use super::table::SETTLED;
-use super::timers::Task;
-use super::wire::{BROADCAST_MAX, DATAGRAM_MAX, Item, State};
+use super::table::{Entry, SETTLED, Table};
+use super::timers::{Task, Timers};
+use super::wire::{self, DATAGRAM_MAX, Item, State};
 
 /// How many broadcasts a member keeps.
 const BROADCASTS_MAX: usize = 256;
@@ -26,12 +27,12 @@ const SHORT: usize = 64;
 
 /// What is to be sent, by how often it was sent.
 #[derive(Default)]
-pub(super) struct Queue<K> {
+struct Queue<K> {
     sent: Vec<VecDeque<K>>,
 }
 
 /// What happened to a piece of news that was offered.
-pub(super) enum Offer {
+enum Offer {
     Sent,
     /// It has no room.
     Full,
@@ -47,7 +48,7 @@ impl<K> Queue<K> {
         self.sent[sent].push_back(key);
     }
 
-    pub(super) fn len(&self) -> usize {
+    fn len(&self) -> usize {
         self.sent.iter().map(VecDeque::len).sum()
     }
 
@@ -72,16 +73,16 @@ impl<K> Queue<K> {
     }
 }
 
-/// What [`Entry::sent`](super::table::Entry::sent) becomes when something was sent once more.
+/// What [`Entry::sent`] becomes when something was sent once more.
 fn sent_once_more(sent: u8, limit: usize) -> u8 {
     if usize::from(sent) + 1 < limit { sent + 1 } else { SETTLED }
 }
 
 /// Byte strings that every member gets.
 #[derive(Default)]
-pub(super) struct Broadcasts {
+struct Broadcasts {
     known: BTreeMap<u64, Broadcast>,
-    pub(super) queue: Queue<u64>,
+    queue: Queue<u64>,
 }
 
 struct Broadcast {
@@ -115,14 +116,14 @@ impl Broadcasts {
     }
 
     /// Appends all that are kept.
-    pub(super) fn append_all(&self, message: &mut Vec<u8>) {
+    fn append_all(&self, message: &mut Vec<u8>) {
         for (&key, Broadcast { version, data, .. }) in &self.known {
             Item::Broadcast::<u32> { key, version: *version, data }.encode(message);
         }
     }
 
     fn fill(&mut self, packet: &mut Vec<u8>, limit: usize) {
-        let Self { known, queue, .. } = self;
+        let Self { known, queue } = self;
         queue.offer(limit, |&key, sent| {
             let Some(broadcast) = known.get_mut(&key).filter(|known| known.sent == sent) else {
                 return Offer::Stale;
@@ -148,7 +149,7 @@ fn append<T: Identity>(item: &Item<'_, T>, packet: &mut Vec<u8>) -> bool {
     has_room
 }
 
-/// The data is larger than a [broadcast](BROADCAST_MAX) or [metadata](super::METADATA_MAX) may be.
+/// The data is larger than a [broadcast](super::BROADCAST_MAX) or [metadata](super::METADATA_MAX) may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooLarge {
     pub(super) len: usize,
@@ -163,118 +164,123 @@ impl std::fmt::Display for TooLarge {
 
 impl std::error::Error for TooLarge {}
 
-impl<T: Identity> Membership<T> {
-    /// Sends `data` to all members, each of which hears of it by [`Event::Broadcast`].
-    ///
-    /// Of several versions of a key, a member hears only later and later ones, and at least the last. It hears of one
-    /// within seconds, or, rarely, with its next [exchange](super::Config::exchange_period). So do members that join
-    /// later. That suits what changes now and then, such as a setting, not a stream of messages: the cluster keeps 256
-    /// keys, those with the highest versions.
-    ///
-    /// Returns false, and sends nothing, if this member knows the same or a later version of the key: perhaps one from
-    /// before the process was started again. The time is a good version.
-    ///
-    /// # Errors
-    ///
-    /// If the data is larger than [`BROADCAST_MAX`].
-    pub fn broadcast(
-        &mut self,
-        key: u64,
-        version: u64,
-        data: &[u8],
-        runtime: &mut impl Runtime<T>,
-    ) -> Result<bool, TooLarge> {
-        if data.len() > BROADCAST_MAX {
-            return Err(TooLarge { len: data.len(), max: BROADCAST_MAX });
-        }
-        let is_new = self.call(runtime, |members, _| {
-            members.begin_gossip();
-            members.broadcasts.add(key, version, data)
-        });
-        Ok(is_new == Some(true))
+/// What this member has yet to tell.
+#[derive(Default)]
+pub(super) struct News {
+    /// The places of members that have changed.
+    updates: Queue<u32>,
+    broadcasts: Broadcasts,
+    /// A [`Task::Gossip`] is among the timers.
+    is_gossip_planned: bool,
+}
+
+impl News {
+    /// How many pieces of news are to be sent.
+    pub(super) fn len(&self) -> usize {
+        self.updates.len() + self.broadcasts.queue.len()
     }
 
-    /// A member has sent a broadcast.
-    pub(super) fn hear_broadcast(
-        &mut self,
-        key: u64,
-        version: u64,
-        data: &[u8],
-        runtime: &mut dyn Runtime<T>,
-    ) {
-        if self.broadcasts.add(key, version, data) {
-            runtime.notify_more(Event::Broadcast { key, version, data });
-            self.begin_gossip();
-        }
-    }
-
-    /// Tells other members what is known of this one.
-    pub(super) fn spread(&mut self, place: u32) {
-        let entry = &mut self.members[place];
-        if entry.sent != 0 {
-            entry.sent = 0;
+    /// What is known of this member will be sent, as often as if it had never been.
+    pub(super) fn add_update<T: Identity>(&mut self, place: u32, members: &mut Table<T>) {
+        if members[place].sent != 0 {
+            members.set_sent(place, 0);
             self.updates.push(place, 0);
         }
-        self.begin_gossip();
     }
 
-    fn begin_gossip(&mut self) {
-        if !self.gossips {
-            self.gossips = true;
-            let after = self.config.gossip_period.mul_f64(self.rng.f64());
-            self.timers.add(self.now + after, Task::Gossip);
+    /// Returns whether the broadcast is new. Then it will be sent.
+    pub(super) fn add_broadcast(&mut self, key: u64, version: u64, data: &[u8]) -> bool {
+        self.broadcasts.add(key, version, data)
+    }
+
+    /// Plans a gossip within one period, unless one is planned.
+    pub(super) fn plan_gossip(&mut self, config: &Config, timers: &mut Timers, rng: &mut Rng) {
+        if !self.is_gossip_planned {
+            self.is_gossip_planned = true;
+            timers.add(config.gossip_period.mul_f64(rng.f64()), Task::Gossip);
         }
     }
 
-    /// Sends news to some members, if there is any. Ends suspicions, too.
-    pub(super) fn gossip(&mut self, runtime: &mut dyn Runtime<T>) {
-        self.end_suspicions(runtime);
-        let now = self.seconds();
-        let hears = |entry: &super::Entry<T>| {
+    /// Begins a gossip, and returns the members that it goes to.
+    pub(super) fn begin_gossip<T: Identity>(
+        &mut self,
+        members: &Table<T>,
+        config: &Config,
+        timers: &mut Timers,
+        rng: &mut Rng,
+    ) -> Vec<u32> {
+        let now = timers.seconds();
+        let may_hear = |entry: &Entry<T>| {
             entry.is_active() || entry.is_down() && now - entry.since < RECENTLY_DOWN
         };
-        let count = if self.backlog() > 0 { self.config.gossip_members } else { 0 };
-        let listeners = self.pick(count, hears);
-        self.gossips = !(listeners.is_empty() && self.members.suspicions.is_empty());
-        if self.gossips {
-            self.timers.add(self.now + self.config.gossip_period, Task::Gossip);
-        }
-        for place in listeners {
-            self.send(super::wire::Kind::Gossip, place, 0, runtime);
-        }
-    }
+        let count = if self.len() > 0 { config.gossip_members } else { 0 };
+        let listeners = members.pick(count, rng, may_hear);
 
-    /// How often each piece of news is sent.
-    fn transmissions(&self) -> usize {
-        let members = (self.members.active + 2) as f64;
-        (self.config.transmissions * members.log10().ceil() as usize).clamp(1, 100)
+        // The same task ends suspicions, so it goes on while there are any.
+        self.is_gossip_planned = !listeners.is_empty() || !members.suspicions().is_empty();
+        if self.is_gossip_planned {
+            timers.add(config.gossip_period, Task::Gossip);
+        }
+        listeners
     }
 
     /// Fills a datagram with news.
-    pub(super) fn fill(&mut self, packet: &mut Vec<u8>) {
-        let limit = self.transmissions();
-        let Self { updates, members, broadcasts, .. } = self;
-        updates.offer(2 * limit, |&place, sent| {
+    pub(super) fn fill<T: Identity>(
+        &mut self,
+        packet: &mut Vec<u8>,
+        members: &mut Table<T>,
+        config: &Config,
+    ) {
+        let limit = transmissions(members.active(), config);
+        self.updates.offer(2 * limit, |&place, sent| {
             if members[place].sent != sent {
                 return Offer::Stale;
             }
             if !append(&Item::Claim(members.claim(place)), packet) {
                 return Offer::Full;
             }
+
             // An end is told twice as often: nothing else would tell a member of it soon.
             let limit = if members[place].state > State::Suspect { 2 * limit } else { limit };
-            members[place].sent = sent_once_more(sent, limit);
+            members.set_sent(place, sent_once_more(sent, limit));
             Offer::Sent
         });
-        broadcasts.fill(packet, limit);
+        self.broadcasts.fill(packet, limit);
     }
 
-    /// Takes back the news of suspected members, and of those that are down.
-    pub(super) fn withdraw_accusations(&mut self) {
-        for place in 1..self.members.len() as u32 {
-            if self.members[place].state != State::Alive {
-                self.members[place].sent = SETTLED;
-            }
+    /// Appends all broadcasts that are kept.
+    pub(super) fn append_broadcasts(&self, message: &mut Vec<u8>) {
+        self.broadcasts.append_all(message);
+    }
+
+    /// Sums up the broadcasts, and what is known of the members that are there. Members that agree have the same sum.
+    pub(super) fn digest<T: Identity>(&self, members: &Table<T>) -> u32 {
+        let mut item = Vec::new();
+        self.append_broadcasts(&mut item);
+        let mut sum = wire::hash(&item);
+
+        for claim in members.claims(Entry::is_active) {
+            item.clear();
+            Item::Claim(claim).encode(&mut item);
+            // Sums of plain hashes are often equal when two items differ in their last bytes.
+            let hash = wire::hash(&item);
+            sum = sum.wrapping_add(hash.wrapping_mul(hash | 1));
+        }
+        sum
+    }
+}
+
+/// How often each piece of news is sent by a member that knows so many others.
+fn transmissions(others: usize, config: &Config) -> usize {
+    let members = (others + 2) as f64;
+    (config.transmissions * members.log10().ceil() as usize).clamp(1, 100)
+}
+
+/// Takes back the news of suspected members, and of those that are down.
+pub(super) fn withdraw_accusations<T: Identity>(members: &mut Table<T>) {
+    for place in 1..members.len() as u32 {
+        if !members[place].is_well() {
+            members.set_sent(place, SETTLED);
         }
     }
 }

@@ -15,12 +15,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use fastrand::Rng;
+
+use super::config::Config;
 use super::identity::Identity;
-use super::runtime::Runtime;
-use super::table::ME;
-use super::timers::Task;
+use super::outgoing::Datagram;
+use super::table::{Entry, ME, Round, Table};
+use super::timers::{Task, Timers};
 use super::wire::Kind;
-use super::{Entry, Membership};
 
 /// The worst health.
 const HEALTH_MAX: u32 = 7;
@@ -44,7 +46,7 @@ pub(super) struct Prober {
     /// The pings for others, by their numbers.
     relays: BTreeMap<u32, Relay>,
     /// 0 if this member is well.
-    pub(super) health: u32,
+    health: u32,
 }
 
 struct Probe {
@@ -58,16 +60,49 @@ struct Probe {
     refused: u32,
 }
 
+/// A ping for another member.
 struct Relay {
     target: u32,
     asker: u32,
+    /// The number of the asker's probe.
     number: u32,
 }
 
+/// The second step of a probe.
+pub(super) struct IndirectProbe<T> {
+    pub(super) target: T,
+    /// The places of the members that are asked to ping the target.
+    pub(super) by_way_of: Vec<u32>,
+}
+
+/// How a probe has ended.
+pub(super) enum Verdict {
+    /// The member has answered, or its silence says nothing.
+    NoSuspicion,
+    /// The member at this place has not answered.
+    Suspect(u32),
+}
+
 impl Prober {
-    /// Adds to the [`health`](Self::health), where more is worse.
+    /// 0 if this member is well; more is worse.
+    pub(super) fn health(&self) -> u32 {
+        self.health
+    }
+
     pub(super) fn add_health(&mut self, change: i32) {
         self.health = self.health.saturating_add_signed(change).min(HEALTH_MAX);
+    }
+
+    /// The length of a probe, which grows with bad health.
+    pub(super) fn period(&self, config: &Config) -> Duration {
+        config.probe_period * (self.health + 1)
+    }
+
+    /// Probes this member soon, out of its turn.
+    pub(super) fn add_urgent(&mut self, place: u32) {
+        if self.urgent.len() < URGENT_MAX && !self.urgent.contains(&place) {
+            self.urgent.push(place);
+        }
     }
 
     fn next_number(&mut self) -> u32 {
@@ -75,208 +110,160 @@ impl Prober {
         self.number
     }
 
-    pub(super) fn add_urgent(&mut self, place: u32) {
-        if self.urgent.len() < URGENT_MAX && !self.urgent.contains(&place) {
-            self.urgent.push(place);
-        }
+    fn running_with(&mut self, number: u32) -> Option<&mut Probe> {
+        self.running.as_mut().filter(|probe| probe.number == number)
     }
-}
 
-/// Each place of the table once, in an order that needs no memory: by steps that have no divisor in common with the
-/// length.
-#[derive(Default)]
-pub(super) struct Round {
-    len: u32,
-    at: u32,
-    step: u32,
-    left: u32,
-}
+    // ── probes of this member ──────────────────────────────────────────────────────────────────────────────
 
-impl Round {
-    pub(super) fn new(len: usize, rng: &mut fastrand::Rng) -> Self {
-        let len = len as u32;
-        let has_common_divisor = |step: u32| {
-            let (mut a, mut b) = (len, step);
-            while b > 0 {
-                (a, b) = (b, a % b);
-            }
-            a != 1
+    /// Begins the next probe, and returns its ping. Without another member, it plans the next attempt.
+    pub(super) fn begin<T: Identity>(
+        &mut self,
+        members: &Table<T>,
+        config: &Config,
+        timers: &mut Timers,
+        rng: &mut Rng,
+    ) -> Option<Datagram> {
+        let Some(place) = self.choose(members, rng) else {
+            timers.add(config.probe_period, Task::Probe);
+            return None;
         };
-        let mut step = rng.u32(1..=len);
-        while has_common_divisor(step) {
-            step = rng.u32(1..=len);
-        }
-        Self { len, at: rng.u32(..len), step, left: len }
-    }
-}
 
-impl Iterator for Round {
-    type Item = u32;
-
-    fn next(&mut self) -> Option<u32> {
-        self.left = self.left.checked_sub(1)?;
-        self.at = ((u64::from(self.at) + u64::from(self.step)) % u64::from(self.len)) as u32;
-        Some(self.at)
-    }
-}
-
-impl<T: Identity> Membership<T> {
-    /// Chooses other members at random, without repetition.
-    pub(super) fn pick(&mut self, count: usize, accepts: impl Fn(&Entry<T>) -> bool) -> Vec<u32> {
-        let round = Round::new(self.members.len(), &mut self.rng);
-        round.filter(|&place| place != ME && accepts(&self.members[place])).take(count).collect()
+        let number = self.next_number();
+        let life = members[place].life;
+        self.running =
+            Some(Probe { number, place, life, is_answered: false, asked: 0, refused: 0 });
+        timers.add(config.probe_timeout, Task::AskOthers(number));
+        timers.add(self.period(config), Task::EndProbe(number));
+        Some(Datagram { kind: Kind::Ping, to: place, number })
     }
 
-    /// Probes this member next, out of its turn: something points to its end, such as a connection that broke.
-    pub fn check(&mut self, id: &T) {
-        if let Some(place) = self.members.find_other(id) {
-            self.prober.add_urgent(place);
-        }
-    }
-
-    fn next_to_probe(&mut self) -> Option<u32> {
-        while let Some(place) = self.prober.urgent.pop() {
-            if self.members[place].is_active() {
+    fn choose<T: Identity>(&mut self, members: &Table<T>, rng: &mut Rng) -> Option<u32> {
+        while let Some(place) = self.urgent.pop() {
+            if members[place].is_active() {
                 return Some(place);
             }
         }
-        if self.members.active == 0 {
+        if members.active() == 0 {
             return None;
         }
+
         // When most members are suspected, every second probe goes to one of the rest. So the rest hear of each other,
         // and know that they are not cut off.
-        let is_turn_of_rest = self.prober.number.is_multiple_of(2)
-            && self.members.active < 2 * self.members.suspicions.len();
-        if is_turn_of_rest && let Some(&place) = self.pick(1, Entry::is_well).first() {
+        let are_most_suspected = members.active() < 2 * members.suspicions().len();
+        if are_most_suspected
+            && self.number.is_multiple_of(2)
+            && let Some(&place) = members.pick(1, rng, Entry::is_well).first()
+        {
             return Some(place);
         }
+
         loop {
-            match self.prober.round.next() {
+            match self.round.next() {
                 // The table does not shrink.
-                Some(place) if place != ME && self.members[place].is_active() => {
-                    return Some(place);
-                }
+                Some(place) if place != ME && members[place].is_active() => return Some(place),
                 Some(_) => {}
-                None => self.prober.round = Round::new(self.members.len(), &mut self.rng),
+                None => self.round = Round::new(members.len(), rng),
             }
         }
     }
 
-    /// Begins the next probe.
-    pub(super) fn probe(&mut self, runtime: &mut dyn Runtime<T>) {
-        let Some(place) = self.next_to_probe() else {
-            return self.timers.add(self.now + self.config.probe_period, Task::Probe);
-        };
-        let number = self.prober.next_number();
-        let life = self.members[place].life;
-        let probe = Probe { number, place, life, is_answered: false, asked: 0, refused: 0 };
-        self.prober.running = Some(probe);
-        let end = self.now + self.config.probe_period * (self.prober.health + 1);
-        self.timers.add(self.now + self.config.probe_timeout, Task::AskOthers(number));
-        self.timers.add(end, Task::EndProbe(number));
-        self.send(Kind::Ping, place, number, runtime);
+    /// The time-out of a probe is over. Returns the second step if the probed member has not answered.
+    pub(super) fn ask_others<T: Identity>(
+        &mut self,
+        number: u32,
+        members: &Table<T>,
+        config: &Config,
+        rng: &mut Rng,
+    ) -> Option<IndirectProbe<T>> {
+        let probe = self.running_with(number)?;
+        let target = &members[probe.place];
+        if probe.is_answered || !target.is_active() {
+            return None;
+        }
+
+        let can_ask = |entry: &Entry<T>| entry.is_well() && entry.id != target.id;
+        let by_way_of = members.pick(config.indirect_probes, rng, can_ask);
+        probe.asked = by_way_of.len() as u32;
+        Some(IndirectProbe { target: target.id.clone(), by_way_of })
     }
 
-    /// The probed member has not answered at once.
-    pub(super) fn ask_others(&mut self, number: u32, runtime: &mut dyn Runtime<T>) {
-        let is_open = |probe: &&mut Probe| probe.number == number && !probe.is_answered;
-        let Some(probe) = self.prober.running.as_mut().filter(is_open) else { return };
-        let place = probe.place;
-        if !self.members[place].is_active() {
-            return;
-        }
-        let target = self.members[place].id.clone();
-        let others =
-            self.pick(self.config.indirect_probes, |entry| entry.is_well() && entry.id != target);
-        if let Some(probe) = &mut self.prober.running {
-            probe.asked = others.len() as u32;
-        }
-        for other in others {
-            self.send_about(Kind::PingRequest, other, number, Some(target.clone()), runtime);
-        }
-        self.stream(Kind::StreamPing, &target, number, runtime);
-    }
-
-    /// The period of a probe is over.
-    pub(super) fn end_probe(&mut self, number: u32, due: Duration, runtime: &mut dyn Runtime<T>) {
-        // The task of an earlier probe can come late.
-        let Some(probe) = self.prober.running.take_if(|probe| probe.number == number) else {
-            return;
-        };
-        let entry = &self.members[probe.place];
+    /// The period of a probe has been over for `delay`. Returns none for an earlier probe, whose task can come late.
+    pub(super) fn end<T>(
+        &mut self,
+        number: u32,
+        delay: Duration,
+        members: &Table<T>,
+        config: &Config,
+    ) -> Option<Verdict> {
+        let probe = self.running.take_if(|probe| probe.number == number)?;
+        let entry = &members[probe.place];
         if probe.is_answered {
-            self.prober.add_health(-1);
-        } else if self.now - due > self.config.probe_timeout {
+            self.add_health(-1);
+        } else if delay > config.probe_timeout {
             // This process was stopped. The answer may be waiting to be read.
-            self.prober.add_health(1);
+            self.add_health(1);
         } else if entry.life == probe.life && entry.is_active() {
             // An asked member that does not even refuse points to a fault of this one.
             let may_be_at_fault = probe.asked == 0 || probe.refused < probe.asked;
-            self.prober.add_health(i32::from(may_be_at_fault));
-            self.suspect(probe.place, runtime);
+            self.add_health(i32::from(may_be_at_fault));
+            return Some(Verdict::Suspect(probe.place));
         }
-        self.probe(runtime);
+        Some(Verdict::NoSuspicion)
     }
 
-    /// A member was heard, which answers any probe of it.
-    pub(super) fn note_sign_of_life(&mut self, place: u32) {
-        self.prober.urgent.retain(|&urgent| urgent != place);
-        if let Some(probe) = &mut self.prober.running
+    /// A member was heard, which answers any probe of it in this life.
+    pub(super) fn note_sign_of_life(&mut self, place: u32, life: u64) {
+        self.urgent.retain(|&urgent| urgent != place);
+        if let Some(probe) = &mut self.running
             && probe.place == place
-            && probe.life == self.members[place].life
+            && probe.life == life
         {
             probe.is_answered = true;
         }
     }
 
-    /// A ping was answered: a probe's, perhaps by way of another member, or one for another member.
-    pub(super) fn hear_ack(&mut self, from: u32, number: u32, runtime: &mut dyn Runtime<T>) {
-        if let Some(probe) = &mut self.prober.running
-            && probe.number == number
-        {
+    /// A ping was answered, perhaps by way of another member. Returns the answer to pass on if the ping was a relay.
+    pub(super) fn hear_ack(&mut self, from: u32, number: u32) -> Option<Datagram> {
+        if let Some(probe) = self.running_with(number) {
             probe.is_answered = true;
         }
-        if let Some(relay) = self.prober.relays.get(&number)
-            && relay.target == from
-        {
-            let (asker, number_there) = (relay.asker, relay.number);
-            self.prober.relays.remove(&number);
-            self.send(Kind::Ack, asker, number_there, runtime);
-        }
+
+        self.relays.get(&number).filter(|relay| relay.target == from)?;
+        self.end_relay(number, Kind::Ack)
     }
 
     /// A member that was asked to ping has no answer yet.
     pub(super) fn hear_nack(&mut self, number: u32) {
-        if let Some(probe) = &mut self.prober.running
-            && probe.number == number
-        {
+        if let Some(probe) = self.running_with(number) {
             probe.refused += 1;
         }
     }
 
-    /// Pings a member for another one.
-    pub(super) fn ping_for(
+    // ── pings for other members ────────────────────────────────────────────────────────────────────────────
+
+    /// Returns the ping for the probe `number` of another member, unless too many such pings wait.
+    pub(super) fn begin_relay(
         &mut self,
         asker: u32,
-        target: &T,
+        target: u32,
         number: u32,
-        runtime: &mut dyn Runtime<T>,
-    ) {
-        let Some(target) = self.members.find_other(target) else { return };
-        if self.prober.relays.len() >= RELAYS_MAX {
-            return;
+        config: &Config,
+        timers: &mut Timers,
+    ) -> Option<Datagram> {
+        if self.relays.len() >= RELAYS_MAX {
+            return None;
         }
-        let own_number = self.prober.next_number();
-        self.prober.relays.insert(own_number, Relay { target, asker, number });
-        let refuse_at = self.now + self.config.probe_timeout * 4 / 5;
-        self.timers.add(refuse_at, Task::AnswerForOther(own_number));
-        self.send(Kind::Ping, target, own_number, runtime);
+
+        let own_number = self.next_number();
+        self.relays.insert(own_number, Relay { target, asker, number });
+        timers.add(config.probe_timeout * 4 / 5, Task::AnswerForOther(own_number));
+        Some(Datagram { kind: Kind::Ping, to: target, number: own_number })
     }
 
-    /// Tells the member that has asked for a ping that there is no answer.
-    pub(super) fn answer_for_other(&mut self, number: u32, runtime: &mut dyn Runtime<T>) {
-        if let Some(relay) = self.prober.relays.remove(&number) {
-            self.send(Kind::Nack, relay.asker, relay.number, runtime);
-        }
+    /// Returns the answer of this kind for the member that has asked for a ping, unless that member has one.
+    pub(super) fn end_relay(&mut self, own_number: u32, kind: Kind) -> Option<Datagram> {
+        let relay = self.relays.remove(&own_number)?;
+        Some(Datagram { kind, to: relay.asker, number: relay.number })
     }
 }

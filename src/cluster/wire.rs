@@ -38,7 +38,7 @@ pub(super) type Accusers<T> = [Option<T>; ACCUSERS_MAX];
 pub(super) enum Kind {
     /// Asks for an [`Ack`](Self::Ack).
     Ping,
-    /// Answers a ping, or a farewell.
+    /// Answers a ping, or a [`Leave`](Self::Leave).
     Ack,
     /// Asks the receiver to ping the target.
     PingRequest,
@@ -59,6 +59,13 @@ pub(super) enum Kind {
     /// Has a digest of all that the sender knows, and asks for a [`StateRequest`](Self::StateRequest) if the receiver's
     /// differs.
     Digest,
+}
+
+impl Kind {
+    /// Whether the message has all that the sender knows, or a page of that.
+    pub(super) fn is_exchange(self) -> bool {
+        matches!(self, Self::StateRequest | Self::State)
+    }
 }
 
 const KINDS: [Kind; 11] = {
@@ -279,7 +286,8 @@ fn read_item<'a, T: Identity>(mut bytes: &'a [u8]) -> Option<Item<'a, T>> {
     let kind = *bytes.split_off_first()?;
     match kind {
         METADATA => {
-            let (id, life) = (take_identity(&mut bytes)?, take_varint(&mut bytes, LIFE_MAX)?);
+            let id = take_identity(&mut bytes)?;
+            let life = take_varint(&mut bytes, LIFE_MAX)?;
             let version = take_varint(&mut bytes, u32::MAX.into())? as u32;
             let is_valid = version > 0 && bytes.len() <= METADATA_MAX;
             is_valid.then_some(Item::Metadata { id, life, version, data: bytes })
