@@ -224,6 +224,7 @@ fn time_is_read_in_one_place() {
                 "src/cluster/runtime.rs",
                 "src/node/waiting.rs",
                 "src/object/time.rs",
+                "src/supervise/spawner.rs",
                 "src/sync/timer.rs",
                 "src/sp/wait.rs",
             ];
