@@ -7,24 +7,29 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use futures_util::{FutureExt, Sink, SinkExt, Stream, StreamExt};
+use gauge::Better::{Less, More};
 use pollster::block_on;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Handle};
 
 use super::{Exchange, ObjectState, connect};
-use crate::{Trial, median};
+use crate::Trial;
 
 pub(crate) const ALL: &[Trial] = &[
-    ("million states/s, no reader polls", || publish(0)),
-    ("million states/s, four reading threads", || publish(4)),
-    ("bytes of an observed object, named `{\"id\":7}`", || memory(|id| json!({"id": id}), false)),
-    ("the same, with its exposer and a state", || memory(|id| json!({"id": id}), true)),
-    ("bytes of an observed object, named `7`", || memory(Value::from, false)),
-    ("bytes lost by each of a million objects", leak),
-    ("ns to create and drop one, among 10", || churn(10)),
-    ("ns to create and drop one, among 100,000", || churn(100_000)),
-    ("remote: states/s of the slowest of 1,000 objects", flood),
-    ("remote: µs from exposer to reader", latency),
+    Trial::timed("million states/s, no reader polls", More, || publish(0)),
+    Trial::timed("million states/s, four reading threads", More, || publish(4)),
+    Trial::timed("ns to create and drop an object, among 10", Less, || churn(10)),
+    Trial::timed("the same, among 100,000", Less, || churn(100_000)),
+    Trial::timed("remote: states/s of the slowest of 1,000 busy objects", More, flood),
+    Trial::timed("remote: µs from exposer to reader", Less, latency),
+    Trial::memory("bytes of an observed object, named `{\"id\":7}`", || {
+        memory(|id| json!({"id": id}), false)
+    }),
+    Trial::memory("the same, with its exposer and a state", || {
+        memory(|id| json!({"id": id}), true)
+    }),
+    Trial::memory("bytes of an observed object, named `7`", || memory(Value::from, false)),
+    Trial::memory("bytes lost by each of 250,000 dropped objects", leak),
 ];
 
 type State = ObjectState<Arc<Vec<u8>>>;
@@ -68,10 +73,10 @@ fn publish(readers: usize) -> f64 {
         thread::spawn(move || block_on(stream.count()));
     }
     let mut sink = expose(&exchange, 0);
-    rate(300, |_| send(&mut sink, data.clone())) / 1e6
+    rate(100, |_| send(&mut sink, data.clone())) / 1e6
 }
 
-/// By how many bytes each call lets the process grow.
+/// By how many whole bytes each call lets the process grow.
 fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
     let resident = || {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -79,9 +84,9 @@ fn growth(calls: u32, work: impl FnMut(u32)) -> f64 {
     };
     let before = resident();
     (0..calls).for_each(work);
-    before
-        .zip(resident())
-        .map_or(f64::NAN, |(before, after)| (after - before) * 1024.0 / f64::from(calls))
+    before.zip(resident()).map_or(f64::NAN, |(before, after)| {
+        ((after - before) * 1024.0 / f64::from(calls)).round().max(0.0)
+    })
 }
 
 fn memory(name: fn(u32) -> Value, is_exposed: bool) -> f64 {
@@ -102,13 +107,13 @@ fn create_and_drop(exchange: &Exchange, object: u32) {
 fn leak() -> f64 {
     let exchange = Exchange::new();
     (0..20_000).for_each(|object| create_and_drop(&exchange, object));
-    growth(1_000_000, |object| create_and_drop(&exchange, object))
+    growth(250_000, |object| create_and_drop(&exchange, object))
 }
 
 fn churn(standing: u32) -> f64 {
     let exchange = Exchange::new();
     (0..standing).for_each(|object| forget(observe(&exchange, object)));
-    1e9 / rate(200, |object| create_and_drop(&exchange, object))
+    1e9 / rate(80, |object| create_and_drop(&exchange, object))
 }
 
 /// Two exchanges with a relay between them. Each of the three has a thread.
@@ -129,10 +134,12 @@ fn flood() -> f64 {
         runtime.spawn(observe(&far, object).map(|_| read.fetch_add(1, Relaxed)).count());
     }
     let mut sinks: Vec<_> = (0..1000).map(|object| expose(&near, object)).collect();
-    rate(1000, |number| {
+    let began = Instant::now();
+    rate(500, |number| {
         send(&mut sinks[number as usize % 1000], number.to_le_bytes().repeat(25).into())
     });
-    READ.iter().map(|read| read.load(Relaxed)).min().unwrap_or(0).into()
+    let slowest = READ.iter().map(|read| read.load(Relaxed)).min().unwrap_or(0);
+    f64::from(slowest) / began.elapsed().as_secs_f64()
 }
 
 /// Half of the time that a state takes there and back.
@@ -153,7 +160,7 @@ fn latency() -> f64 {
             while answers.next().await.is_some_and(|state| state.data != data) {}
             times.push(began.elapsed().as_secs_f64() * 1e6 / 2.0);
         }
-        median(times)
+        gauge::median(times)
     });
     block_on(asking).expect("the task has not failed")
 }
