@@ -3,8 +3,6 @@
 //! Datagrams go over the connections to the other nodes. For a node without a connection, the newest one is kept until
 //! there is one.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +16,7 @@ use super::identity::{Contact, NodeId};
 use super::peers::Peers;
 use super::reason::{Down, Ended};
 use super::waiting::now;
+use crate::base::Deadlines;
 use crate::cluster::{self, Cause, Membership, Notification, Runtime, Timer};
 
 /// How long members have to confirm that this node leaves.
@@ -38,7 +37,7 @@ pub(super) struct Gossip {
 
 struct State {
     members: Membership<Contact>,
-    timers: BinaryHeap<Reverse<(Instant, Timer<Contact>)>>,
+    timers: Deadlines<Instant, Timer<Contact>>,
     /// This node has said that it leaves.
     is_leaving: bool,
 }
@@ -106,7 +105,7 @@ impl Gossip {
         wanted: mpsc::UnboundedSender<Contact>,
     ) -> Self {
         Self {
-            state: Mutex::new(State { members, timers: BinaryHeap::new(), is_leaving: false }),
+            state: Mutex::new(State { members, timers: Deadlines::new(), is_leaving: false }),
             timers_changed: Notify::new(),
             peers,
             events,
@@ -161,7 +160,7 @@ impl Gossip {
     pub(super) async fn run_timers(self: Arc<Self>) {
         self.call(|_, _| ());
         loop {
-            let next = self.state.lock().timers.peek().map(|Reverse((at, _))| *at);
+            let next = self.state.lock().timers.first();
             let Some(next) = next else {
                 self.timers_changed.notified().await;
                 continue;
@@ -169,8 +168,8 @@ impl Gossip {
             tokio::select! {
                 () = self.timers_changed.notified() => {}
                 () = tokio::time::sleep_until(next.into()) => {
-                    let due = self.state.lock().timers.pop();
-                    if let Some(Reverse((_, timer))) = due {
+                    let due = self.state.lock().timers.take_due(next);
+                    if let Some(timer) = due {
                         self.call(|members, wishes| members.handle_timer(timer, wishes));
                     }
                 }
@@ -185,7 +184,9 @@ impl Gossip {
         work(&mut state.members, &mut wishes);
         let Wishes { datagrams, streams, timers, news } = wishes;
         if !timers.is_empty() {
-            state.timers.extend(timers.into_iter().map(Reverse));
+            for (at, timer) in timers {
+                state.timers.set(timer, at);
+            }
             self.timers_changed.notify_one();
         }
         drop(state);

@@ -2,10 +2,10 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
-use std::thread::Thread;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
+
+use crate::sync::Awaitable;
 
 /// The time of the node's timers, which is virtual in a runtime whose clock is paused.
 pub(super) fn now() -> Instant {
@@ -16,11 +16,11 @@ pub(super) fn now() -> Instant {
 ///
 /// What it waits for is under way already, and goes on if this is dropped.
 #[must_use = "wait for it: it is not done yet"]
-pub struct Waiting<R>(Pin<Box<dyn Future<Output = R> + Send>>);
+pub struct Waiting<R>(Awaitable<R>);
 
 impl<R> Waiting<R> {
     pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
-        Self(Box::pin(future))
+        Self(Awaitable::new(future))
     }
 
     /// Waits for the result.
@@ -28,8 +28,8 @@ impl<R> Waiting<R> {
     /// # Blocking
     ///
     /// Blocks the thread until the result is there. In a task, await it instead.
-    pub fn wait(mut self) -> R {
-        self.wait_timeout(Duration::MAX).expect("it waits without a limit")
+    pub fn wait(self) -> R {
+        self.0.wait()
     }
 
     /// Waits for the result, but no longer than `timeout`. Returns none if time is up.
@@ -38,38 +38,7 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there, or the time is up.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Option<R> {
-        block_on(self.0.as_mut(), timeout)
-    }
-}
-
-/// Blocks the thread until a future is ready. None if the time is up.
-pub(super) fn block_on<F: Future + ?Sized>(
-    mut future: Pin<&mut F>,
-    timeout: Duration,
-) -> Option<F::Output> {
-    // A thread parks in real time.
-    let deadline = Instant::now().checked_add(timeout);
-    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-    let mut cx = Context::from_waker(&waker);
-    loop {
-        if let Poll::Ready(result) = future.as_mut().poll(&mut cx) {
-            return Some(result);
-        }
-        match deadline {
-            None => std::thread::park(),
-            Some(deadline) => match deadline.checked_duration_since(Instant::now()) {
-                None | Some(Duration::ZERO) => return None,
-                Some(rest) => std::thread::park_timeout(rest),
-            },
-        }
-    }
-}
-
-struct Unpark(Thread);
-
-impl Wake for Unpark {
-    fn wake(self: Arc<Self>) {
-        self.0.unpark();
+        self.0.wait_timeout(timeout)
     }
 }
 
@@ -77,7 +46,7 @@ impl<R> Future for Waiting<R> {
     type Output = R;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<R> {
-        self.0.as_mut().poll(cx)
+        self.0.poll(cx)
     }
 }
 

@@ -26,6 +26,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, Serve
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 
+use crate::base::tls::{certificates, provider};
+
 /// The protocol, with its major version. A node that speaks another one is refused by TLS.
 const PROTOCOL: &[u8] = b"mainspring/1";
 
@@ -133,10 +135,7 @@ impl Credentials {
     }
 
     pub(in crate::node) fn from_files(files: &CertificateFiles) -> Result<Self, CredentialsError> {
-        let read = |path: &Path| -> Result<Vec<_>, pem::Error> {
-            let found: Vec<_> = CertificateDer::pem_file_iter(path)?.collect::<Result<_, _>>()?;
-            if found.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(found) }
-        };
+        let read = |path: &Path| certificates(CertificateDer::pem_file_iter(path)?);
         let in_file = |path: &PathBuf| {
             let path = path.clone();
             move |error| CredentialsError::File(path, error)
@@ -155,8 +154,7 @@ impl Credentials {
         self,
     ) -> Result<(quinn::ServerConfig, quinn::ClientConfig), CredentialsError> {
         let Self { chain, key, roots } = self;
-        #[expect(deprecated, reason = "post-quantum algorithms need a second library, in C")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(provider());
         let server = || -> Result<_, Box<dyn std::error::Error>> {
             let verifier =
                 WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::serve::ask_for_stats;
+use crate::base::RetryPauses;
 use crate::node::core::Core;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
@@ -60,13 +61,12 @@ pub(in crate::node) fn wait_for_all(
         let mut missing = BTreeSet::new();
         let asking = async {
             node.transport.first_dials_ended().await;
-            let mut pause = PAUSE_MIN;
+            let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
             while goes_on() {
                 if ask_all(&node, &holds, &mut missing).await {
                     return Ok(());
                 }
-                sleep(pause).await;
-                pause = (2 * pause).min(PAUSE_MAX);
+                sleep(pauses.take()).await;
             }
             Err(Unreached::Ended)
         };

@@ -22,6 +22,7 @@ use rustls::AlertDescription as Alert;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
+use crate::base::RetryPauses;
 use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
 use crate::node::identity::{Contact, NodeId};
@@ -110,7 +111,7 @@ pub(super) async fn keep_joined(
     first_dial: FirstDial,
     is_there: impl Fn() -> bool + Send,
 ) {
-    let mut pause = PAUSE_MIN;
+    let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
     let mut silent_since = now();
     // The last failure that was an event. The same one is no event again.
     let mut told = None;
@@ -124,7 +125,9 @@ pub(super) async fn keep_joined(
                 if let Some(peer) = core.peers.get(&id.name) {
                     peer.over().await;
                 }
-                (pause, silent_since, told) = (PAUSE_MIN, now(), None);
+                pauses.reset();
+                silent_since = now();
+                told = None;
             }
             Err(DialError::Itself) => return,
             Err(DialError::Refused(reason)) => {
@@ -132,7 +135,7 @@ pub(super) async fn keep_joined(
                     let address = dialled;
                     core.events.send(&Event::Refused { address, has_asked: true, reason });
                 }
-                pause = PAUSE_MAX;
+                pauses.skip_to_longest();
             }
             Err(DialError::NoAnswer(reason)) => {
                 if told.is_none() && now() - silent_since >= GREETING {
@@ -144,8 +147,7 @@ pub(super) async fn keep_joined(
         if !is_there() {
             return;
         }
-        sleep(jitter(pause)).await;
-        pause = (2 * pause).min(PAUSE_MAX);
+        sleep(jitter(pauses.take())).await;
     }
 }
 
@@ -189,16 +191,15 @@ pub(super) async fn dial_members(core: Arc<Core>, mut wanted: mpsc::UnboundedRec
 
 /// Connects again to a node that may still run.
 async fn reconnect(core: Arc<Core>, peer: Arc<Peer>) {
-    let mut pause = PAUSE_MIN;
+    let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
     loop {
         tokio::select! {
-            () = sleep(jitter(pause)) => {}
+            () = sleep(jitter(pauses.take())) => {}
             _ = peer.connected() => return, // or this run of the node is over
         }
         if let Some(_dialling) = core.peers.begin_dialling(&peer.id.name) {
             drop(dial(&core, peer.address).await);
         }
-        pause = (2 * pause).min(PAUSE_MAX);
     }
 }
 

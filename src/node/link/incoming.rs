@@ -2,9 +2,10 @@
 
 use super::{
     ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, REJECTED, SIZED, SKIPPED, STOP,
-    UNDECODABLE, WANTED, put_sized, put_varint, take_number, take_sized, take_varint,
+    UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
+use crate::base::varint;
 
 /// The buffer is at least so large, and grows to the second size while the streams fill it.
 const BUFFER_MIN: usize = 4 << 10;
@@ -229,6 +230,6 @@ fn sized_request(kind: u8, number: u64, rest: &[u8]) -> Vec<u8> {
 
 fn request(kind: u8, number: u64) -> Vec<u8> {
     let mut bytes = vec![kind];
-    put_varint(&mut bytes, number);
+    varint::put(&mut bytes, number);
     bytes
 }

@@ -18,6 +18,8 @@ mod outgoing;
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
 
+use crate::base::varint;
+
 /// What has arrived is not of this format, or contradicts what came before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
@@ -45,10 +47,10 @@ const SIZED_MAX: u64 = 4096;
 /// Appends a kind, a length, and a body that consists of a number and further bytes.
 fn put_sized(out: &mut impl Extend<u8>, kind: u8, number: u64, rest: &[u8]) {
     let mut body = Vec::new();
-    put_varint(&mut body, number);
+    varint::put(&mut body, number);
     body.extend_from_slice(rest);
     out.extend([kind]);
-    put_varint(out, body.len() as u64);
+    varint::put(out, body.len() as u64);
     out.extend(body);
 }
 
@@ -66,32 +68,8 @@ fn take_number(body: &mut &[u8]) -> Result<u64, Malformed> {
     take_varint(body)?.ok_or(Malformed)
 }
 
-fn put_varint(out: &mut impl Extend<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.extend([value as u8 | 0x80]);
-        value >>= 7;
-    }
-    out.extend([value as u8]);
-}
-
 /// Takes a number from the beginning of `bytes`. None if it is not there as a whole.
 #[inline]
 fn take_varint(bytes: &mut &[u8]) -> Result<Option<u64>, Malformed> {
-    if let [byte @ ..0x80, rest @ ..] = *bytes {
-        *bytes = rest;
-        return Ok(Some(u64::from(*byte)));
-    }
-    let mut value = 0;
-    for (index, &byte) in bytes.iter().enumerate().take(10) {
-        let bits = u64::from(byte & 0x7f);
-        if index == 9 && bits > 1 {
-            return Err(Malformed);
-        }
-        value |= bits << (7 * index);
-        if byte < 0x80 {
-            *bytes = &bytes[index + 1..];
-            return Ok(Some(value));
-        }
-    }
-    if bytes.len() >= 10 { Err(Malformed) } else { Ok(None) }
+    varint::take(bytes).map_err(|varint::Overflow| Malformed)
 }

@@ -6,10 +6,10 @@ use bytes::{Bytes, BytesMut};
 
 use super::{
     ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, REJECTED, SIZED,
-    SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, put_varint, take_number, take_sized,
-    take_varint,
+    SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
+use crate::base::varint;
 
 /// How much of the buffer is allocated at once.
 const BUFFER: usize = 64 << 10;
@@ -131,7 +131,7 @@ impl Outgoing {
         match seq.get() - self.last_seq {
             step @ ..0x80 => self.buffer.extend_from_slice(&[step as u8, 0]),
             step => {
-                put_varint(&mut self.buffer, step);
+                varint::put(&mut self.buffer, step);
                 self.buffer.extend_from_slice(&[0]);
             }
         }
@@ -160,7 +160,7 @@ impl Outgoing {
     #[cold]
     fn insert_len(&mut self, body: usize, len: usize) {
         let mut digits = Vec::with_capacity(10);
-        put_varint(&mut digits, len as u64);
+        varint::put(&mut digits, len as u64);
         let moved_to = body - 1 + digits.len();
         self.buffer.resize(moved_to + len, 0);
         self.buffer.copy_within(body..body + len, moved_to);
@@ -184,7 +184,7 @@ impl Outgoing {
     pub fn push_clock(&mut self, seq: Seq) {
         self.flush();
         let mut record = vec![0, CLOCK];
-        put_varint(&mut record, seq.get());
+        varint::put(&mut record, seq.get());
         self.to_write.push_back(record.into());
     }
 

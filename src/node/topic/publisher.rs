@@ -1,13 +1,12 @@
 //! `Publisher`: broadcasts only while there is a subscriber.
 
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::state::TopicState;
 use crate::node::codec::Message;
-use crate::node::waiting::block_on;
+use crate::sync::{block_on, block_on_timeout};
 use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySendError};
 
 /// Sends to all subscribers of a topic, but only while there is one. [`Topic::publisher`](super::Topic::publisher)
@@ -54,7 +53,7 @@ impl<T: Message> Publisher<T> {
                 Err(error) if error.reason == Reason::NoMember => value = error.value,
                 sent => return sent,
             }
-            block_on(pin!(self.arrival()), Duration::MAX);
+            block_on(self.arrival());
         }
     }
 
@@ -85,7 +84,7 @@ impl<T: Message> Publisher<T> {
             Ok(()) => return Ok(()),
             Err(error) => Some(error.into_inner()),
         };
-        let sent = block_on(pin!(self.send_from(&mut value)), timeout);
+        let sent = block_on_timeout(timeout, self.send_from(&mut value));
         match sent {
             Some(sent) => Ok(sent?),
             None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),

@@ -1,8 +1,10 @@
 //! Subscribers come and go: those of this node, and those of others, whose links have tasks of their own.
 
+use std::hash::Hasher;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use fnv::FnvHasher;
 use parking_lot::Mutex;
 
 use super::local::{Follow, Local, Reader};
@@ -24,12 +26,12 @@ use crate::{Address, Progress, Receiver, Seq, Ticket};
 
 /// The id of a subscription in the group of each node, which decides over its share of the keys.
 pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
-    let numbers = [node.life().to_le_bytes(), subscription.to_le_bytes()];
-    let bytes = node.name().bytes().chain(numbers.into_iter().flatten());
     // FNV-1a. The group mixes it further.
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    })
+    let mut hasher = FnvHasher::default();
+    hasher.write(node.name().as_bytes());
+    hasher.write(&node.life().to_le_bytes());
+    hasher.write(&subscription.to_le_bytes());
+    hasher.finish()
 }
 
 impl<T: Message> TopicState<T> {
@@ -246,5 +248,18 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn as_any(self: Arc<Self>) -> Arc<dyn std::any::Any + Send + Sync> {
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{NodeId, share};
+
+    /// Nodes of all versions have to send a key to the same subscription.
+    #[test]
+    fn subscriptions_keep_their_shares() {
+        let node = |name: &str, life| NodeId { name: name.into(), life };
+        assert_eq!(share(&node("a", 1), 0), 0x2909_9ddd_133b_47cd);
+        assert_eq!(share(&node("trader-7", 1_700_000_000_000_000), 42), 0x0a49_863d_8d4a_7875);
     }
 }

@@ -5,7 +5,9 @@
 //! same.
 
 use std::fmt;
+use std::hash::Hasher;
 
+use fnv::FnvHasher;
 use memchr::{memchr, memmem};
 
 /// Stands between two fields of a key, which tells `ab, c` from `a, bc`.
@@ -29,7 +31,7 @@ pub(crate) struct KeyField {
 }
 
 /// The hash of the fields that were added so far.
-pub(super) struct KeyHash(u64);
+pub(super) struct KeyHash(FnvHasher);
 
 impl Column {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
@@ -89,21 +91,44 @@ fn delimited<'a>(mut text: &'a [u8], delimiter: &[u8], skip: usize) -> &'a [u8] 
 
 impl KeyHash {
     pub(super) fn new() -> Self {
-        Self(0xcbf2_9ce4_8422_2325)
+        Self(FnvHasher::default())
     }
 
     /// Adds the key's field with this index.
     #[inline]
     pub(super) fn add(&mut self, index: usize, field: &[u8]) {
-        let step = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        let start = if index == 0 { self.0 } else { step(self.0, &UNIT_SEPARATOR) };
-        self.0 = field.iter().fold(start, step);
+        if index > 0 {
+            self.0.write(&[UNIT_SEPARATOR]);
+        }
+        self.0.write(field);
     }
 
     /// Maps all hashes evenly to `0..receivers`.
     pub(super) fn receiver(self, receivers: u32) -> u32 {
+        let hash = self.0.finish();
         // FNV-1a hardly changes the high bits for short keys, and the scaling uses these.
-        let mixed = (self.0 ^ (self.0 >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+        let mixed = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
         ((u128::from(mixed ^ (mixed >> 33)) * u128::from(receivers)) >> 64) as u32
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::KeyHash;
+
+    fn receiver(fields: &[&str]) -> u32 {
+        let mut hash = KeyHash::new();
+        for (index, field) in fields.iter().enumerate() {
+            hash.add(index, field.as_bytes());
+        }
+        hash.receiver(u32::MAX)
+    }
+
+    #[test]
+    fn keys_keep_their_receivers() {
+        assert_eq!(receiver(&[""]), 3_971_628_529);
+        assert_eq!(receiver(&["alice"]), 3_444_402_686);
+        assert_eq!(receiver(&["ab", "c"]), 3_926_057_103);
+        assert_eq!(receiver(&["a", "bc"]), 3_154_686_968);
     }
 }
