@@ -2,9 +2,11 @@
 
 mod account;
 mod basics;
+mod codecs;
 mod ends;
 mod faults;
 mod link;
+mod manual_drive;
 mod promises;
 mod refusals;
 mod regressions;
