@@ -12,6 +12,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use super::identity::{IDENTITY_MAX, Identity};
+use crate::base::varint;
 
 /// The largest datagram that a member sends or accepts, in bytes.
 pub const DATAGRAM_MAX: usize = 1100;
@@ -37,7 +38,7 @@ pub(super) type Accusers<T> = [Option<T>; ACCUSERS_MAX];
 pub(super) enum Kind {
     /// Asks for an [`Ack`](Self::Ack).
     Ping,
-    /// Answers a ping, or a farewell.
+    /// Answers a ping, or a [`Leave`](Self::Leave).
     Ack,
     /// Asks the receiver to ping the target.
     PingRequest,
@@ -58,6 +59,13 @@ pub(super) enum Kind {
     /// Has a digest of all that the sender knows, and asks for a [`StateRequest`](Self::StateRequest) if the receiver's
     /// differs.
     Digest,
+}
+
+impl Kind {
+    /// Whether the message has all that the sender knows, or a page of that.
+    pub(super) fn is_exchange(self) -> bool {
+        matches!(self, Self::StateRequest | Self::State)
+    }
 }
 
 const KINDS: [Kind; 11] = {
@@ -178,21 +186,12 @@ pub(super) fn hash(bytes: &[u8]) -> u32 {
 
 // ── writing ────────────────────────────────────────────────────────────────────────────────────────────────
 
-#[inline]
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 impl<T: Identity> Claim<T> {
     /// Without what not every claim has.
     fn encode(&self, out: &mut Vec<u8>) {
         self.id.encode(out);
-        put_varint(out, self.life);
-        put_varint(out, self.incarnation.into());
+        varint::put(out, self.life);
+        varint::put(out, self.incarnation.into());
     }
 }
 
@@ -201,7 +200,7 @@ impl<T: Identity> Header<T> {
         out.push(VERSION << 4 | self.kind as u8);
         out.extend_from_slice(&cluster.to_be_bytes());
         self.from.encode(out);
-        put_varint(out, self.number.into());
+        varint::put(out, self.number.into());
         if let Some(target) = &self.target {
             target.encode(out);
         }
@@ -217,20 +216,20 @@ impl<T: Identity> Item<'_, T> {
             Self::Claim(claim) => {
                 out.push(claim.state as u8);
                 claim.encode(out);
-                put_varint(out, claim.metadata.into());
+                varint::put(out, claim.metadata.into());
                 claim.accusers.iter().flatten().for_each(|accuser| accuser.encode(out));
             }
             Self::Metadata { id, life, version, data } => {
                 out.push(METADATA);
                 id.encode(out);
-                put_varint(out, *life);
-                put_varint(out, (*version).into());
+                varint::put(out, *life);
+                varint::put(out, (*version).into());
                 out.extend_from_slice(data);
             }
             Self::Broadcast { key, version, data } => {
                 out.push(BROADCAST);
-                put_varint(out, *key);
-                put_varint(out, *version);
+                varint::put(out, *key);
+                varint::put(out, *version);
                 out.extend_from_slice(data);
             }
             Self::Unknown => {}
@@ -240,7 +239,7 @@ impl<T: Identity> Item<'_, T> {
             out[start] = len as u8;
         } else {
             let mut prefix = Vec::new();
-            put_varint(&mut prefix, len as u64);
+            varint::put(&mut prefix, len as u64);
             out.splice(start..=start, prefix);
         }
     }
@@ -248,18 +247,10 @@ impl<T: Identity> Item<'_, T> {
 
 // ── reading ────────────────────────────────────────────────────────────────────────────────────────────────
 
+/// Takes a number that is at most `max`.
 #[inline]
 fn take_varint(bytes: &mut &[u8], max: u64) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = *bytes.split_off_first()?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            // The tenth byte has room for one bit.
-            return (value <= max && (shift < 63 || byte < 2)).then_some(value);
-        }
-    }
-    None
+    varint::take(bytes).ok()?.filter(|&value| value <= max)
 }
 
 /// Takes an identity that is not too long: a datagram has room for several.
@@ -295,7 +286,8 @@ fn read_item<'a, T: Identity>(mut bytes: &'a [u8]) -> Option<Item<'a, T>> {
     let kind = *bytes.split_off_first()?;
     match kind {
         METADATA => {
-            let (id, life) = (take_identity(&mut bytes)?, take_varint(&mut bytes, LIFE_MAX)?);
+            let id = take_identity(&mut bytes)?;
+            let life = take_varint(&mut bytes, LIFE_MAX)?;
             let version = take_varint(&mut bytes, u32::MAX.into())? as u32;
             let is_valid = version > 0 && bytes.len() <= METADATA_MAX;
             is_valid.then_some(Item::Metadata { id, life, version, data: bytes })
