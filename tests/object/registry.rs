@@ -84,14 +84,14 @@ fn readers_find_the_right_object_while_writers_add_and_remove_others() {
             }
         };
         thread::scope(|scope| {
-            for _ in 0..READERS {
-                scope.spawn(read);
-            }
+            let readers = [(); READERS].map(|()| scope.spawn(read));
             let writers =
                 current.each_ref().map(|it| scope.spawn(move || write(exchange, next, it)));
             // The readers end also if a writer has panicked.
             let ended = writers.map(|writer| writer.join());
             is_writing.store(false, Relaxed);
+            // The thread sanitizer sees a join, but not the wait at the end of a scope.
+            readers.into_iter().for_each(|reader| reader.join().unwrap());
             assert!(ended.iter().all(Result::is_ok));
         });
     }
