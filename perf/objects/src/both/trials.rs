@@ -29,7 +29,7 @@ pub(crate) const ALL: &[Trial] = &[
         memory(|id| json!({"id": id}), true)
     }),
     Trial::memory("bytes of an observed object, named `7`", || memory(Value::from, false)),
-    Trial::memory("bytes lost by each of 250,000 dropped objects", leak),
+    Trial::memory("bytes lost by each of a million dropped objects", leak),
 ];
 
 type State = ObjectState<Arc<Vec<u8>>>;
@@ -107,7 +107,7 @@ fn create_and_drop(exchange: &Exchange, object: u32) {
 fn leak() -> f64 {
     let exchange = Exchange::new();
     (0..20_000).for_each(|object| create_and_drop(&exchange, object));
-    growth(250_000, |object| create_and_drop(&exchange, object))
+    growth(1_000_000, |object| create_and_drop(&exchange, object))
 }
 
 fn churn(standing: u32) -> f64 {
