@@ -8,6 +8,10 @@
 mod link;
 
 // What the link imports.
+#[path = "../../../src/base"]
+mod base {
+    pub mod varint;
+}
 use mainspring::Seq;
 
 use link::{Incoming, Malformed, Outgoing, Record, Unreadable};
