@@ -42,7 +42,7 @@ impl Link {
     fn push(&mut self, seq: u64) {
         let seq = Seq::new(seq);
         self.pushed.push(seq);
-        let append = |out: &mut bytes::BytesMut| -> Result<(), Infallible> {
+        let append = |out: &mut Vec<u8>| -> Result<(), Infallible> {
             out.extend_from_slice(&body(seq));
             Ok(())
         };

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::compact::{self, Fit, Shape};
 use super::described;
@@ -11,6 +11,7 @@ use super::error::{EncodeError, Error, Result, catching};
 use super::message::Message;
 use super::named::{Codec, Postcard};
 use super::tokens::is_equal;
+use crate::base::varint;
 
 /// The first byte of an automatic message in postcard.
 const COMPACT: u8 = 0;
@@ -21,8 +22,8 @@ const DESCRIBED: u8 = 1;
 const DESCRIBED_FACTOR: usize = 16;
 /// What CBOR may take beyond that, for the names of fields and variants.
 const NAMES_BYTES: usize = 64 << 10;
-/// A larger buffer is not kept for the next message.
-const SCRATCH_BYTES_MAX: usize = 1 << 20;
+/// The capacity that a named codec finds in its buffer. Most messages need no more.
+const NAMED_BYTES: usize = 256;
 
 /// What the two ends of a link have agreed on.
 pub(super) enum Method<T> {
@@ -42,22 +43,20 @@ pub(super) enum Method<T> {
 pub(in crate::node) struct Format<T> {
     method: Method<T>,
     shape: Arc<Shape>,
-    /// Empty between two calls.
-    scratch: Vec<u8>,
 }
 
 impl<T: Message> Format<T> {
     pub(super) fn new(method: Method<T>, shape: Arc<Shape>) -> Self {
-        Self { method, shape, scratch: Vec::new() }
+        Self { method, shape }
     }
 
-    /// Appends a message to `out`.
+    /// Appends a message to `out`. After an error, the caller removes what was appended.
     #[inline]
     pub(in crate::node) fn encode(
-        &mut self,
+        &self,
         message: &T,
         message_max: usize,
-        out: &mut BytesMut,
+        out: &mut Vec<u8>,
     ) -> Result<(), EncodeError> {
         if let Some(bytes) = (message as &dyn Any).downcast_ref::<Bytes>()
             && self.is_verbatim()
@@ -65,38 +64,41 @@ impl<T: Message> Format<T> {
             return limit(bytes.len(), message_max).map(|()| out.extend_from_slice(bytes));
         }
 
-        let written = catching(|| match self.method {
+        catching(|| match self.method {
             Method::Automatic { is_same_shape } => {
-                self.write_automatic(message, message_max, is_same_shape)
+                self.write_automatic(message, message_max, is_same_shape, out)
             }
-            _ => self.write_plain(message, message_max),
-        });
-        if written.is_ok() {
-            out.extend_from_slice(&self.scratch);
-        }
-        self.reset_scratch();
-        written
+            _ => self.write_plain(message, message_max, out),
+        })
     }
 
-    /// Returns the message that `bytes` hold, or the reason why the type refuses them.
+    /// Returns the message that `bytes` hold. If the type refuses them, `refuse` gets the reason.
+    ///
+    /// A `Result` through `catching` would move each message several times.
     #[inline]
-    pub(in crate::node) fn decode(&mut self, bytes: &[u8]) -> Result<T, String> {
-        let mut raw = None::<T>;
-        if let Some(raw) = (&mut raw as &mut dyn Any).downcast_mut::<Option<Bytes>>()
+    pub(in crate::node) fn decode(&self, bytes: &[u8], refuse: impl FnOnce(String)) -> Option<T> {
+        let mut message = None::<T>;
+        if let Some(raw) = (&mut message as &mut dyn Any).downcast_mut::<Option<Bytes>>()
             && self.is_verbatim()
         {
             // A copy, so that a message that is kept does not keep what came with it.
             *raw = Some(Bytes::copy_from_slice(bytes));
-        }
-        if let Some(message) = raw {
-            return Ok(message);
+            return message;
         }
 
-        catching(|| match (&self.method, bytes) {
-            (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => read_compact(rest),
-            _ => self.read_other(bytes),
-        })
-        .map_err(|error| error.to_string())
+        let read = catching::<(), Error>(|| {
+            match (&self.method, bytes) {
+                (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => {
+                    message = Some(read_compact(rest)?);
+                }
+                _ => message = Some(self.read_other(bytes)?),
+            }
+            Ok(())
+        });
+        if let Err(error) = read {
+            refuse(error.to_string());
+        }
+        message
     }
 
     /// Returns the most bytes that `encode` appends for this limit.
@@ -117,32 +119,41 @@ impl<T: Message> Format<T> {
 
     #[inline]
     fn write_automatic(
-        &mut self,
+        &self,
         message: &T,
         message_max: usize,
         is_same_shape: bool,
+        out: &mut Vec<u8>,
     ) -> Result<(), EncodeError> {
-        self.scratch.push(COMPACT);
-        let fit = compact::write(message, &self.shape, &mut self.scratch)?;
-        limit(self.scratch.len() - 1, message_max)?;
+        let start = out.len();
+        out.push(COMPACT);
+        let fit = compact::write(message, &self.shape, out)?;
+        limit(out.len() - start - 1, message_max)?;
         if is_same_shape && fit == Fit::Exact {
             return Ok(());
         }
 
-        self.write_described(message, is_same_shape, fit)?;
-        limit(self.scratch.len(), self.wire_max(message_max))
+        self.write_described(message, is_same_shape, fit, out, start)?;
+        limit(out.len() - start, self.wire_max(message_max))
     }
 
-    /// Replaces the postcard in `scratch` with CBOR, unless only postcard keeps the value.
+    /// Replaces the postcard that `out` has from `start` on with CBOR, unless only postcard keeps the value.
     #[inline(never)]
-    fn write_described(&mut self, message: &T, is_same_shape: bool, fit: Fit) -> Result {
-        let compact_len = self.scratch.len();
-        self.scratch.push(DESCRIBED);
-        described::write(message, &mut self.scratch)?;
+    fn write_described(
+        &self,
+        message: &T,
+        is_same_shape: bool,
+        fit: Fit,
+        out: &mut Vec<u8>,
+        start: usize,
+    ) -> Result {
+        let compact_end = out.len();
+        out.push(DESCRIBED);
+        described::write(message, out)?;
 
         // The type does not read what it writes, or its shape does not show that. So the message is read back.
         if fit >= Fit::Unproven {
-            let (compact, described) = self.scratch.split_at(compact_len);
+            let (compact, described) = (&out[start..compact_end], &out[compact_end..]);
             let is_kept = catching(|| is_equal(message, &described::read(&described[1..])?));
 
             // A subscriber with the same complete shape reads postcard as this type does.
@@ -151,7 +162,7 @@ impl<T: Message> Format<T> {
                 && self.shape.is_complete()
                 && catching(|| is_equal(message, &read_compact(&compact[1..])?)).unwrap_or(false)
             {
-                self.scratch.truncate(compact_len);
+                out.truncate(compact_end);
                 return Ok(());
             }
 
@@ -162,51 +173,52 @@ impl<T: Message> Format<T> {
                 ));
             }
         }
-        self.scratch.drain(..compact_len);
+        out.drain(start..compact_end);
         Ok(())
     }
 
     #[inline(never)]
-    fn write_plain(&mut self, message: &T, message_max: usize) -> Result<(), EncodeError> {
-        let Self { method, shape, scratch, .. } = self;
-        match method {
-            Method::Named(codec) => codec.encode(message, scratch).map_err(Error::new)?,
-            Method::Postcard => Postcard::write(message, shape, scratch)?,
+    fn write_plain(
+        &self,
+        message: &T,
+        message_max: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), EncodeError> {
+        let (shape, start) = (&self.shape, out.len());
+        match &self.method {
+            Method::Named(codec) => {
+                // A user's codec must not reach the messages before this one.
+                let mut bytes = Vec::with_capacity(NAMED_BYTES);
+                codec.encode(message, &mut bytes).map_err(Error::new)?;
+                out.extend_from_slice(&bytes);
+            }
+            Method::Postcard => Postcard::write(message, shape, out)?,
             _ => {
-                if !shape.is_string() || compact::write(message, shape, scratch)? != Fit::Exact {
+                if !shape.is_string() || compact::write(message, shape, out)? != Fit::Exact {
                     return Err(needs_codec().into());
                 }
-                let len: usize = postcard::from_bytes(scratch).map_err(Error::new)?;
-                scratch.drain(..scratch.len() - len);
+                let len: usize = postcard::from_bytes(&out[start..]).map_err(Error::new)?;
+                out.drain(start..out.len() - len);
             }
         }
-        limit(scratch.len(), message_max)
+        limit(out.len() - start, message_max)
     }
 
     #[inline(never)]
-    fn read_other(&mut self, bytes: &[u8]) -> Result<T> {
+    fn read_other(&self, bytes: &[u8]) -> Result<T> {
         match (&self.method, bytes) {
             (Method::Automatic { .. }, [DESCRIBED, rest @ ..]) => described::read(rest),
             (Method::Automatic { .. }, _) => Err(Error::new("the message has an unknown format")),
             (Method::Named(codec), _) => codec.decode(bytes).map_err(Error::new),
             (Method::Postcard, _) => Postcard::read(bytes),
             _ if self.shape.is_string() => {
-                let scratch = std::mem::take(&mut self.scratch);
-                let mut string = postcard::to_extend(&bytes.len(), scratch).map_err(Error::new)?;
+                let mut string = Vec::with_capacity(bytes.len() + size_of::<usize>());
+                varint::put(&mut string, bytes.len() as u64);
                 string.extend_from_slice(bytes);
-                let message = Postcard::read(&string);
-                self.scratch = string;
-                self.reset_scratch();
-                message
+                Postcard::read(&string)
             }
             _ => Err(needs_codec()),
         }
-    }
-
-    #[inline]
-    fn reset_scratch(&mut self) {
-        self.scratch.clear();
-        self.scratch.shrink_to(SCRATCH_BYTES_MAX);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::{
     ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, REJECTED, SIZED,
@@ -11,14 +11,14 @@ use super::{
 use crate::Seq;
 use crate::base::varint;
 
-/// How much of the buffer is allocated at once.
-const BUFFER: usize = 64 << 10;
+/// How much of the buffer is kept for the next messages.
+const BUFFER: usize = 128 << 10;
 
 /// Turns messages into a stream, and keeps them until the subscriber has handled them.
 #[derive(Debug)]
 pub struct Outgoing {
     /// The messages that were pushed since the last flush, and how many they are.
-    buffer: BytesMut,
+    buffer: Vec<u8>,
     buffered: u64,
     /// What was flushed and is not acknowledged. The streams share these bytes.
     kept: VecDeque<Chunk>,
@@ -99,7 +99,7 @@ impl Outgoing {
     /// Begins a link that has every message for it above this number.
     pub fn new(joined_at: Seq) -> Self {
         Self {
-            buffer: BytesMut::new(),
+            buffer: Vec::new(),
             buffered: 0,
             kept: VecDeque::new(),
             kept_bytes: 0,
@@ -121,23 +121,21 @@ impl Outgoing {
     pub fn push<E>(
         &mut self,
         seq: Seq,
-        encode: impl FnOnce(&mut BytesMut) -> Result<(), E>,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<(), E> {
         let start = self.buffer.len();
-        if self.buffer.capacity() - start < 256 {
-            self.buffer.reserve(BUFFER);
-        }
         // Most numbers and lengths are small, so that a byte each is enough.
         match seq.get() - self.last_seq {
             step @ ..0x80 => self.buffer.extend_from_slice(&[step as u8, 0]),
             step => {
                 varint::put(&mut self.buffer, step);
-                self.buffer.extend_from_slice(&[0]);
+                self.buffer.push(0);
             }
         }
         let body = self.buffer.len();
         if let Err(error) = encode(&mut self.buffer) {
             self.buffer.truncate(start);
+            self.buffer.shrink_to(BUFFER);
             return Err(error);
         }
         match self.buffer.len() - body {
@@ -150,7 +148,7 @@ impl Outgoing {
 
     /// Adds a note in the place of a message that cannot be sent. Returns its index.
     pub fn push_skipped(&mut self, seq: Seq, cause: &[u8]) -> u64 {
-        self.buffer.extend_from_slice(&[0]);
+        self.buffer.push(0);
         put_sized(&mut self.buffer, SKIPPED, seq.get() - self.last_seq, cause);
         (self.last_seq, self.buffered) = (seq.get(), self.buffered + 1);
         self.sent + self.buffered - 1
@@ -170,7 +168,7 @@ impl Outgoing {
     /// Hands the messages that were pushed to the stream.
     pub fn flush(&mut self) {
         if self.buffered > 0 {
-            let bytes = self.buffer.split().freeze();
+            let bytes = self.take_buffer();
             self.kept_bytes += bytes.len();
             self.to_write.push_back(bytes.clone());
             let messages = std::mem::take(&mut self.buffered);
@@ -178,6 +176,16 @@ impl Outgoing {
             self.kept.push_back(Chunk { first: self.sent, after_seq, messages, bytes });
             self.sent += messages;
         }
+    }
+
+    /// Returns the buffer's bytes in memory of their size, so that `kept_bytes` is what the chunks take.
+    fn take_buffer(&mut self) -> Bytes {
+        if self.buffer.capacity() > BUFFER {
+            return std::mem::take(&mut self.buffer).into_boxed_slice().into();
+        }
+        let bytes = Bytes::copy_from_slice(&self.buffer);
+        self.buffer.clear();
+        bytes
     }
 
     /// Tells the subscriber that every message for it up to this number was pushed.

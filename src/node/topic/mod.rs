@@ -39,6 +39,7 @@ pub use frontier::ReachedError;
 pub use loss::{Gap, Undeliverable, Undelivered};
 pub use options::{TopicError, TopicOptions};
 pub use publisher::Publisher;
+pub use subscribe::Received;
 
 use std::fmt;
 use std::sync::Arc;
@@ -90,17 +91,6 @@ use subscription::Phase;
 /// ```
 pub struct Topic<T: Message> {
     state: Arc<TopicState<T>>,
-}
-
-/// A message with its origin. [`Topic::subscribe_with_origin`] yields them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Received<T> {
-    /// The node on which the message was sent.
-    pub node: NodeId,
-    /// The message's sequence number there.
-    pub seq: Seq,
-    /// The message.
-    pub message: T,
 }
 
 /// A subscriber of a topic. [`Topic::subscribers`] returns them.
@@ -178,7 +168,7 @@ impl<T: Message> Topic<T> {
         let (state, id) = (&self.state, fastrand::u64(..));
         let (mut receiver, _) = state.group.admit(state.name.clone(), share(&state.core.id, id));
         let member = (receiver.address(), None);
-        let is_added = state.add_local(id, &mut receiver, member, |_, _, message| message);
+        let is_added = state.add_local(id, &mut receiver, member);
         is_added.then_some(receiver).ok_or(TopicError::Left)
     }
 
@@ -209,9 +199,8 @@ impl<T: Message> Topic<T> {
         let (mut local, _) = state.group.admit(name, share(&state.core.id, id));
         let mut sender = state.core.engine.sender(&address).map_err(|_| TopicError::Left)?;
         let node = state.core.id.clone();
-        let wrap = |node: &NodeId, seq, message| Received { node: node.clone(), seq, message };
         let member = (local.address(), Some(Reader::of(&mut local)));
-        if !state.add_local(id, &mut receiver, member, wrap) {
+        if !state.add_local(id, &mut receiver, member) {
             return Err(TopicError::Left);
         }
         // Ends with the subscription, which removes `local` from the group, or with the receiver.

@@ -11,7 +11,7 @@ use super::local::{Follow, Local, Reader};
 use super::publish::{Account, Publishing};
 use super::remote::{Command, Remote};
 use super::state::TopicState;
-use super::subscribe::{Destination, follow};
+use super::subscribe::{Destination, Wrap, follow};
 use super::subscription::{Phase, Subscription};
 use crate::node::codec::{Format, Message};
 use crate::node::event::Event;
@@ -36,12 +36,11 @@ pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
 
 impl<T: Message> TopicState<T> {
     /// Adds a subscription of this node, whose `member` has joined the group. False if the node leaves.
-    pub(super) fn add_local<U: Send + 'static>(
+    pub(super) fn add_local<U: Wrap<T>>(
         self: &Arc<Self>,
         id: u64,
         receiver: &mut Receiver<U>,
         (member, forwarder): (Address<T>, Option<Reader>),
-        wrap: fn(&NodeId, Seq, T) -> U,
     ) -> bool {
         let subscription = Arc::new(Subscription::new(id, receiver.progress()));
         let observer = subscription.clone();
@@ -50,7 +49,7 @@ impl<T: Message> TopicState<T> {
         // A closed engine has no sender, and the receiver gets nothing.
         let follow = self.core.engine.sender(&address).ok().map(|source| {
             let (topic, subscription) = (self.clone(), subscription.clone());
-            let to = Arc::new(Destination { topic, subscription, address, wrap, source });
+            let to = Arc::new(Destination { topic, subscription, address, source });
             Arc::new(move |peer: &Arc<Peer>| follow(&to, peer)) as Follow
         });
         let dropped = subscription.progress.reached(Seq::MAX);

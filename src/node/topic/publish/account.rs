@@ -9,6 +9,7 @@
 //! Only the drop of an account ends a link. So a task that returns early, panics or is cancelled reports what is open.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -244,7 +245,13 @@ impl<T: Message> Open<T> {
         let Self { format, message_max, outgoing, copies, .. } = self;
         match outgoing.push(seq, |out| format.encode(message, *message_max, out)) {
             Ok(()) if format.is_verbatim() => {}
-            Ok(()) => copies.push_back(try_clone(message)),
+            Ok(()) => {
+                // `try_clone` would move each copy several times.
+                let keep = AssertUnwindSafe(|| copies.push_back(Some(message.clone())));
+                if catch_unwind(keep).is_err() {
+                    copies.push_back(None);
+                }
+            }
             Err(error) => self.skip(seq, message, error),
         }
     }
@@ -326,8 +333,8 @@ impl<T: Message> Open<T> {
 /// The number of a message, if it has one, and its value, unless there is no copy of it.
 type Unsettled<T> = (Option<Seq>, Option<T>);
 
-fn restore<T: Message>(entry: Entry<'_>, copy: Option<T>, format: &mut Format<T>) -> Unsettled<T> {
-    (Some(entry.seq), copy.or_else(|| format.decode(entry.bytes).ok()))
+fn restore<T: Message>(entry: Entry<'_>, copy: Option<T>, format: &Format<T>) -> Unsettled<T> {
+    (Some(entry.seq), copy.or_else(|| format.decode(entry.bytes, drop)))
 }
 
 /// Lends messages that are there. Returns false if there are none.

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::Destination;
+use super::{Destination, Wrap};
 use crate::node::codec::{Format, Message};
 use crate::node::event::Event;
 use crate::node::link::{Incoming, Note, Record, Unreadable};
@@ -20,7 +20,7 @@ const MUCH: usize = 128 << 10;
 /// So many gaps apply backpressure until the subscriber has passed the first. A notice itself never waits.
 const GAPS_MAX: usize = 1024;
 
-pub(super) struct Arrivals<T: Message, U: Send + 'static> {
+pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
     to: Arc<Destination<T, U>>,
     from: Arc<Followed>,
     incoming: Incoming,
@@ -57,7 +57,7 @@ pub(super) enum Failure {
     Undecodable(String),
 }
 
-impl<T: Message, U: Send + 'static> Arrivals<T, U> {
+impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     pub(super) fn new(
         to: Arc<Destination<T, U>>,
         from: Arc<Followed>,
@@ -133,15 +133,12 @@ impl<T: Message, U: Send + 'static> Arrivals<T, U> {
     async fn send_run(&mut self) -> Result<(), Failure> {
         let Self { to, from, incoming, format, sender, receipts, missing, .. } = self;
         let permit = sender.reserve_async().await.map_err(|_| Failure::Closed)?;
-        let (wrap, node, mut unreadable) = (to.wrap, &from.peer.id, None);
+        let (node, mut unreadable) = (&from.peer.id, None);
         let messages = std::iter::from_fn(|| {
             let record = incoming.next_record().map_err(|error| unreadable = Some(error));
             let Record::Message(seq, bytes) = record.ok()?? else { return None };
-            match format.decode(bytes) {
-                Ok(message) => return Some(wrap(node, seq, message)),
-                Err(error) => *missing = Some((seq, Undeliverable::NotDecodable(error))),
-            }
-            None
+            let refuse = |error| *missing = Some((seq, Undeliverable::NotDecodable(error)));
+            format.decode(bytes, refuse).map(|message| U::wrap(node, seq, message))
         });
         receipts.receipts.lock().begin_run();
         let len = permit.send_run(messages).ok_or(Failure::Closed)?;

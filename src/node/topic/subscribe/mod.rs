@@ -7,10 +7,15 @@
 //! ```
 //!
 //! One task for each peer owns the link over all connections. If the publisher gives the link up, the task tells the
-//! subscriber of the gap, and begins another link. `arrivals` hands the messages over, and `stream` serves one stream.
+//! subscriber of the gap, and begins another link. `received` has the forms of a message, `arrivals` hands the messages
+//! over, and `stream` serves one stream.
 
 mod arrivals;
+mod received;
 mod stream;
+
+pub use received::Received;
+pub(super) use received::Wrap;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -27,7 +32,6 @@ use super::subscription::{Followed, History, Phase, Subscription};
 use crate::node::codec::Message;
 use crate::node::core::GOODBYE;
 use crate::node::event::Event;
-use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{
@@ -44,17 +48,15 @@ const PAUSE: Duration = Duration::from_millis(50);
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// Where the messages of other nodes go.
-pub(super) struct Destination<T: Message, U: Send + 'static> {
+pub(super) struct Destination<T: Message, U: Wrap<T>> {
     pub(super) topic: Arc<TopicState<T>>,
     pub(super) subscription: Arc<Subscription>,
     pub(super) address: Address<U>,
-    /// Makes what the subscriber receives out of a message, its node, and its number there.
-    pub(super) wrap: fn(&NodeId, Seq, T) -> U,
     /// Keeps the receiver open between two links, and for the gap after the last one.
     pub(super) source: Sender<U>,
 }
 
-impl<T: Message, U: Send + 'static> Destination<T, U> {
+impl<T: Message, U: Wrap<T>> Destination<T, U> {
     /// Sends a gap to the subscriber. None if its receiver has gone.
     fn tell(&self, gap: Gap) -> Option<Ticket> {
         let missed = gap.missed();
@@ -63,7 +65,7 @@ impl<T: Message, U: Send + 'static> Destination<T, U> {
 }
 
 /// Subscribes at another node, unless a task does so.
-pub(super) fn follow<T: Message, U: Send + 'static>(to: &Arc<Destination<T, U>>, peer: &Arc<Peer>) {
+pub(super) fn follow<T: Message, U: Wrap<T>>(to: &Arc<Destination<T, U>>, peer: &Arc<Peer>) {
     let phase = to.subscription.watch_phase();
     let Some(from) = to.subscription.follow(peer) else { return };
     let (core, to) = (to.topic.core.clone(), to.clone());
@@ -75,7 +77,7 @@ pub(super) fn follow<T: Message, U: Send + 'static>(to: &Arc<Destination<T, U>>,
     });
 }
 
-struct Subscribing<'a, T: Message, U: Send + 'static> {
+struct Subscribing<'a, T: Message, U: Wrap<T>> {
     link: Option<Arrivals<T, U>>,
     link_id: u64,
     /// The publisher may have begun this link, and will say so. A drain waits for that.
@@ -98,7 +100,7 @@ enum Outcome {
 
 const BROKEN: Outcome = Outcome::Stopped(Stop::Broken);
 
-impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
+impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
     async fn run(mut self) {
         self.from.origin.frontier.set_standing(Standing::Asking);
         let Some(reason) = self.follow_links().await else { return };
@@ -370,7 +372,7 @@ impl<T: Message, U: Send + 'static> Subscribing<'_, T, U> {
     }
 }
 
-impl<T: Message, U: Send + 'static> Drop for Subscribing<'_, T, U> {
+impl<T: Message, U: Wrap<T>> Drop for Subscribing<'_, T, U> {
     fn drop(&mut self) {
         self.from.origin.frontier.set_standing(Standing::Over);
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quinn::{ReadError, RecvStream, SendStream};
 use tokio::sync::watch;
 
+use super::Wrap;
 use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
 use crate::node::codec::Message;
@@ -51,7 +52,7 @@ pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
 
 impl Stream {
     /// Receives messages until the stream or the link ends.
-    pub(super) async fn receive<T: Message, U: Send + 'static>(
+    pub(super) async fn receive<T: Message, U: Wrap<T>>(
         mut self,
         link: &mut Arrivals<T, U>,
         from: &Followed,
@@ -119,7 +120,7 @@ impl Stream {
         }
     }
 
-    async fn fail<T: Message, U: Send + 'static>(
+    async fn fail<T: Message, U: Wrap<T>>(
         self,
         link: &mut Arrivals<T, U>,
         from: &Followed,
@@ -141,7 +142,7 @@ impl Stream {
     }
 
     /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
-    async fn finish<T: Message, U: Send + 'static>(
+    async fn finish<T: Message, U: Wrap<T>>(
         mut self,
         link: &mut Arrivals<T, U>,
         request: &[u8],
@@ -155,7 +156,7 @@ impl Stream {
 }
 
 /// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
-async fn step<T: Message, U: Send + 'static>(
+async fn step<T: Message, U: Wrap<T>>(
     recv: &mut RecvStream,
     link: &mut Arrivals<T, U>,
 ) -> Result<(), Stop> {
