@@ -9,6 +9,17 @@ pub(crate) fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
+/// Returns the words for a PEM text that should have a certificate or a key.
+pub(crate) fn explain(error: &pem::Error) -> String {
+    match error {
+        pem::Error::Io(error) => error.to_string(),
+        pem::Error::NoItemsFound => "it has no fitting section in PEM form".to_owned(),
+        pem::Error::MissingSectionEnd { .. } => "a PEM section has no END line".to_owned(),
+        pem::Error::SectionTooLarge => "a PEM section is too large".to_owned(),
+        _ => "a PEM section is damaged".to_owned(),
+    }
+}
+
 /// Collects the certificates of a PEM text. A text without any is the error [`pem::Error::NoItemsFound`].
 pub(crate) fn certificates(
     sections: impl Iterator<Item = Result<CertificateDer<'static>, pem::Error>>,

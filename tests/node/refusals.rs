@@ -117,3 +117,18 @@ fn a_node_that_others_can_reach_needs_a_secret() {
     let error = files.start(&Engine::new()).unwrap_err().to_string();
     assert!(error.starts_with("none: "), "{error}");
 }
+
+#[test]
+fn a_certificate_file_that_is_none_is_named_with_its_fault() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (text, fault) in [
+        ("a note", "it has no fitting section in PEM form"),
+        ("-----BEGIN CERTIFICATE-----\nAAAA\n", "a PEM section has no END line"),
+        ("-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n", "a PEM section is damaged"),
+    ] {
+        std::fs::write(&file, text).unwrap();
+        let builder = Node::builder().certificates(file.path(), file.path(), file.path());
+        let error = builder.start(&Engine::new()).unwrap_err();
+        assert_eq!(error.to_string(), format!("{}: {fault}", file.path().display()));
+    }
+}

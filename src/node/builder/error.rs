@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use crate::base::tls;
 use crate::node::access::{CredentialsError, StateDirError};
 use crate::node::identity::NAME_MAX;
 
@@ -86,9 +87,10 @@ impl From<StateDirError> for StartError {
 impl From<CredentialsError> for StartError {
     fn from(error: CredentialsError) -> Self {
         match error {
-            CredentialsError::File(path, error) => {
-                Self::File { path, error: io::Error::new(io::ErrorKind::InvalidData, error) }
-            }
+            CredentialsError::File(path, error) => Self::File {
+                path,
+                error: io::Error::new(io::ErrorKind::InvalidData, tls::explain(&error)),
+            },
             CredentialsError::Invalid(error) => Self::Certificate(error),
         }
     }
