@@ -9,12 +9,23 @@ pub(crate) struct Overflow;
 
 /// Appends a number.
 #[inline]
-pub(crate) fn put(out: &mut impl Extend<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.extend([value as u8 | 0x80]);
-        value >>= 7;
+pub(crate) fn put(out: &mut Vec<u8>, mut value: u64) {
+    if value < 0x80 {
+        return out.push(value as u8);
     }
-    out.extend([value as u8]);
+
+    // One check of the capacity, and not one for each byte.
+    let start = out.len();
+    out.extend_from_slice(&[0; LEN_MAX]);
+    let digits = &mut out[start..start + LEN_MAX];
+    let mut last = 0;
+    while value >= 0x80 {
+        digits[last] = value as u8 | 0x80;
+        value >>= 7;
+        last += 1;
+    }
+    digits[last] = value as u8;
+    out.truncate(start + last + 1);
 }
 
 /// Takes a number from the beginning of `bytes`. Takes nothing if the number is not there as a whole.

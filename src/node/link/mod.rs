@@ -45,11 +45,11 @@ const SIZED: u8 = 16;
 const SIZED_MAX: u64 = 4096;
 
 /// Appends a kind, a length, and a body that consists of a number and further bytes.
-fn put_sized(out: &mut impl Extend<u8>, kind: u8, number: u64, rest: &[u8]) {
+fn put_sized(out: &mut Vec<u8>, kind: u8, number: u64, rest: &[u8]) {
     let mut body = Vec::new();
     varint::put(&mut body, number);
     body.extend_from_slice(rest);
-    out.extend([kind]);
+    out.push(kind);
     varint::put(out, body.len() as u64);
     out.extend(body);
 }

@@ -94,6 +94,20 @@ fn random_values_arrive_equal() {
     }
 }
 
+#[test]
+fn numbers_and_texts_have_the_bytes_of_postcard() {
+    let rng = &mut Rng::with_seed(0);
+    let edges = (0..64).flat_map(|bit| [1 << bit, (1 << bit) - 1, u64::MAX << bit]);
+    for bits in edges {
+        let unsigned = (bits as u16, bits as u32, bits);
+        let signed = (bits as i16, bits as i32, bits as i64);
+        let value = (unsigned, signed, Some(text(rng).repeat(9)), None::<u8>);
+        let mut bytes = Vec::new();
+        Postcard.encode(&value, &mut bytes).unwrap();
+        assert_eq!(bytes, postcard::to_stdvec(&value).unwrap(), "{value:?}");
+    }
+}
+
 /// The codecs are called directly, where nothing catches a panic.
 #[test]
 fn damaged_bytes_make_no_named_codec_panic() {

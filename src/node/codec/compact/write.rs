@@ -4,6 +4,7 @@ use postcard::ser_flavors::Flavor;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::shape::{Kind, Names, Part, Shape};
+use crate::base::varint;
 use crate::node::codec::depth::Depth;
 use crate::node::codec::error::{Error, Result};
 
@@ -50,12 +51,7 @@ impl Flavor for Appended<'_> {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        // Most integers and lengths are too short to pay for a call of `memcpy`.
-        match *bytes {
-            [byte] => self.0.push(byte),
-            [first, second] => self.0.extend_from_slice(&[first, second]),
-            _ => self.0.extend_from_slice(bytes),
-        }
+        self.0.extend_from_slice(bytes);
         Ok(())
     }
 
@@ -73,8 +69,20 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     #[inline]
-    fn put(&mut self, value: impl Serialize) -> Result {
-        value.serialize(&mut self.postcard).map_err(Error::new)
+    fn put_flag(&mut self, is_set: bool) {
+        self.postcard.output.0.push(is_set.into());
+    }
+
+    /// Writes the bytes of postcard, which itself would build each number on the stack and call `memcpy` for it.
+    #[inline]
+    fn put_varint(&mut self, value: u64) {
+        varint::put(self.postcard.output.0, value);
+    }
+
+    #[inline]
+    fn put_string(&mut self, bytes: &[u8]) {
+        self.put_varint(bytes.len() as u64);
+        self.postcard.output.0.extend_from_slice(bytes);
     }
 
     #[inline]
@@ -128,7 +136,7 @@ impl<'w, 'a> Cursor<'w, 'a> {
             self.writer.lower(Fit::Unwritable);
         }
         let len = len.unwrap_or(0);
-        self.writer.put(len)?;
+        self.writer.put_varint(len as u64);
         Ok(Open { len, ..self.open(kind)? })
     }
 
@@ -144,7 +152,7 @@ impl<'w, 'a> Cursor<'w, 'a> {
     fn variant(mut self, index: u32, name: &str) -> Result<Self> {
         let (names, parts) = self.expect(Kind::Enum);
         self.writer.require(names.get(index as usize) == Some(&name));
-        self.writer.put(index)?;
+        self.writer.put_varint(index.into());
         self.part = parts.get(index as usize).copied().unwrap_or_default();
         Ok(self)
     }
@@ -158,6 +166,24 @@ macro_rules! scalars {
             self.writer.postcard.$method(value).map_err(Error::new)
         }
     )*};
+}
+
+macro_rules! varints {
+    ($($method:ident($type:ty): $part:ident, $unsigned:path;)*) => {$(
+        #[inline]
+        fn $method(self, value: $type) -> Result {
+            self.writer.require(matches!(self.part, Part::$part));
+            self.writer.put_varint($unsigned(value));
+            Ok(())
+        }
+    )*};
+}
+
+/// Maps 0, -1, 1, -2 to 0, 1, 2, 3, as postcard does.
+#[inline]
+fn zigzag(value: impl Into<i64>) -> u64 {
+    let value = value.into();
+    ((value << 1) ^ (value >> 63)) as u64
 }
 
 impl<'w, 'a> Serializer for Cursor<'w, 'a> {
@@ -174,21 +200,36 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
     scalars! {
         serialize_bool(bool): Bool;
         serialize_u8(u8): U8;
-        serialize_u16(u16): U16;
-        serialize_u32(u32): U32;
-        serialize_u64(u64): U64;
         serialize_u128(u128): U128;
         serialize_i8(i8): I8;
-        serialize_i16(i16): I16;
-        serialize_i32(i32): I32;
-        serialize_i64(i64): I64;
         serialize_i128(i128): I128;
         serialize_f32(f32): F32;
         serialize_f64(f64): F64;
         serialize_char(char): Char;
-        serialize_str(&str): Text;
-        serialize_bytes(&[u8]): Bytes;
         serialize_unit_struct(&'static str): Unit;
+    }
+
+    varints! {
+        serialize_u16(u16): U16, u64::from;
+        serialize_u32(u32): U32, u64::from;
+        serialize_u64(u64): U64, u64::from;
+        serialize_i16(i16): I16, zigzag;
+        serialize_i32(i32): I32, zigzag;
+        serialize_i64(i64): I64, zigzag;
+    }
+
+    #[inline]
+    fn serialize_str(self, text: &str) -> Result {
+        self.writer.require(matches!(self.part, Part::Text));
+        self.writer.put_string(text.as_bytes());
+        Ok(())
+    }
+
+    #[inline]
+    fn serialize_bytes(self, bytes: &[u8]) -> Result {
+        self.writer.require(matches!(self.part, Part::Bytes));
+        self.writer.put_string(bytes);
+        Ok(())
     }
 
     #[inline]
@@ -204,12 +245,13 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
     #[inline]
     fn serialize_none(mut self) -> Result {
         self.expect(Kind::Option);
-        self.writer.put(false)
+        self.writer.put_flag(false);
+        Ok(())
     }
 
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
-        self.writer.put(true)?;
+        self.writer.put_flag(true);
         self.wrap(Kind::Option, value)
     }
 

@@ -8,13 +8,13 @@
 //!
 //! Only the drop of an account ends a link. So a task that returns early, panics or is cancelled reports what is open.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use super::copies::Copies;
 use crate::engine::Backlog;
 use crate::node::codec::{EncodeError, Format, Message};
 use crate::node::link::{Entry, Malformed, Outgoing, Request};
@@ -53,8 +53,8 @@ struct Open<T: Message> {
     format: Format<T>,
     message_max: usize,
     outgoing: Outgoing,
-    /// One for each of them, since bytes do not always decode. Empty if the messages are these bytes.
-    copies: VecDeque<Option<T>>,
+    /// Empty if the messages are the bytes in `outgoing`.
+    copies: Copies<T>,
     /// All messages below this index are handled or reported.
     settled: u64,
     /// So are these, above it.
@@ -83,7 +83,7 @@ impl<T: Message> Account<T> {
             format,
             message_max,
             outgoing: Outgoing::new(joined_at),
-            copies: VecDeque::new(),
+            copies: Copies::new(),
             settled: 0,
             settled_ahead: BTreeSet::new(),
         };
@@ -245,13 +245,7 @@ impl<T: Message> Open<T> {
         let Self { format, message_max, outgoing, copies, .. } = self;
         match outgoing.push(seq, |out| format.encode(message, *message_max, out)) {
             Ok(()) if format.is_verbatim() => {}
-            Ok(()) => {
-                // `try_clone` would move each copy several times.
-                let keep = AssertUnwindSafe(|| copies.push_back(Some(message.clone())));
-                if catch_unwind(keep).is_err() {
-                    copies.push_back(None);
-                }
-            }
+            Ok(()) => copies.push(message),
             Err(error) => self.skip(seq, message, error),
         }
     }
@@ -267,7 +261,7 @@ impl<T: Message> Open<T> {
         if self.remote.peer.abilities.has_accounts() {
             let index = self.outgoing.push_skipped(seq, &reason.to_wire());
             if !self.format.is_verbatim() {
-                self.copies.push_back(None);
+                self.copies.push_none();
             }
             self.settle(index);
         }
@@ -278,7 +272,7 @@ impl<T: Message> Open<T> {
         self.outgoing.handle_request(request)?;
         match *request {
             Request::Acknowledged(messages) => {
-                self.copies.drain(..self.copies.len().min((messages - before) as usize));
+                self.copies.acknowledge((messages - before) as usize);
                 self.settled_ahead = self.settled_ahead.split_off(&messages);
                 self.settle_below(messages);
             }
@@ -287,7 +281,7 @@ impl<T: Message> Open<T> {
             Request::Rejected(index, ref cause) if self.settle(index) => {
                 let Self { outgoing, copies, format, .. } = self;
                 let entry = outgoing.kept_from(index).next().ok_or(Malformed)?;
-                let copy = copies.get_mut((index - before) as usize).and_then(Option::take);
+                let copy = copies.take((index - before) as usize);
                 let rejected = restore(entry, copy, format);
                 self.report(vec![rejected], &Undeliverable::from_wire(cause));
             }
@@ -313,11 +307,12 @@ impl<T: Message> Open<T> {
     fn take_unsettled(&mut self) -> Vec<Unsettled<T>> {
         let Self { outgoing, copies, format, settled, settled_ahead, .. } = self;
         outgoing.flush();
-        let unsettled = outgoing.kept_from(outgoing.acknowledged()).filter_map(|entry| {
-            let copy = copies.pop_front().flatten();
-            let is_open = entry.index >= *settled && !settled_ahead.contains(&entry.index);
-            is_open.then(|| restore(entry, copy, format))
-        });
+        let unsettled =
+            outgoing.kept_from(outgoing.acknowledged()).enumerate().filter_map(|(nth, entry)| {
+                let copy = copies.take(nth);
+                let is_open = entry.index >= *settled && !settled_ahead.contains(&entry.index);
+                is_open.then(|| restore(entry, copy, format))
+            });
         unsettled.collect()
     }
 

@@ -7,9 +7,10 @@
 //!
 //! The link ends in one of two ways. *In order*, if a node leaves or the subscription drains: the subscriber still gets
 //! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
-//! undelivered. `account` owns the messages in both cases.
+//! undelivered. `account` owns the messages in both cases, and keeps their values in `copies`.
 
 mod account;
+mod copies;
 
 pub(super) use account::Account;
 

@@ -1,0 +1,55 @@
+//! `Copies`: a clone of each message that is not acknowledged, for its report. The bytes do not always decode.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+pub(super) struct Copies<T> {
+    /// `None` stands for a message without a copy.
+    queue: VecDeque<Option<T>>,
+    /// So many at the front are acknowledged. Each new copy drops one of them, and the allocator reuses its memory at
+    /// once. Thousands of drops in a row would overflow the allocator's cache.
+    spent: usize,
+}
+
+impl<T: Clone> Copies<T> {
+    pub(super) fn new() -> Self {
+        Self { queue: VecDeque::new(), spent: 0 }
+    }
+
+    /// Returns how many are not acknowledged.
+    pub(super) fn len(&self) -> usize {
+        self.queue.len() - self.spent
+    }
+
+    /// Adds a copy. A message whose `clone` panics has none.
+    #[inline]
+    pub(super) fn push(&mut self, message: &T) {
+        if self.spent > 0 {
+            self.spent -= 1;
+            self.queue.pop_front();
+        }
+        let keep = AssertUnwindSafe(|| self.queue.push_back(Some(message.clone())));
+        if catch_unwind(keep).is_err() {
+            self.push_none();
+        }
+    }
+
+    pub(super) fn push_none(&mut self) {
+        self.queue.push_back(None);
+    }
+
+    /// So many more messages are acknowledged.
+    pub(super) fn acknowledge(&mut self, messages: usize) {
+        self.spent += messages.min(self.len());
+        // An idle link keeps nothing.
+        if self.len() == 0 {
+            self.queue.clear();
+            self.spent = 0;
+        }
+    }
+
+    /// Takes a copy. The index 0 is that of the first message that is not acknowledged.
+    pub(super) fn take(&mut self, index: usize) -> Option<T> {
+        self.queue.get_mut(self.spent + index)?.take()
+    }
+}
