@@ -17,8 +17,8 @@ thread_local! {
 ///
 /// # Safety
 ///
-/// `buffer` is valid for writes of `len` bytes.
-// SAFETY: the signature and the contract are those of the C library's function.
+/// `buffer` is valid for writes of `len` bytes. The symbol can replace that of the C library, because it has the same
+/// signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, len: usize, _flags: u32) -> isize {
     let mut rng = fastrand::Rng::with_seed(STATE.get());

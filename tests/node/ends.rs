@@ -228,7 +228,7 @@ fn a_busy_outbox_loses_nothing_to_subscribers_that_drain() {
     let (mut receiver, mut outbox) = (topic.subscribe().unwrap(), node.engine().outbox());
     let workers = outbox.add_group(topic.group()).unwrap();
     thread::spawn(move || {
-        (0..MESSAGES).for_each(|it| outbox.send_next(workers, it.into()).unwrap())
+        (0..MESSAGES).for_each(|it| outbox.send_next(workers, it.into()).unwrap());
     });
     let mut got = Vec::new();
     while got.len() < MESSAGES as usize {

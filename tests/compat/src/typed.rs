@@ -45,7 +45,9 @@ pub(crate) fn ask() -> Outcome {
     orders.wait_for_subscribers(1).wait()?;
     let mut undelivered = orders.undelivered();
     let mut sender = orders.broadcaster();
-    (0..ORDERS).try_for_each(|number| sender.send(order(number)))?;
+    for number in 0..ORDERS {
+        sender.send(order(number))?;
+    }
 
     let token = std::io::stdin().lines().next().ok_or("no input")??;
     let (answerer, clock): (NodeId, Seq) = serde_json::from_str(&token)?;

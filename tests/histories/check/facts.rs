@@ -168,13 +168,13 @@ impl<'a> Facts<'a> {
                 demand!(is_new, "at most once", "line {line}: job {job} is handled again");
             }
             Entry::Undelivered(report) => {
-                self.message(line, &report.job)?.reports.push((line, report))
+                self.message(line, &report.job)?.reports.push((line, report));
             }
             Entry::Gap { sub, gap } => self.sub(*sub).gaps.push((line, gap)),
             Entry::Missed { sub, total } => self.sub(*sub).missed.push((line, *total)),
             Entry::Closed { sub } => self.sub(*sub).closed = line,
             Entry::Returned { node, call: Call::Leave { .. }, .. } => {
-                keep_first(&mut self.life(*node).left, line)
+                keep_first(&mut self.life(*node).left, line);
             }
             Entry::Returned { node, call, called, answer: Answer::Yes, known } => {
                 self.add_attachments(*node, *call, *called..line, known);
@@ -206,10 +206,10 @@ impl<'a> Facts<'a> {
             }
             Step::Unsubscribe { sub, .. } => keep_first(&mut self.sub(sub).dropped, line),
             Step::Call { call: Call::Drain { sub }, .. } => {
-                keep_first(&mut self.sub(sub).drained, line)
+                keep_first(&mut self.sub(sub).drained, line);
             }
             Step::Call { node, call: Call::Leave { .. } } => {
-                keep_first(&mut self.life(node).ending, line)
+                keep_first(&mut self.life(node).ending, line);
             }
             // A leave goes on when its `Node` is dropped.
             Step::DropNode { node } if self.nodes[&node].ending < line => {}
@@ -233,7 +233,7 @@ impl<'a> Facts<'a> {
     ) {
         match call {
             Call::Attached { sub, .. } => {
-                self.sub(sub).attached.extend(known.iter().map(|at| (during.end, *at)))
+                self.sub(sub).attached.extend(known.iter().map(|at| (during.end, *at)));
             }
             Call::Running { topic, .. } => {
                 // The seeds of a node are all that were started before it.
