@@ -262,6 +262,23 @@ fn a_record_of_a_later_version_is_passed_over() {
 }
 
 #[test]
+fn a_peer_that_goes_before_it_is_a_member_delays_no_leave() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let _receiver = here.topic::<u32>("messages").unwrap().subscribe().unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    // The subscription now waits for the stranger's answer.
+    let (_send, mut recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
+    stranger.runtime.block_on(async {
+        recv.read_exact(&mut [0]).await.unwrap();
+        read_frame(&mut recv).await;
+    });
+
+    stranger.connection.close(VarInt::from_u32(1), b"");
+    assert_eq!(here.leave(Duration::from_secs(3600)).wait_timeout(SOON), Some(true));
+}
+
+#[test]
 fn a_malformed_frame_closes_the_connection_with_a_code() {
     let credentials = Credentials::new();
     let here = credentials.builder("here").start(&Engine::new()).unwrap();

@@ -200,6 +200,11 @@ async fn reconnect(core: Arc<Core>, peer: Arc<Peer>) {
         if let Some(_dialling) = core.peers.begin_dialling(&peer.id.name) {
             drop(dial(&core, peer.address).await);
         }
+
+        // The membership declares only members dead. A node can end between its handshake and its first gossip.
+        if peer.connection().is_none() && !core.gossip.members().contains(&peer.id) {
+            return core.peers.end(&peer.id.name, peer.id.life, Ended::Down);
+        }
     }
 }
 
