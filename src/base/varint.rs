@@ -2,6 +2,8 @@
 
 /// The longest number, in bytes. Its last byte has one bit.
 const LEN_MAX: usize = 10;
+/// The high bit of each byte of a word.
+const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 
 /// The bytes are no number of 64 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,22 +12,28 @@ pub(crate) struct Overflow;
 /// Appends a number.
 #[inline]
 pub(crate) fn put(out: &mut Vec<u8>, mut value: u64) {
+    if value >> 56 != 0 {
+        out.extend_from_slice(&(spread(value) | HIGH_BITS).to_le_bytes());
+        value >>= 56;
+    }
     if value < 0x80 {
         return out.push(value as u8);
     }
 
-    // One check of the capacity, and not one for each byte.
-    let start = out.len();
-    out.extend_from_slice(&[0; LEN_MAX]);
-    let digits = &mut out[start..start + LEN_MAX];
-    let mut last = 0;
-    while value >= 0x80 {
-        digits[last] = value as u8 | 0x80;
-        value >>= 7;
-        last += 1;
-    }
-    digits[last] = value as u8;
-    out.truncate(start + last + 1);
+    // One word and a truncation cost a third of a loop over the bytes.
+    let len = value.ilog2() as usize / 7 + 1;
+    let end = out.len() + len;
+    let follows = HIGH_BITS >> (8 * (9 - len));
+    out.extend_from_slice(&(spread(value) | follows).to_le_bytes());
+    out.truncate(end);
+}
+
+/// Moves the lowest 56 bits into the low seven bits of eight bytes: as two halves, four quarters, and eight eighths.
+#[inline]
+fn spread(value: u64) -> u64 {
+    let halves = (value & 0x0000_0000_0fff_ffff) | (value & 0x00ff_ffff_f000_0000) << 4;
+    let quarters = (halves & 0x0000_3fff_0000_3fff) | (halves & 0x0fff_c000_0fff_c000) << 2;
+    (quarters & 0x007f_007f_007f_007f) | (quarters & 0x3f80_3f80_3f80_3f80) << 1
 }
 
 /// Takes a number from the beginning of `bytes`. Takes nothing if the number is not there as a whole.
