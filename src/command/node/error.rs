@@ -43,7 +43,7 @@ pub(crate) enum Error {
     Alone,
     /// No node serves objects.
     NoHome,
-    /// SIGINT or SIGTERM.
+    /// SIGINT, SIGTERM or SIGHUP.
     Signal(Signal),
     /// The system refused a thread or a signal handler.
     System(io::Error),

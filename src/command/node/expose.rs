@@ -79,7 +79,7 @@ Exit codes:
        arrived in time, there is no observer, or another exposer is elected
   2    wrong usage
   3    the other nodes refuse this one
-  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)"#;
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let subject = args.subject.parse()?;

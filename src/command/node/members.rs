@@ -55,7 +55,7 @@ Exit codes:
   1    no other node was found
   2    wrong usage
   3    the other nodes refuse this one
-  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)"#;
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;

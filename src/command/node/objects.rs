@@ -37,7 +37,8 @@ Exit codes:
   0    the tables were printed
   1    no node with objects was found
   2    wrong usage
-  3    the other nodes refuse this one"#;
+  3    the other nodes refuse this one
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     args.exchange.run(HomeOffer::Never, async |exchange, _| {

@@ -56,7 +56,7 @@ Exit codes:
   1    standard output cannot be written, or a publisher has removed the subscriber
   2    wrong usage
   3    the other nodes refuse this one: another secret, or its name is taken
-  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)
   141  the reader of standard output has closed it, as `head` does";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {

@@ -106,7 +106,7 @@ Exit codes:
   1    some lines may not have been handled, a member is not reached, or a file cannot be read
   2    wrong usage
   3    the other nodes refuse this one: another secret, or its name is taken
-  130  interrupted (Ctrl-C); 143 terminated (SIGTERM)";
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)";
 
 /// Returns all that has gone wrong. The first error decides the exit code.
 pub(crate) fn run(args: &Args) -> Result<(), Vec<Error>> {
