@@ -10,6 +10,7 @@
 //! | `sender`, `reader`, `program` | a user's program on one node |
 //! | `world`, `script` | all nodes and their time; the choice of the steps |
 //! | `check` | the promises |
+//! | `written` | histories with fixed steps |
 //! | `coverage`, `campaign` | many histories, each in a process of its own |
 
 #![cfg(not(loom))]
@@ -29,6 +30,7 @@ mod script;
 mod sender;
 mod step;
 mod world;
+mod written;
 
 fn setting(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
