@@ -1,7 +1,7 @@
 //! Histories that are written out, since seeds seldom choose their steps.
 
 use crate::message::Flaw;
-use crate::step::{Burst, Call, Fault, Habits, Route, Settings, Step, Style, TopicName};
+use crate::step::{AMPLE_MS, Burst, Call, Fault, Habits, Route, Settings, Step, Style, TopicName};
 use crate::world::World;
 use crate::{check, coverage, log};
 
@@ -29,6 +29,7 @@ fn a_rejection_outlives_the_connection_that_has_lost_it() {
         odd_flaw: Flaw::DeserializeFails,
         is_stamped: false,
     };
+    let leave = Call::Leave { within_ms: AMPLE_MS, exits: false };
     let steps = [
         start(1, 'a'),
         start(2, 'b'),
@@ -39,7 +40,8 @@ fn a_rejection_outlives_the_connection_that_has_lost_it() {
         Step::Send { node: 1, topic, burst },
         Step::Wait { ms: 2000 },
         Step::Settle,
-        Step::Call { node: 1, call: Call::Flush { topic } },
+        Step::Call { node: 1, call: leave },
+        Step::Call { node: 2, call: leave },
         Step::Settle,
     ];
 
