@@ -1,10 +1,13 @@
 //! A thread that wakes wakers at their times, for code without a runtime. It is not loom's: models have no time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Waker;
 use std::thread;
 use std::time::{Duration, Instant};
+
+// The thread sanitizer does not see the standard library's lock when a thread waits for it.
+use parking_lot::{Condvar, Mutex};
 
 use super::wake_task;
 use crate::base::Deadlines;
@@ -53,7 +56,7 @@ impl TimerThread {
     /// again.
     #[must_use]
     pub(crate) fn set(&self, key: u64, at: Instant, waker: Waker) -> bool {
-        let mut state = self.queue.lock();
+        let mut state = self.queue.state.lock();
         if state.deadlines.first().is_none_or(|first| at < first) {
             self.queue.has_changed.notify_one();
         }
@@ -72,7 +75,7 @@ impl TimerThread {
 
     /// Removes the timer with this key, if there is one.
     pub(crate) fn clear(&self, key: u64) {
-        let mut state = self.queue.lock();
+        let mut state = self.queue.state.lock();
         state.deadlines.clear(key);
         let _waker = state.wakers.remove(&key);
         drop(state);
@@ -81,16 +84,12 @@ impl TimerThread {
 
 impl Drop for TimerThread {
     fn drop(&mut self) {
-        self.queue.lock().is_closed = true;
+        self.queue.state.lock().is_closed = true;
         self.queue.has_changed.notify_one();
     }
 }
 
 impl Queue {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn run(&self) {
         while let Some(waker) = self.wait_for_due() {
             wake_task(waker);
@@ -99,7 +98,7 @@ impl Queue {
 
     /// Blocks until a timer is due, and returns its waker. Returns none if the thread is to end.
     fn wait_for_due(&self) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut idle_end = None;
         while !state.is_closed {
             let now = now();
@@ -112,8 +111,7 @@ impl Queue {
             if until <= now {
                 break;
             }
-            let waited = self.has_changed.wait_timeout(state, until - now);
-            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            self.has_changed.wait_until(&mut state, until);
         }
         state.has_thread = false;
         None
