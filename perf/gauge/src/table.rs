@@ -11,7 +11,7 @@ pub(crate) const ABSENT: &str = "–";
 
 /// All figures, the void ones with a mark, and the rules.
 pub(crate) fn for_terminal(record: &Record) -> String {
-    let (header, rows) = cells(record);
+    let (header, rows) = cells(&Vec::from_iter(&record.comparisons));
     let quick = match record.head.is_quick {
         true => {
             "\n! The runs were quick, or the build was not optimised: the figures mean nothing."
@@ -25,10 +25,21 @@ pub(crate) fn for_terminal(record: &Record) -> String {
     format!("{}\n\n{}\n{}{quick}", markdown(header, rows), method(&record.head), wrap(&legend))
 }
 
-/// The method and the table of a record whose void figures were removed.
+/// The method and the table of a record whose void figures were removed. A comparison without any
+/// figure is only counted.
 pub(crate) fn for_page(record: &Record) -> String {
-    let (header, rows) = cells(record);
-    format!("{}\n\n{}", method(&record.head), page_table(&header, &rows))
+    let (shown, void): (Vec<_>, Vec<_>) =
+        record.comparisons.iter().partition(|comparison| !comparison.figures.is_empty());
+    let mut paragraphs = vec![method(&record.head)];
+    if !shown.is_empty() {
+        let (header, rows) = cells(&shown);
+        paragraphs.push(page_table(&header, &rows));
+    }
+    if !void.is_empty() {
+        let all = record.comparisons.len();
+        paragraphs.push(format!("Void, and left out: {} of {all} comparisons.", void.len()));
+    }
+    paragraphs.join("\n\n")
 }
 
 fn method(head: &Head) -> String {
@@ -85,8 +96,8 @@ pub(crate) fn ratio(figure: &Figure) -> String {
     }
 }
 
-fn cells(Record { comparisons, .. }: &Record) -> (Vec<String>, Vec<Vec<String>>) {
-    let placements = placements(comparisons);
+fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
+    let placements = placements(comparisons.iter().copied());
     let mut header = vec!["measure".to_owned(), "beside".to_owned()];
     for placement in &placements {
         header.extend(["ours", "peer", "ratio"].map(|column| title(column, placement)));
