@@ -24,18 +24,24 @@ impl<T: Clone> Copies<T> {
     /// Adds a copy. A message whose `clone` panics has none.
     #[inline]
     pub(super) fn push(&mut self, message: &T) {
-        if self.spent > 0 {
-            self.spent -= 1;
-            self.queue.pop_front();
-        }
+        self.drop_one_spent();
         let keep = AssertUnwindSafe(|| self.queue.push_back(Some(message.clone())));
         if catch_unwind(keep).is_err() {
-            self.push_none();
+            self.queue.push_back(None);
         }
     }
 
     pub(super) fn push_none(&mut self) {
+        self.drop_one_spent();
         self.queue.push_back(None);
+    }
+
+    #[inline]
+    fn drop_one_spent(&mut self) {
+        if self.spent > 0 {
+            self.spent -= 1;
+            self.queue.pop_front();
+        }
     }
 
     /// So many more messages are acknowledged.
@@ -51,5 +57,23 @@ impl<T: Clone> Copies<T> {
     /// Takes a copy. The index 0 is that of the first message that is not acknowledged.
     pub(super) fn take(&mut self, index: usize) -> Option<T> {
         self.queue.get_mut(self.spent + index)?.take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Copies;
+
+    #[test]
+    fn skipped_messages_do_not_grow_the_queue_of_a_busy_link() {
+        let mut copies = Copies::new();
+        copies.push(&0);
+        for number in 1..100 {
+            copies.push_none();
+            copies.push(&number);
+            copies.acknowledge(2);
+            assert!(copies.queue.len() <= 3, "{} entries", copies.queue.len());
+            assert_eq!(copies.take(0), Some(number));
+        }
     }
 }
