@@ -10,21 +10,19 @@ const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 pub(crate) struct Overflow;
 
 /// Appends a number.
-#[inline]
-pub(crate) fn put(out: &mut Vec<u8>, mut value: u64) {
-    if value >> 56 != 0 {
-        out.extend_from_slice(&(spread(value) | HIGH_BITS).to_le_bytes());
-        value >>= 56;
-    }
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(crate) fn put(out: &mut Vec<u8>, value: u64) {
     if value < 0x80 {
         return out.push(value as u8);
     }
 
-    // One word and a truncation cost a third of a loop over the bytes.
+    // Two words and a truncation cost a third of a loop over the bytes.
     let len = value.ilog2() as usize / 7 + 1;
     let end = out.len() + len;
-    let follows = HIGH_BITS >> (8 * (9 - len));
-    out.extend_from_slice(&(spread(value) | follows).to_le_bytes());
+    let low = spread(value) | HIGH_BITS >> (8 * 9_usize.saturating_sub(len));
+    // The 64th bit says that a tenth byte follows, and that byte is 1.
+    let high = value >> 56 | 0x100;
+    out.extend_from_slice(&(u128::from(high) << 64 | u128::from(low)).to_le_bytes());
     out.truncate(end);
 }
 
@@ -36,16 +34,33 @@ fn spread(value: u64) -> u64 {
     (quarters & 0x007f_007f_007f_007f) | (quarters & 0x3f80_3f80_3f80_3f80) << 1
 }
 
-/// Takes a number from the beginning of `bytes`. Takes nothing if the number is not there as a whole.
+/// Joins the low seven bits of eight bytes, which reverses [`spread`].
 #[inline]
+fn gather(word: u64) -> u64 {
+    let quarters = (word & 0x007f_007f_007f_007f) | (word & 0x7f00_7f00_7f00_7f00) >> 1;
+    let halves = (quarters & 0x0000_3fff_0000_3fff) | (quarters & 0x3fff_0000_3fff_0000) >> 2;
+    (halves & 0x0000_0000_0fff_ffff) | (halves & 0x0fff_ffff_0000_0000) >> 4
+}
+
+/// Takes a number from the beginning of `bytes`. Takes nothing if the number is not there as a whole.
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(crate) fn take(bytes: &mut &[u8]) -> Result<Option<u64>, Overflow> {
     if let [byte @ ..0x80, rest @ ..] = *bytes {
         *bytes = rest;
         return Ok(Some(u64::from(*byte)));
     }
 
-    let mut value = 0;
-    for (index, &byte) in bytes.iter().enumerate().take(LEN_MAX) {
+    let (mut value, mut index) = (0, 0);
+    if let Some(word) = bytes.first_chunk().copied().map(u64::from_le_bytes) {
+        let ends = !word & HIGH_BITS;
+        if ends != 0 {
+            *bytes = &bytes[ends.trailing_zeros() as usize / 8 + 1..];
+            return Ok(Some(gather(word & (ends ^ (ends - 1)))));
+        }
+        (value, index) = (gather(word), size_of::<u64>());
+    }
+
+    while let Some(&byte) = bytes.get(index) {
         if index == LEN_MAX - 1 && byte > 1 {
             return Err(Overflow);
         }
@@ -54,6 +69,7 @@ pub(crate) fn take(bytes: &mut &[u8]) -> Result<Option<u64>, Overflow> {
             *bytes = &bytes[index + 1..];
             return Ok(Some(value));
         }
+        index += 1;
     }
     Ok(None)
 }
@@ -83,6 +99,21 @@ mod tests {
             let mut rest = &written[..];
             assert_eq!(take(&mut rest), Ok(Some(number)));
             assert_eq!(rest, [0xaa]);
+        }
+    }
+
+    #[test]
+    fn a_number_of_any_length_is_taken_whatever_follows() {
+        for shift in 0..64 {
+            for number in [1 << shift, u64::MAX >> shift, 0xd3c1_a5b7_9e8f_6472 >> shift] {
+                for follows in [&[][..], &[0; 9], &[0xff; 9]] {
+                    let mut written = Vec::new();
+                    put(&mut written, number);
+                    written.extend(follows);
+                    let mut rest = &written[..];
+                    assert_eq!((take(&mut rest), rest), (Ok(Some(number)), follows));
+                }
+            }
         }
     }
 

@@ -9,14 +9,16 @@ const REASON_MAX: usize = 500;
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 
 /// The error of all serializers and deserializers here. It is a text, because serde's errors are.
+///
+/// It is one pointer, so that a result with a number fits into two registers.
 #[derive(Debug)]
-pub(super) struct Error(Box<str>);
+pub(super) struct Error(Box<Box<str>>);
 
 impl Error {
     #[cold]
     pub(super) fn new(reason: impl Display) -> Self {
         let reason = reason.to_string();
-        Self(reason[..reason.floor_char_boundary(REASON_MAX)].into())
+        Self(Box::new(reason[..reason.floor_char_boundary(REASON_MAX)].into()))
     }
 
     pub(super) fn left_over(bytes: usize) -> Self {
@@ -63,6 +65,6 @@ pub(in crate::node) enum EncodeError {
 
 impl From<Error> for EncodeError {
     fn from(error: Error) -> Self {
-        Self::Failed(error.0.into())
+        Self::Failed((*error.0).into())
     }
 }

@@ -97,7 +97,7 @@ impl Incoming {
     }
 
     /// Returns the next record that has arrived as a whole. None also if a [note](Self::next_note) comes next.
-    #[inline]
+    #[inline(always)]
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, Unreadable> {
         if self.buffer[self.start..self.end].first() == Some(&0) {
             return self.next_clock();

@@ -1,11 +1,14 @@
 //! Reads postcard within limits of depth and length, and keeps the reasons that the user's code gives.
 
-use postcard::de_flavors::Slice;
+use std::marker::PhantomData;
+
+use postcard::Error::{DeserializeBadUtf8, DeserializeBadVarint, DeserializeUnexpectedEnd};
 use serde::de::{
     self, Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor,
 };
 
 use super::shape::Names;
+use crate::base::varint;
 use crate::node::codec::depth::Depth;
 use crate::node::codec::error::{Error, Result};
 
@@ -19,28 +22,51 @@ pub(in crate::node::codec) fn read<T: DeserializeOwned>(
     left_over: impl FnOnce(T, usize) -> Result<T>,
 ) -> Result<T> {
     let mut reader = Reader {
-        postcard: postcard::Deserializer::from_bytes(bytes),
+        rest: bytes,
         depth: Depth::default(),
         elements_left: bytes.len() + EMPTY_ELEMENTS_MAX,
     };
     let message = T::deserialize(&mut reader);
-    match reader.postcard.finalize().map_err(Error::new)?.len() {
+    match reader.rest.len() {
         0 => message,
         len => left_over(message?, len),
     }
 }
 
 struct Reader<'de> {
-    postcard: postcard::Deserializer<'de, Slice<'de>>,
+    rest: &'de [u8],
     depth: Depth,
     /// What the sequences and maps that follow may claim together.
     elements_left: usize,
 }
 
 impl<'de> Reader<'de> {
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn take<T: Deserialize<'de>>(&mut self) -> Result<T> {
-        T::deserialize(&mut self.postcard).map_err(Error::new)
+        let value;
+        (value, self.rest) = postcard::take_from_bytes(self.rest).map_err(Error::new)?;
+        Ok(value)
+    }
+
+    /// Postcard itself would read byte by byte. It only names what is wrong.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn take_u64(&mut self) -> Result<u64> {
+        match varint::take(&mut self.rest) {
+            Ok(Some(value)) => Ok(value),
+            Ok(None) => Err(Error::new(DeserializeUnexpectedEnd)),
+            Err(varint::Overflow) => Err(Error::new(DeserializeBadVarint)),
+        }
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn take_bytes(&mut self) -> Result<&'de [u8]> {
+        let len = usize::try_from(self.take_u64()?).unwrap_or(usize::MAX);
+        self.rest.split_off(..len).ok_or_else(|| Error::new(DeserializeUnexpectedEnd))
+    }
+
+    #[inline]
+    fn take_str(&mut self) -> Result<&'de str> {
+        str::from_utf8(self.take_bytes()?).map_err(|_| Error::new(DeserializeBadUtf8))
     }
 
     #[inline]
@@ -77,10 +103,10 @@ impl<'de> Reader<'de> {
 }
 
 macro_rules! scalars {
-    ($($method:ident => $visit:ident,)*) => {$(
+    ($($method:ident => $visit:ident by $take:ident,)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            visitor.$visit(self.take()?)
+            visitor.$visit(self.$take()?)
         }
     )*};
 }
@@ -89,24 +115,24 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     type Error = Error;
 
     scalars! {
-        deserialize_bool => visit_bool,
-        deserialize_u8 => visit_u8,
-        deserialize_u16 => visit_u16,
-        deserialize_u32 => visit_u32,
-        deserialize_u64 => visit_u64,
-        deserialize_u128 => visit_u128,
-        deserialize_i8 => visit_i8,
-        deserialize_i16 => visit_i16,
-        deserialize_i32 => visit_i32,
-        deserialize_i64 => visit_i64,
-        deserialize_i128 => visit_i128,
-        deserialize_f32 => visit_f32,
-        deserialize_f64 => visit_f64,
-        deserialize_char => visit_char,
-        deserialize_str => visit_borrowed_str,
-        deserialize_string => visit_borrowed_str,
-        deserialize_bytes => visit_borrowed_bytes,
-        deserialize_byte_buf => visit_borrowed_bytes,
+        deserialize_bool => visit_bool by take,
+        deserialize_u8 => visit_u8 by take,
+        deserialize_u16 => visit_u16 by take,
+        deserialize_u32 => visit_u32 by take,
+        deserialize_u128 => visit_u128 by take,
+        deserialize_i8 => visit_i8 by take,
+        deserialize_i16 => visit_i16 by take,
+        deserialize_i32 => visit_i32 by take,
+        deserialize_i64 => visit_i64 by take,
+        deserialize_i128 => visit_i128 by take,
+        deserialize_f32 => visit_f32 by take,
+        deserialize_f64 => visit_f64 by take,
+        deserialize_char => visit_char by take,
+        deserialize_u64 => visit_u64 by take_u64,
+        deserialize_str => visit_borrowed_str by take_str,
+        deserialize_string => visit_borrowed_str by take_str,
+        deserialize_bytes => visit_borrowed_bytes by take_bytes,
+        deserialize_byte_buf => visit_borrowed_bytes by take_bytes,
     }
 
     serde::forward_to_deserialize_any!(identifier ignored_any);
@@ -192,13 +218,19 @@ struct Elements<'r, 'de> {
 impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
     type Error = Error;
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         if self.left == 0 {
             return Ok(None);
         }
         self.left -= 1;
         seed.deserialize(&mut *self.reader).map(Some)
+    }
+
+    /// serde's own would stay a call.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>> {
+        self.next_element_seed(PhantomData)
     }
 
     /// Visitors allocate by the hint, so there is none once the claims exceed the bytes of the message.

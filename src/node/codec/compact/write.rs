@@ -1,4 +1,6 @@
 //! Writes a message in postcard, and compares each call of its `Serialize` with a shape.
+//!
+//! Forced inlining turns a derived `Serialize` into straight code. Without optimisation it would only use up the stack.
 
 use postcard::ser_flavors::Flavor;
 use serde::ser::{self, Serialize, Serializer};
@@ -74,12 +76,12 @@ impl Writer<'_> {
     }
 
     /// Writes the bytes of postcard, which itself would build each number on the stack and call `memcpy` for it.
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn put_varint(&mut self, value: u64) {
         varint::put(self.postcard.output.0, value);
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn put_string(&mut self, bytes: &[u8]) {
         self.put_varint(bytes.len() as u64);
         self.postcard.output.0.extend_from_slice(bytes);
@@ -116,18 +118,26 @@ struct Cursor<'w, 'a> {
 }
 
 impl<'w, 'a> Cursor<'w, 'a> {
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn expect(&mut self, kind: Kind) -> (Names, &'a [Part]) {
         let container = self.writer.shape.container(self.part, kind);
         self.writer.require(container.is_some());
         container.map_or((&[], &[]), |container| (container.names, &container.parts))
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn open(mut self, kind: Kind) -> Result<Open<'w, 'a>> {
-        let (names, parts) = self.expect(kind);
+        let (_, parts) = self.expect(kind);
         self.writer.depth.enter()?;
-        Ok(Open { writer: self.writer, names, parts, len: parts.len(), written: 0 })
+        Ok(Open { writer: self.writer, parts, len: parts.len(), written: 0 })
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn open_struct(mut self) -> Result<Fields<'w, 'a>> {
+        let (names, parts) = self.expect(Kind::Struct);
+        self.writer.depth.enter()?;
+        // With equal lengths, one check of bounds serves both.
+        Ok(Fields { writer: self.writer, names, parts: &parts[..names.len()], passed: 0 })
     }
 
     #[inline]
@@ -140,11 +150,20 @@ impl<'w, 'a> Cursor<'w, 'a> {
         Ok(Open { len, ..self.open(kind)? })
     }
 
-    #[inline]
-    fn wrap<T: Serialize + ?Sized>(self, kind: Kind, value: &T) -> Result {
-        let mut open = self.open(kind)?;
-        open.next(value)?;
-        open.close()
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn wrap<T: Serialize + ?Sized>(mut self, kind: Kind, value: &T) -> Result {
+        let part = self.expect(kind).1.first().copied().unwrap_or_default();
+        Self { part, ..self }.nest(value)
+    }
+
+    /// Writes a value one level deeper.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn nest<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        let Self { writer, part } = self;
+        writer.depth.enter()?;
+        value.serialize(Cursor { writer, part })?;
+        writer.depth.leave();
+        Ok(())
     }
 
     /// Writes the index of a variant, and moves on to its data.
@@ -160,7 +179,7 @@ impl<'w, 'a> Cursor<'w, 'a> {
 
 macro_rules! scalars {
     ($($method:ident($type:ty): $part:ident;)*) => {$(
-        #[inline]
+        #[cfg_attr(not(debug_assertions), inline(always))]
         fn $method(self, value: $type) -> Result {
             self.writer.require(matches!(self.part, Part::$part));
             self.writer.postcard.$method(value).map_err(Error::new)
@@ -170,7 +189,7 @@ macro_rules! scalars {
 
 macro_rules! varints {
     ($($method:ident($type:ty): $part:ident, $unsigned:path;)*) => {$(
-        #[inline]
+        #[cfg_attr(not(debug_assertions), inline(always))]
         fn $method(self, value: $type) -> Result {
             self.writer.require(matches!(self.part, Part::$part));
             self.writer.put_varint($unsigned(value));
@@ -194,8 +213,8 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
     type SerializeTuple = Open<'w, 'a>;
     type SerializeTupleStruct = Open<'w, 'a>;
     type SerializeTupleVariant = Open<'w, 'a>;
-    type SerializeStruct = Open<'w, 'a>;
-    type SerializeStructVariant = Open<'w, 'a>;
+    type SerializeStruct = Fields<'w, 'a>;
+    type SerializeStructVariant = Fields<'w, 'a>;
 
     scalars! {
         serialize_bool(bool): Bool;
@@ -218,14 +237,14 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         serialize_i64(i64): I64, zigzag;
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_str(self, text: &str) -> Result {
         self.writer.require(matches!(self.part, Part::Text));
         self.writer.put_string(text.as_bytes());
         Ok(())
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
         self.writer.require(matches!(self.part, Part::Bytes));
         self.writer.put_string(bytes);
@@ -249,7 +268,7 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         Ok(())
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
         self.writer.put_flag(true);
         self.wrap(Kind::Option, value)
@@ -280,9 +299,9 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         self.open(Kind::Tuple)
     }
 
-    #[inline]
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Open<'w, 'a>> {
-        self.open(Kind::Struct)
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Fields<'w, 'a>> {
+        self.open_struct()
     }
 
     #[inline]
@@ -298,11 +317,7 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         name: &str,
         value: &T,
     ) -> Result {
-        let Cursor { writer, part } = self.variant(index, name)?;
-        writer.depth.enter()?;
-        value.serialize(Cursor { writer, part })?;
-        writer.depth.leave();
-        Ok(())
+        self.variant(index, name)?.nest(value)
     }
 
     #[inline]
@@ -323,29 +338,28 @@ impl<'w, 'a> Serializer for Cursor<'w, 'a> {
         index: u32,
         name: &str,
         _: usize,
-    ) -> Result<Open<'w, 'a>> {
-        self.variant(index, name)?.open(Kind::Struct)
+    ) -> Result<Fields<'w, 'a>> {
+        self.variant(index, name)?.open_struct()
     }
 }
 
-/// A container that is being written.
+/// A sequence, map or tuple that is being written.
 struct Open<'w, 'a> {
     writer: &'w mut Writer<'a>,
-    names: Names,
     parts: &'a [Part],
-    /// How many fields, elements or entries the reader will take.
+    /// How many elements or entries the reader will take.
     len: usize,
     written: usize,
 }
 
 impl Open<'_, '_> {
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn part<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result {
         let part = self.parts.get(index).copied().unwrap_or_default();
         value.serialize(Cursor { writer: self.writer, part })
     }
 
-    #[inline]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn next<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.written += 1;
         self.part(self.written - 1, value)
@@ -364,24 +378,6 @@ impl Open<'_, '_> {
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn is_next(&self, name: &str) -> bool {
-        // Inlined into the type's `Serialize`, this is a comparison with a constant.
-        self.names.get(self.written).is_some_and(|next| *next == name)
-    }
-
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
-        if self.is_next(name) { self.next(value) } else { self.writer.surplus(value) }
-    }
-
-    #[inline]
-    fn skip(&mut self, name: &str) -> Result {
-        self.written += usize::from(self.is_next(name));
-        self.writer.lower(Fit::Partial);
-        Ok(())
-    }
-
-    #[inline]
     fn close(self) -> Result {
         self.writer.require(self.written == self.len);
         self.writer.depth.leave();
@@ -389,9 +385,50 @@ impl Open<'_, '_> {
     }
 }
 
+/// A struct that is being written.
+struct Fields<'w, 'a> {
+    writer: &'w mut Writer<'a>,
+    names: Names,
+    parts: &'a [Part],
+    passed: usize,
+}
+
+impl Fields<'_, '_> {
+    /// Passes the next field, if it has this name.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn pass(&mut self, name: &str) -> Option<Part> {
+        // Inlined into the type's `Serialize`, this is a comparison with a constant.
+        self.names.get(self.passed).filter(|next| **next == name)?;
+        self.passed += 1;
+        self.parts.get(self.passed - 1).copied()
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+        match self.pass(name) {
+            Some(part) => value.serialize(Cursor { writer: self.writer, part }),
+            None => self.writer.surplus(value),
+        }
+    }
+
+    #[inline]
+    fn skip(&mut self, name: &str) -> Result {
+        self.pass(name);
+        self.writer.lower(Fit::Partial);
+        Ok(())
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn close(self) -> Result {
+        self.writer.require(self.passed == self.names.len());
+        self.writer.depth.leave();
+        Ok(())
+    }
+}
+
 macro_rules! containers {
-    ($($trait:ident: $($method:ident($($name:ident)?) => $write:ident),*;)*) => {$(
-        impl ser::$trait for Open<'_, '_> {
+    ($($trait:ident for $type:ident: $($method:ident($($name:ident)?) => $write:ident),*;)*) => {$(
+        impl ser::$trait for $type<'_, '_> {
             type Ok = ();
             type Error = Error;
 
@@ -405,7 +442,7 @@ macro_rules! containers {
                 self.skip($name)
             })?)*
 
-            #[inline]
+            #[cfg_attr(not(debug_assertions), inline(always))]
             fn end(self) -> Result {
                 self.close()
             }
@@ -414,11 +451,11 @@ macro_rules! containers {
 }
 
 containers! {
-    SerializeSeq: serialize_element() => repeated;
-    SerializeMap: serialize_key() => repeated, serialize_value() => entry_value;
-    SerializeTuple: serialize_element() => next;
-    SerializeTupleStruct: serialize_field() => next;
-    SerializeTupleVariant: serialize_field() => next;
-    SerializeStruct: serialize_field(name) => field;
-    SerializeStructVariant: serialize_field(name) => field;
+    SerializeSeq for Open: serialize_element() => repeated;
+    SerializeMap for Open: serialize_key() => repeated, serialize_value() => entry_value;
+    SerializeTuple for Open: serialize_element() => next;
+    SerializeTupleStruct for Open: serialize_field() => next;
+    SerializeTupleVariant for Open: serialize_field() => next;
+    SerializeStruct for Fields: serialize_field(name) => field;
+    SerializeStructVariant for Fields: serialize_field(name) => field;
 }

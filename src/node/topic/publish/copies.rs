@@ -1,79 +1,133 @@
 //! `Copies`: a clone of each message that is not acknowledged, for its report. The bytes do not always decode.
+//!
+//! The clones lie in blocks. An acknowledged block is filled again with its old clones still in it. They are dropped a
+//! few at a time, and the new clones reuse that memory at once. Thousands of drops in a row would overflow the
+//! allocator's cache.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+/// The size of a block, unless one message is larger.
+const BLOCK_BYTES: usize = 16 << 10;
+
+/// So many old clones are dropped together. Their cache misses overlap, and they still fit into the allocator's cache.
+const DROPS: usize = 6;
+
+/// `None` stands for a message without a copy.
+type Block<T> = Box<[Option<T>]>;
+
 pub(super) struct Copies<T> {
-    /// `None` stands for a message without a copy.
-    queue: VecDeque<Option<T>>,
-    /// So many at the front are acknowledged. Each new copy drops one of them, and the allocator reuses its memory at
-    /// once. Thousands of drops in a row would overflow the allocator's cache.
+    /// The blocks before `last`, the oldest first.
+    full: VecDeque<Block<T>>,
+    /// The block that is being filled. It is empty on an idle link.
+    last: Block<T>,
+    filled: usize,
+    /// So many places of the oldest block are acknowledged.
     spent: usize,
+    /// The acknowledged blocks. The newest is used first: it may still be in the processor's cache.
+    spare: Vec<Block<T>>,
 }
 
 impl<T: Clone> Copies<T> {
+    const BLOCK_LEN: usize = BLOCK_BYTES.div_ceil(size_of::<Option<T>>() + 1);
+
     pub(super) fn new() -> Self {
-        Self { queue: VecDeque::new(), spent: 0 }
+        Self {
+            full: VecDeque::new(),
+            last: Block::default(),
+            filled: 0,
+            spent: 0,
+            spare: Vec::new(),
+        }
     }
 
     /// Returns how many are not acknowledged.
     pub(super) fn len(&self) -> usize {
-        self.queue.len() - self.spent
+        self.full.len() * Self::BLOCK_LEN + self.filled - self.spent
     }
 
     /// Adds a copy. A message whose `clone` panics has none.
     #[inline]
     pub(super) fn push(&mut self, message: &T) {
-        self.drop_one_spent();
-        let keep = AssertUnwindSafe(|| self.queue.push_back(Some(message.clone())));
-        if catch_unwind(keep).is_err() {
-            self.queue.push_back(None);
-        }
+        let place = self.push_none();
+        catch_unwind(AssertUnwindSafe(|| *place = Some(message.clone()))).ok();
     }
 
-    pub(super) fn push_none(&mut self) {
-        self.drop_one_spent();
-        self.queue.push_back(None);
-    }
-
+    /// Adds a message without a copy. Returns its place.
     #[inline]
-    fn drop_one_spent(&mut self) {
-        if self.spent > 0 {
-            self.spent -= 1;
-            self.queue.pop_front();
+    pub(super) fn push_none(&mut self) -> &mut Option<T> {
+        if self.filled == self.last.len() {
+            self.begin_block();
+        }
+        let free = &mut self.last[self.filled..];
+        if self.filled.is_multiple_of(DROPS) {
+            free.iter_mut().take(DROPS).for_each(|place| *place = None);
+        }
+        self.filled += 1;
+        &mut free[0]
+    }
+
+    #[cold]
+    fn begin_block(&mut self) {
+        let new = || std::iter::repeat_with(|| None).take(Self::BLOCK_LEN).collect();
+        let block = std::mem::replace(&mut self.last, self.spare.pop().unwrap_or_else(new));
+        if std::mem::take(&mut self.filled) > 0 {
+            self.full.push_back(block);
         }
     }
 
     /// So many more messages are acknowledged.
     pub(super) fn acknowledge(&mut self, messages: usize) {
-        self.spent += messages.min(self.len());
-        // An idle link keeps nothing.
-        if self.len() == 0 {
-            self.queue.clear();
-            self.spent = 0;
+        if messages >= self.len() {
+            // An idle link keeps nothing.
+            *self = Self::new();
+            return;
         }
+        self.spent += messages;
+        self.spare.extend(self.full.drain(..self.spent / Self::BLOCK_LEN));
+        self.spent %= Self::BLOCK_LEN;
     }
 
     /// Takes a copy. The index 0 is that of the first message that is not acknowledged.
     pub(super) fn take(&mut self, index: usize) -> Option<T> {
-        self.queue.get_mut(self.spent + index)?.take()
+        if index >= self.len() {
+            return None;
+        }
+        let place = self.spent + index;
+        let block = self.full.get_mut(place / Self::BLOCK_LEN).unwrap_or(&mut self.last);
+        block[place % Self::BLOCK_LEN].take()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::Copies;
 
     #[test]
-    fn skipped_messages_do_not_grow_the_queue_of_a_busy_link() {
-        let mut copies = Copies::new();
-        copies.push(&0);
-        for number in 1..100 {
-            copies.push_none();
-            copies.push(&number);
-            copies.acknowledge(2);
-            assert!(copies.queue.len() <= 3, "{} entries", copies.queue.len());
-            assert_eq!(copies.take(0), Some(number));
+    fn each_open_message_has_its_own_copy_in_blocks_that_are_reused() {
+        const OPEN_MAX: usize = 100;
+        let (mut copies, mut open) = (Copies::<[u64; 100]>::new(), VecDeque::new());
+        let mut rng = fastrand::Rng::with_seed(1);
+        for number in 0..20_000 {
+            let copy = rng.bool().then_some([number; 100]);
+            match &copy {
+                Some(message) => copies.push(message),
+                None => _ = copies.push_none(),
+            }
+            open.push_back(copy);
+            if open.len() == OPEN_MAX || rng.u8(..50) == 0 {
+                let messages = rng.usize(1..=open.len());
+                copies.acknowledge(messages);
+                open.drain(..messages);
+            }
+
+            let index = rng.usize(..OPEN_MAX);
+            assert_eq!(copies.take(index), open.get_mut(index).and_then(Option::take));
+            assert_eq!(copies.len(), open.len());
+            let places = (copies.full.len() + copies.spare.len()) * copies.last.len();
+            assert!(places < OPEN_MAX + copies.last.len(), "{places} places");
         }
     }
 }
