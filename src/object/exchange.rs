@@ -317,6 +317,15 @@ impl Exchange {
             None => Waiting::new(std::future::ready(Some(self.snapshot()))),
         }
     }
+
+    /// Makes [`Node::leave`] return false unless another node has confirmed this state, which is about to be published.
+    ///
+    /// The next call replaces the state.
+    #[cfg(feature = "net")]
+    #[doc(hidden)] // for the command `expose`
+    pub fn require_arrival(&self, state: &ObjectState) {
+        self.shared.arrival.require(&state.data);
+    }
 }
 
 impl Default for Exchange {

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "net")]
+use super::cluster::Arrival;
 use super::registry::Registry;
 use super::table::Table;
 use super::time::{self, Uptime};
@@ -27,6 +29,8 @@ pub(super) struct Shared {
     pub(super) engine: Engine,
     pub(super) registry: Arc<Registry>,
     pub(super) limits: Limits,
+    #[cfg(feature = "net")]
+    pub(super) arrival: Arrival,
     /// The time of a simulation, which handles the timers itself.
     pub(super) simulated: Option<Mutex<Instant>>,
     /// Each exchange has its own: handling the timers of a large table takes long, and waits for its lock.
@@ -56,6 +60,8 @@ impl Shared {
             engine: engine.clone(),
             registry,
             limits,
+            #[cfg(feature = "net")]
+            arrival: Arrival::default(),
             simulated: simulated.map(Mutex::new),
             timer: TimerThread::new("mainspring-objects"),
             inner: Mutex::new(Inner { table, alarm_at: None }),

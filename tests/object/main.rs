@@ -1,5 +1,6 @@
 //! Shared objects, in one process and over real nodes. `tests/simulator` has the clusters that fail.
 
+mod arrival;
 mod contracts;
 mod election;
 mod model;

@@ -9,11 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use indicatif::ProgressBar;
-use mainspring::node::{Down, Event, Node};
 use mainspring::object::{Exchange, HomeOffer, ObjectState, ObjectStateSink};
 use tokio::sync::{oneshot, watch};
 
-use super::connection::Connection;
 use super::error::Error;
 use super::object::{ExchangeArgs, Subject, SubjectArgs};
 use super::observe::is_json;
@@ -94,12 +92,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     });
     let records = records.map_err(Error::Input)?;
     let states = States { records, is_whole: args.whole, is_raw: args.raw, state_max };
-    let command = async |exchange: &_, connection: &Connection| {
-        expose(args, subject, states, exchange, &connection.node).await
-    };
+    let command = async |exchange: &_, _: &_| expose(args, subject, states, exchange).await;
     match args.exchange.run_and_leave(HomeOffer::IfAlone, args.timeout, command)? {
         true => Ok(()),
-        false => Err(Error::StateLost("no node has confirmed it in time")),
+        false => Err(Error::StateLost("no other node has confirmed it")),
     }
 }
 
@@ -108,7 +104,6 @@ async fn expose(
     subject: Subject,
     states: States,
     exchange: &Exchange,
-    node: &Node,
 ) -> Result<(), Error> {
     let ((lines, mut newest), (done, ended)) = (watch::channel(Bytes::new()), oneshot::channel());
     let reader = move || done.send(states.read(|state| _ = lines.send_replace(state))).is_ok();
@@ -133,34 +128,29 @@ async fn expose(
             exchange.tag_expose_contract(it).with_capacity(args.capacity).build().boxed()
         }
     };
-    let (mut sinks, mut state) = (Vec::<ObjectStateSink>::new(), state_of(&mut newest));
-    let mut events = node.events();
+    let next_state = |newest: &mut _| {
+        let state = state_of(newest);
+        if args.exit {
+            // Each state may be the last. This node may become the home, and its own answer proves nothing.
+            exchange.require_arrival(&state);
+        }
+        state
+    };
+    let (mut sinks, mut state) = (Vec::<ObjectStateSink>::new(), next_state(&mut newest));
     let mut has_ended = false;
-    // A sink outlives its last observer while the home changes. This node may then be the home, and answer itself.
-    let mut has_observer = true;
-    let mut is_in_doubt = false;
     // A sink refuses a line only when the sink has ended.
     loop {
         tokio::select! {
             biased;
-            Ok((_, event)) = events.recv_async(), if args.exit => {
-                if let Event::MemberDown { cause, .. } = event {
-                    has_observer = is_observed(exchange, &sinks).await;
-                    // An observer may leave because it has the state.
-                    is_in_doubt |= !has_observer && cause != Down::Left;
-                }
-            }
             sink = contract.next() => {
                 let Some(sink) = sink else { return Err(Error::StateLost("the node has left")) };
                 if sinks.len() == sinks.capacity() {
                     sinks.retain(|sink| !sink.has_ended());
                 }
-                (has_observer, is_in_doubt) = (true, false);
                 sinks.extend(sink.publish(state.clone()).is_ok().then_some(sink));
             }
             Ok(()) = newest.changed() => {
-                state = state_of(&mut newest);
-                is_in_doubt = !has_observer;
+                state = next_state(&mut newest);
                 sinks.retain(|sink| sink.publish(state.clone()).is_ok());
             }
             // One more turn, for a sink or a line that has come together with the end.
@@ -171,17 +161,7 @@ async fn expose(
     if sinks.is_empty() {
         return Err(Error::StateLost("there is no observer, or another exposer is elected"));
     }
-    if is_in_doubt && !is_observed(exchange, &sinks).await {
-        return Err(Error::StateLost("its last observer has gone"));
-    }
     Ok(())
-}
-
-/// Whether the home knows an observer of one of these objects.
-async fn is_observed(exchange: &Exchange, sinks: &[ObjectStateSink]) -> bool {
-    let Some(known) = exchange.cluster_snapshot().await else { return false };
-    let mut observed = known.objects.iter().filter(|object| !object.observers.is_empty());
-    observed.any(|object| sinks.iter().any(|sink| *sink.descriptor() == object.descriptor))
 }
 
 fn state_of(newest: &mut watch::Receiver<Bytes>) -> ObjectState {

@@ -305,7 +305,12 @@ impl Session {
         };
         if let Some(state) = next {
             let has_data = feed.known.replace(state.version) == Some(state.version);
-            return self.transfer.send(channel, state, has_data, out);
+            let is_awaited = self.shared.arrival.awaits(&state.data);
+            self.transfer.send(channel, state, has_data, out);
+            if is_awaited {
+                self.transfer.await_arrival(channel, out);
+            }
+            return;
         }
         // If the state was dropped meanwhile, the member has to hear of that: the spares begin another feed.
         if let Some(spare) = feed.spares.pop_if(|it| feed.known.is_none() || it.current().is_some())

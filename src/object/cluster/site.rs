@@ -202,9 +202,10 @@ impl Site {
         self.is_leaving && self.peers_heard() == 0
     }
 
-    /// Whether a home has answered the last state of each sink that has ended.
+    /// Whether a home has answered the last state of each sink that has ended, and no arrival is awaited.
     pub fn has_delivered(&self) -> bool {
         self.shared.with(|table| table.last_states().next().is_none())
+            && !self.shared.arrival.is_open()
     }
 
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────

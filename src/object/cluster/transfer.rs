@@ -45,6 +45,8 @@ struct Flow {
     /// The peer has confirmed everything that was sent.
     is_confirmed: bool,
     large: Option<Box<(Update, DataBytes)>>,
+    /// The channel rests until the peer has confirmed `sent`, which is the awaited [arrival](super::arrival).
+    is_awaited: bool,
 }
 
 impl Transfer {
@@ -94,10 +96,10 @@ impl Transfer {
         }
     }
 
-    /// Whether a channel rests because of a large update. It comes on the agenda again after that.
+    /// Whether a channel rests until an update is confirmed. It comes on the agenda again after that.
     fn is_resting(&self, channel: Channel) -> bool {
         self.in_flight.contains(&channel)
-            || self.flows.get(&channel).is_some_and(|it| it.large.is_some())
+            || self.flows.get(&channel).is_some_and(|it| it.large.is_some() || it.is_awaited)
     }
 
     /// Whether nothing waits to be sent or confirmed.
@@ -141,6 +143,15 @@ impl Transfer {
         }
     }
 
+    /// Has the peer confirm the state that was sent last.
+    pub(super) fn await_arrival(&mut self, channel: Channel, out: &mut Vec<u8>) {
+        let Some(flow) = self.flows.get_mut(&channel) else { return };
+        flow.is_awaited = true;
+        if flow.large.is_none() {
+            Frame::Sync(channel).write(out);
+        }
+    }
+
     /// Returns a large update that may start: its frame, and its data.
     pub(super) fn next_large(&mut self) -> Option<(Vec<u8>, DataBytes)> {
         let channel = self.queued.pop_front_if(|_| self.in_flight.len() < LARGE_MAX)?;
@@ -166,18 +177,29 @@ impl Transfer {
             }
             Frame::Large { .. } => {}
             Frame::Sync(channel) => Frame::Confirm(channel).write(out),
-            Frame::Confirm(channel) if self.in_flight.remove(&channel) => self.agenda.add(channel),
-            Frame::Confirm(channel) => {
-                if let Some(flow @ Flow { large: Some(_), is_confirmed: false, .. }) =
-                    self.flows.get_mut(&channel)
-                {
-                    flow.is_confirmed = true;
-                    self.queued.push_back(channel);
-                }
-            }
+            Frame::Confirm(channel) => self.confirm(channel),
             _ => return Err(Violation::Malformed),
         }
         Ok(None)
+    }
+
+    /// The peer has all that the channel has sent.
+    fn confirm(&mut self, channel: Channel) {
+        let Some(flow) = self.flows.get_mut(&channel) else { return };
+        if flow.large.is_some() {
+            if !std::mem::replace(&mut flow.is_confirmed, true) {
+                self.queued.push_back(channel);
+            }
+            return;
+        }
+
+        let was_awaited = std::mem::take(&mut flow.is_awaited);
+        if was_awaited && let Some(data) = &flow.sent {
+            self.shared.arrival.note(data);
+        }
+        if self.in_flight.remove(&channel) || was_awaited {
+            self.agenda.add(channel);
+        }
     }
 
     fn receive(

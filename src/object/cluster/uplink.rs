@@ -176,14 +176,14 @@ impl Uplink {
                 if let Some(lease) =
                     self.close_outlet(channel, out).or_else(|| self.resigned.remove(&channel))
                 {
-                    lease.confirm(accepted);
+                    self.confirm(&lease, accepted);
                     self.shared.with(|table| table.revoke(&lease));
                 }
             }
             Frame::Accepted(channel, accepted) => {
                 let open = self.outlets.get(&channel).map(|outlet| &outlet.lease);
                 if let Some(lease) = open.or_else(|| self.resigned.get(&channel)) {
-                    lease.confirm(accepted);
+                    self.confirm(lease, accepted);
                 }
             }
             Frame::Unknown => {
@@ -209,6 +209,13 @@ impl Uplink {
             }
         }
         Ok(())
+    }
+
+    fn confirm(&self, lease: &Lease, accepted: Option<DataVersion>) {
+        lease.confirm(accepted);
+        if let Some(state) = lease.posted().filter(|state| Some(state.version) == accepted) {
+            self.shared.arrival.note(&state.data);
+        }
     }
 
     // ── to the home ────────────────────────────────────────────────────────────────────────────────────────

@@ -183,6 +183,26 @@ fn an_exposer_fails_if_the_home_that_observes_has_gone_before_the_last_state() {
 }
 
 #[test]
+fn an_exposer_succeeds_if_its_observer_has_left_with_the_last_state() {
+    for home in ["writer", "reader"] {
+        let user = User::new();
+        let mut commands = ["expose 1 --exit --name writer", "observe 1 --count 1 --name reader"];
+        commands.sort_by_key(|command| !command.ends_with(home));
+        let first = user.piped(commands[0]);
+        let is_home = || text(&user.run(&["objects"]).stdout).contains(&format!("is {home}."));
+        assert!((0..100).any(|_| is_home()));
+        let second = user.piped(commands[1]);
+        let (mut exposer, mut observer) =
+            if home == "writer" { (first, second) } else { (second, first) };
+
+        writeln!(exposer.0.stdin.as_ref().unwrap(), "last").unwrap();
+        assert_eq!(lines_of(&mut observer.0.stdout).next().unwrap().unwrap(), "last");
+        assert!(observer.0.wait().unwrap().success());
+        assert_eq!(exposer.0.wait().unwrap().code(), Some(0), "{home}");
+    }
+}
+
+#[test]
 fn a_member_that_does_not_answer_is_named() {
     let user = User::new();
     let secret = text(&user.run(&["secret"]).stdout).to_owned();
