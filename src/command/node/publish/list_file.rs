@@ -12,6 +12,8 @@ pub(super) struct ListFile {
     /// What precedes the records of a table: an empty line for each skipped one, and the header.
     head: Vec<u8>,
     has_lines: bool,
+    /// The lines of an earlier run have yet to be removed.
+    is_outdated: bool,
 }
 
 impl ListFile {
@@ -22,6 +24,7 @@ impl ListFile {
             file: append_to(path)?,
             head: Vec::new(),
             has_lines: false,
+            is_outdated: false,
         })
     }
 
@@ -34,6 +37,8 @@ impl ListFile {
     }
 
     /// Removes the lines of an earlier run. A pipe that `may_carry_them` keeps reading the old file.
+    ///
+    /// A file that cannot be replaced, as in a folder that is not writable, is truncated as late as possible.
     pub(super) fn empty(&mut self, may_carry_them: bool) -> io::Result<()> {
         let metadata = self.file.metadata()?;
         if !metadata.is_file() || metadata.len() == 0 || is_standard_output(&metadata) {
@@ -43,14 +48,23 @@ impl ListFile {
             return self.file.set_len(0);
         }
 
-        let target = fs::canonicalize(&self.path)?;
-        fs::remove_file(&target)?;
+        let remove = |target| fs::remove_file(&target).map(|()| target);
+        let Ok(target) = fs::canonicalize(&self.path).and_then(remove) else {
+            self.is_outdated = true;
+            return Ok(());
+        };
         self.file = append_to(&target)?;
         self.file.set_permissions(metadata.permissions())
     }
 
+    /// Removes the lines that [`empty`](Self::empty) has left.
+    pub(super) fn truncate_outdated(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.is_outdated) { self.file.set_len(0) } else { Ok(()) }
+    }
+
     /// Appends whole lines.
     pub(super) fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        self.truncate_outdated()?;
         if !std::mem::replace(&mut self.has_lines, true) {
             let metadata = self.file.metadata()?;
             if metadata.len() == 0 || is_standard_output(&metadata) {
@@ -90,4 +104,31 @@ fn is_standard_output(file: &Metadata) -> bool {
 
 fn append_to(path: &Path) -> io::Result<File> {
     File::options().append(true).create(true).open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::ListFile;
+
+    /// Permissions do not stop root. So the file moves, and cannot be removed under its name.
+    #[test]
+    fn a_file_that_cannot_be_replaced_is_truncated_at_its_first_line_or_at_the_end() {
+        for new in ["new\n", ""] {
+            let folder = tempfile::tempdir().unwrap();
+            let (path, moved) = (folder.path().join("rest"), folder.path().join("moved"));
+            fs::write(&path, "old\n").unwrap();
+            let mut file = ListFile::open(&path).unwrap();
+            fs::rename(&path, &moved).unwrap();
+
+            file.empty(true).unwrap();
+            assert_eq!(fs::read_to_string(&moved).unwrap(), "old\n", "the pipe may still read it");
+            if !new.is_empty() {
+                file.append(new.as_bytes()).unwrap();
+            }
+            file.truncate_outdated().unwrap();
+            assert_eq!(fs::read_to_string(&moved).unwrap(), new);
+        }
+    }
 }

@@ -95,7 +95,9 @@ impl List {
 
     /// Returns what the user has to be told.
     pub(super) fn finish(&self) -> impl Iterator<Item = Error> + use<> {
-        let State { lines, reason, failure, .. } = std::mem::take(&mut *self.state.lock());
+        let mut state = std::mem::take(&mut *self.state.lock());
+        state.with_file(ListFile::truncate_outdated);
+        let State { lines, reason, failure, .. } = state;
         failure.into_iter().chain((lines > 0).then_some(Error::Undelivered { lines, reason }))
     }
 }
