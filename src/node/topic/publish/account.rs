@@ -99,11 +99,7 @@ impl<T: Message> Account<T> {
 
     /// Whether the next chunk may be taken. While one is on its way, the next gathers in the group.
     pub(super) fn can_take(&self) -> bool {
-        let Open { topic, outgoing, copies, .. } = &self.open;
-        let copied = copies.len() * size_of::<Option<T>>() / COPIES_FACTOR;
-        self.receiver.is_some()
-            && !outgoing.has_unwritten()
-            && outgoing.kept_bytes().max(copied) < topic.core.limits.unhandled_bytes
+        self.receiver.is_some() && !self.open.outgoing.has_unwritten() && !self.open.is_full()
     }
 
     /// Waits for messages, or for the clock if it is wanted, and makes a chunk of what is there.
@@ -132,7 +128,7 @@ impl<T: Message> Account<T> {
                 return Err(RecvError::Closed);
             }
         };
-        while has_more && open.outgoing.buffered_bytes() < CHUNK {
+        while has_more && open.outgoing.buffered_bytes() < CHUNK && !open.is_full() {
             has_more = take_more(receiver, |seq, message| open.push(seq, message));
         }
         open.outgoing.flush();
@@ -240,6 +236,12 @@ impl<T: Message> Drop for Account<T> {
 }
 
 impl<T: Message> Open<T> {
+    /// Whether the bytes or the copies have reached their limit.
+    fn is_full(&self) -> bool {
+        let copied = self.copies.len() * size_of::<Option<T>>() / COPIES_FACTOR;
+        self.outgoing.kept_bytes().max(copied) >= self.topic.core.limits.unhandled_bytes
+    }
+
     #[inline]
     fn push(&mut self, seq: Seq, message: &T) {
         let Self { format, message_max, outgoing, copies, .. } = self;
