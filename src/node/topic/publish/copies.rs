@@ -1,7 +1,7 @@
 //! `Copies`: a clone of each message that is not acknowledged, for its report. The bytes do not always decode.
 //!
-//! The clones lie in blocks. An acknowledged block is filled again with its old clones still in it. They are dropped a
-//! few at a time, and the new clones reuse that memory at once. Thousands of drops in a row would overflow the
+//! The clones lie in blocks. An acknowledged block is filled again with its old clones still in it: each new clone
+//! drops one of them, and the allocator reuses that memory at once. Thousands of drops in a row would overflow the
 //! allocator's cache.
 
 use std::collections::VecDeque;
@@ -9,9 +9,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The size of a block, unless one message is larger.
 const BLOCK_BYTES: usize = 16 << 10;
-
-/// So many old clones are dropped together. Their cache misses overlap, and they still fit into the allocator's cache.
-const DROPS: usize = 6;
 
 /// `None` stands for a message without a copy.
 type Block<T> = Box<[Option<T>]>;
@@ -59,12 +56,10 @@ impl<T: Clone> Copies<T> {
         if self.filled == self.last.len() {
             self.begin_block();
         }
-        let free = &mut self.last[self.filled..];
-        if self.filled.is_multiple_of(DROPS) {
-            free.iter_mut().take(DROPS).for_each(|place| *place = None);
-        }
+        let place = &mut self.last[self.filled];
         self.filled += 1;
-        &mut free[0]
+        *place = None;
+        place
     }
 
     #[cold]
