@@ -9,6 +9,7 @@
 //! | `lease` | the right of a contract to read or write an object |
 //! | `cell`, `registry` | the state of one object; all cells by descriptor |
 //! | `table` | contracts, lifetimes and elections |
+//! | `arrival` | a state that another node has to confirm |
 //! | `shared` | the table's lock, and its timers |
 //! | `handle` | contracts, streams and sinks |
 //! | `cluster` | the home, and the way of states between nodes |
@@ -18,6 +19,8 @@
 #![doc = include_str!(concat!(env!("OUT_DIR"), "/object.md"))]
 #![cfg_attr(not(feature = "net"), expect(dead_code, reason = "the table's part in a cluster"))]
 
+#[cfg(feature = "net")]
+mod arrival;
 mod cell;
 #[cfg(feature = "net")]
 mod cluster;

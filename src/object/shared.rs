@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "net")]
-use super::cluster::Arrival;
+use super::arrival::Arrival;
 use super::registry::Registry;
 use super::table::Table;
 use super::time::{self, Uptime};

@@ -14,14 +14,12 @@
 //! | `delta` | a state as its difference from the one before |
 //! | `agenda` | what a link has to send, in turn |
 //! | `transfer` | states over a link: whole or as differences, large ones apart |
-//! | `arrival` | a state that another node has to confirm |
 //! | `session` | the home's side of a link |
 //! | `uplink` | a member's side |
 //! | `site` | one node: its links, and the choice of the home |
 //! | `network` | a site on the connections of a node |
 
 mod agenda;
-mod arrival;
 mod delta;
 mod network;
 mod session;
@@ -30,7 +28,6 @@ mod transfer;
 mod uplink;
 mod wire;
 
-pub(super) use arrival::Arrival;
 pub(super) use network::Network;
 pub use site::{Site, Transmit};
 pub use wire::{HomeOffer, Violation};

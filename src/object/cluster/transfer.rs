@@ -45,7 +45,7 @@ struct Flow {
     /// The peer has confirmed everything that was sent.
     is_confirmed: bool,
     large: Option<Box<(Update, DataBytes)>>,
-    /// The channel rests until the peer has confirmed `sent`, which is the awaited [arrival](super::arrival).
+    /// The channel rests until the peer has confirmed `sent`, which is the awaited [arrival](crate::object::arrival).
     is_awaited: bool,
 }
 

@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::object::state::DataBytes;
+use super::state::DataBytes;
 
 #[derive(Default)]
-pub(in crate::object) struct Arrival {
+pub(super) struct Arrival {
     /// None when the state has arrived.
     awaited: Mutex<Option<DataBytes>>,
 }
 
 impl Arrival {
     /// Awaits this state, in place of the one before.
-    pub(in crate::object) fn require(&self, data: &DataBytes) {
+    pub(super) fn require(&self, data: &DataBytes) {
         *self.awaited.lock() = Some(data.clone());
     }
 
