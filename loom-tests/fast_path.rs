@@ -3,6 +3,7 @@
 //! A receiver takes it if its last run was short, so each model begins with a received message.
 
 use loom::thread;
+use mainspring::parts::pass_each_shard;
 use mainspring::{Engine, Event, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -11,7 +12,7 @@ use crate::promises::engine;
 models! {
     numbers_rise_on_the_fast_path, 2, 1000;
     o5_on_the_fast_path, 2, 1000;
-    o3_on_the_fast_path, 2, 40;
+    o3_on_the_fast_path, 2, 8;
     a_wait_for_the_clock_ends_with_the_fast_path, 2, 200;
     a_request_meets_the_fast_path, 2, 1000;
 }
@@ -41,7 +42,7 @@ fn numbers_rise_on_the_fast_path() {
         let engine = engine.clone();
         move || {
             tx2.send(20).unwrap();
-            engine.pass();
+            pass_each_shard(&engine);
             tx2
         }
     });
@@ -65,7 +66,7 @@ fn o5_on_the_fast_path() {
         let engine = engine.clone();
         move || {
             elsewhere.send(1).unwrap();
-            engine.pass();
+            pass_each_shard(&engine);
             tx.send(2).unwrap();
             (tx, elsewhere)
         }

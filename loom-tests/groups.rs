@@ -187,7 +187,7 @@ fn assigned_for_all_members_or_for_none() {
         (second, received)
     });
     let mut received = take(&mut first, 1);
-    engine.pass();
+    parts::pass_each_shard(&engine);
     let clock = engine.clock().now().get();
     reach(if clock == 3 { "the other had read" } else { "the other had not read" });
     received.extend(take(&mut first, 1));

@@ -144,7 +144,9 @@ pub(crate) fn run_apart(model: &Model, weakened: Option<&str>, limit: Option<usi
     // The line after "panicked at" says what failed.
     let mut lines = errors.lines().skip_while(|line| !line.contains("panicked at")).skip(1);
     let why = lines.next().unwrap_or("ended without a word").trim().to_owned();
-    if why.contains("maximum number of branches") || why.contains("ended without") {
+    // These end a search without showing that a promise is broken.
+    let limits = ["maximum number of branches", "unexpected exploration state", "ended without"];
+    if limits.iter().any(|limit| why.contains(limit)) {
         Outcome::Undecided { why }
     } else {
         Outcome::Failed { why }

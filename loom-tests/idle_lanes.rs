@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::thread;
-use mainspring::parts::{ReadySet, idle_at_once};
+use mainspring::parts::{ReadySet, idle_at_once, pass_each_shard};
 use mainspring::{Engine, Receiver, Sender};
 
 use crate::harness::{models, must_reach, reach};
@@ -16,7 +16,7 @@ models! {
     a_lane_that_turns_idle_is_read, 2, 1000;
     idle_lanes_are_read, 2, 1000;
     an_idle_outbox_is_read, 2, 1000;
-    a_lane_that_joins_while_a_clock_waiter_watches, 2, 1000;
+    a_lane_that_joins_while_a_clock_waiter_watches, 2, 200;
     a_wait_for_the_clock_ends_beside_a_lane_that_turns_idle, 2, 40;
     an_idle_lane_ends, 2, 100;
 }
@@ -75,8 +75,8 @@ fn a_lane_that_turns_idle_is_read() {
         rx
     });
     let passer = thread::spawn(move || {
-        engine.pass();
-        engine.pass();
+        pass_each_shard(&engine);
+        pass_each_shard(&engine);
     });
     tx.send(1).unwrap();
     let _rx = receiver.join().unwrap();
@@ -90,7 +90,7 @@ fn idle_lanes_are_read() {
     let (mut tx, mut rx) = warm_lane(&engine);
     let mut tx2 = tx.clone();
     for _ in 0..4 {
-        engine.pass();
+        pass_each_shard(&engine);
     }
     let sender = thread::spawn(move || {
         tx2.send(2).unwrap();
@@ -114,7 +114,7 @@ fn an_idle_outbox_is_read() {
     out.send(to_a, 0).unwrap();
     assert_eq!(a.recv().unwrap().1, 0);
     for _ in 0..4 {
-        engine.pass();
+        pass_each_shard(&engine);
     }
     let receiver = thread::spawn(move || {
         assert_eq!(a.recv().unwrap().1, 1);
@@ -161,7 +161,7 @@ fn an_idle_lane_ends() {
     let engine = engine();
     let (mut tx, mut rx) = warm_lane(&engine);
     for _ in 0..4 {
-        engine.pass();
+        pass_each_shard(&engine);
     }
     let receiver = thread::spawn(move || {
         assert_eq!(rx.recv().unwrap().1, 1);

@@ -20,6 +20,8 @@
 fn main() {}
 
 #[cfg(loom)]
+mod clock;
+#[cfg(loom)]
 mod closing;
 #[cfg(loom)]
 mod command_line;
@@ -36,6 +38,8 @@ mod harness;
 #[cfg(loom)]
 mod idle_lanes;
 #[cfg(loom)]
+mod isolation;
+#[cfg(loom)]
 mod marks;
 #[cfg(loom)]
 mod merge;
@@ -49,6 +53,8 @@ mod progress;
 mod promises;
 #[cfg(loom)]
 mod replies;
+#[cfg(loom)]
+mod shards;
 #[cfg(loom)]
 mod shutdown;
 #[cfg(loom)]
@@ -66,7 +72,10 @@ mod weaken;
 fn main() -> std::process::ExitCode {
     let models = [
         parts::MODELS,
+        clock::MODELS,
         promises::MODELS,
+        shards::MODELS,
+        isolation::MODELS,
         fast_path::MODELS,
         idle_lanes::MODELS,
         waiting::MODELS,

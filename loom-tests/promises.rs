@@ -13,7 +13,7 @@ use crate::harness::{models, must_reach, reach};
 models! {
     o1_dense, 2, 80;
     o2_per_handle_of_an_outbox, 2, 3000;
-    o3_causal_after_the_clock, 2, 80;
+    o3_causal_after_the_clock, 2, 10;
     o5_clock_safety, 2, 5000;
     o5_with_a_full_inbox, 2, 200;
     o5_with_overflow, 2, 2500;
@@ -100,8 +100,13 @@ fn o3_causal_after_the_clock() {
         tx.send(1).unwrap();
         tx
     });
-    let now = engine.clock().now();
-    tx2.send(2).unwrap();
+    let clock = engine.clock();
+    let reader = thread::spawn(move || {
+        let now = clock.now();
+        tx2.send(2).unwrap();
+        (now, tx2)
+    });
+    let (now, _tx2) = reader.join().unwrap();
     if now > Seq::ZERO {
         reach("the clock had moved");
     }

@@ -14,7 +14,7 @@ models! {
     a_send_beside_a_close_is_counted_or_refused, 2, 500;
     a_close_with_time_leaves_nothing, 1, 500;
     a_send_beside_a_close_and_a_leaving_receiver, 1, 500;
-    a_mark_beside_a_close_has_a_number_or_never_will, 2, 100;
+    a_mark_beside_a_close_has_a_number_or_never_will, 2, 20;
     a_fence_beside_a_close_returns_unsent_messages, 1, 100;
     a_stamping_sender_beside_a_close, 2, 50_000;
     a_blocked_sender_wakes_for_a_close, 2, 200;

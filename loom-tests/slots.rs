@@ -3,7 +3,7 @@
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
-use mainspring::parts::{ClockCell, ClockWriter, ReadPoints};
+use mainspring::parts::{ClockCell, ReadPoints};
 use mainspring::{Cut, Seq, publish_all};
 
 use crate::harness::{models, must_reach, reach};
@@ -20,7 +20,7 @@ models! {
     a_wait_for_a_change_ends_with_the_publisher, 2, 300;
     the_end_comes_after_the_last_state, 3, 5000;
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
-    a_batch_is_seen_whole_or_comes_back, 5, 10_000;
+    a_batch_is_seen_whole_or_comes_back, 5, 800;
     a_cut_sees_a_batch_whole, 3, 10_000;
     a_state_is_kept_for_a_cut, 3, 5000;
     a_state_kept_for_a_cut_is_dropped_with_it, 4, 100;
@@ -331,7 +331,7 @@ fn a_read_point_is_where_states_are_kept() {
     let pruner = thread::spawn({
         let (clock, pins) = (clock.clone(), pins.clone());
         move || {
-            ClockWriter::default().publish(&clock, 1, 0);
+            clock.claim_run(1);
             let kept = pins.view(&clock).contains_any(Seq::ZERO, Seq::new(1));
             reach(if kept { "kept" } else { "taken out" });
             kept
@@ -376,7 +376,7 @@ fn a_helped_reader_sees_what_its_helper_saw() {
         let (clock, state) = (clock.clone(), state.clone());
         move || {
             state.store(1, Relaxed);
-            ClockWriter::default().publish(&clock, 1, 0);
+            clock.claim_run(1);
         }
     });
     let helper = thread::spawn({

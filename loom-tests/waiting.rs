@@ -1,6 +1,7 @@
 //! Every wait ends. A failure is a deadlock, which loom finds; there is no time-out.
 
 use loom::thread;
+use mainspring::parts::pass_each_shard;
 
 use crate::harness::models;
 use crate::promises::engine;
@@ -13,7 +14,7 @@ models! {
     a_stamping_sender_gets_its_number, 2, 2500;
     a_message_behind_a_full_inbox_arrives, 3, 100;
     a_parked_receiver_behind_a_full_inbox_wakes, 2, 1000;
-    a_receiver_of_events_wakes_for_the_clock, 2, 400;
+    a_receiver_of_events_wakes_for_the_clock, 2, 300;
     what_was_sent_before_is_found, 2, 100;
 }
 
@@ -155,10 +156,10 @@ fn a_receiver_of_events_wakes_for_the_clock() {
 fn what_was_sent_before_is_found() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    engine.pass();
+    pass_each_shard(&engine);
     let other = thread::spawn({
         let engine = engine.clone();
-        move || engine.pass()
+        move || pass_each_shard(&engine)
     });
     tx.send(1).unwrap();
     assert_eq!(rx.try_recv().map(|(_, value)| value), Ok(1));

@@ -34,10 +34,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "as with AcqRel; it is there for a thread that has taken that list before",
     ),
     (
-        "errands.take=Relaxed",
-        "hidden by the pass's light barrier before it, which is a fence in models",
-    ),
-    (
         "inbox.head.publish=Relaxed",
         "keeps the reads of entries before it: load buffering, which loom has not",
     ),
@@ -53,6 +49,12 @@ const SURVIVORS: &[(&str, &str)] = &[
         "lane.waived.publish=Relaxed",
         "the light barrier before it is a fence here, and none in the product",
     ),
+    ("waiters.reached.publish=Relaxed", "as park.slept"),
+    ("waiters.reached.take=Relaxed", "the other half of waiters.reached.publish"),
+    ("gate.part.open=Acquire", ORDERS_CLAIMS),
+    ("gate.part.open=Release", ORDERS_CLAIMS),
+    ("marks.pending.clear=Relaxed", ORDERS_CLAIMS),
+    ("marks.pending.read=Relaxed", ORDERS_CLAIMS),
     ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
         "close.drain.heavy=AcqRel",
@@ -95,6 +97,9 @@ const SURVIVORS: &[(&str, &str)] = &[
         "needed for a lane of which the dispatcher had not heard; others have the position from the fence",
     ),
 ];
+
+const ORDERS_CLAIMS: &str =
+    "orders two claims from the clock; loom's read-modify-writes always read the newest value";
 
 /// Weakened forms that a barrier hides here, and not in the product. They have to fail without the barrier, in a model
 /// that holds without it.

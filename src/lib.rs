@@ -25,7 +25,7 @@
 //! | send to one receiver | [`Engine::channel`], [`Sender`], [`Receiver`]; [`SharedSender`] sends by `&self` |
 //! | send to several receivers in one order | [`Outbox`] |
 //! | send to all members of a group, or to one by key or by turn | [`Group`], [`Broadcaster`], [`Outbox`] |
-//! | wait until a message is handed out, or handled | [`Clock`], [`Progress`] |
+//! | wait until a message has its number, or is handled | [`Clock`], [`Progress`] |
 //! | keep a receiver behind others, or read several as one | [`Receiver::behind`], [`Merge`] |
 //! | ask a question and get an answer (a oneshot channel) | [`Engine::reply`], [`Reply`], [`Answer`] |
 //! | give an event that is no message a sequence number | [`Marker`], [`Notice`] |
@@ -42,7 +42,7 @@
 //! | page | topic |
 //! |---|---|
 //! | [Which do I take](choosing) | channel, group, topic, object or socket, and when another product |
-//! | [How it works](how_it_works) | the path of a message, the words, the promises |
+//! | [How it works](how_it_works) | the path of a message, the words, what blocks, the promises |
 //! | [Groups](groups) | many receivers, one order; choice by key; slow members |
 //! | [Progress](mod@progress) | waiting for others, stages, merges, followers |
 //! | [Events](own_events) | marks, gates, fences, notices, replies |
@@ -56,7 +56,7 @@
 //! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |
 //! | [Route](route) | the command that splits lines by a key |
 //! | [Clusters](cluster) | which processes of a cluster are there |
-//! | [Embedding](embedding) | threads, tasks, blocking, capacities, closing, statistics |
+//! | [Embedding](embedding) | threads, tasks, capacities, closing, statistics |
 //! | [Performance](performance) | figures beside other libraries |
 //! | [Verification](verification) | models, sanitizers, mutants, platforms |
 //! | [From crossbeam-channel](from_crossbeam) | what replaces each of its items, and what differs |

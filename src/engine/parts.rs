@@ -1,18 +1,12 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::clock::ClockCell;
-pub use super::clock::ClockWriter;
+pub use super::clock::{ClockCell, ClockRecord, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
-pub use super::shared::CombiningGuard;
-pub use super::shared::CombiningLock;
-pub use super::shared::ReadPoints;
-pub use super::shared::ReadPointsView;
-pub use super::shared::ReadySet;
-pub use crate::sync::barrier_form;
-pub use crate::sync::sites;
+pub use super::shared::{Floor, ReadPoints, ReadPointsView, ReadySet};
+pub use super::wait::{CombiningGuard, CombiningLock};
+pub use crate::sync::{at_each_site, barrier_form, sites};
 
 use super::dispatcher::ActivityLimits;
-use super::dispatcher::Dispatcher;
 use super::handle::{Builder, Engine};
 
 /// Makes lanes idle as soon as a pass finds no message in them.
@@ -24,17 +18,39 @@ pub fn idle_at_once(mut builder: Builder) -> Builder {
 
 /// Returns how often a pass was requested: by sends to a parked receiver, joins, ends, and receivers that park.
 pub fn pass_requests(engine: &Engine) -> u64 {
-    engine.shared.pass_request_count()
+    let [_, _, requests] = engine.shared.pass_counts();
+    requests
 }
 
 /// Returns how many passes there have been, or none while one is running.
 pub fn passes(engine: &Engine) -> Option<u64> {
-    Some(engine.shared.try_query(Dispatcher::pass_counts)?.0)
+    engine.shared.shards().iter().try_for_each(|shard| shard.try_query(|_| ()))?;
+    let [passes, ..] = engine.shared.pass_counts();
+    Some(passes)
+}
+
+/// Runs a pass of each shard, also of those without work. True if a pass did something.
+pub fn pass_each_shard(engine: &Engine) -> bool {
+    engine
+        .shared
+        .shards()
+        .iter()
+        .fold(false, |did_something, it| it.pass_or_request() | did_something)
+}
+
+/// Returns how many shards have memory: also those that were absorbed, and that a handle still names.
+pub fn shard_count(engine: &Engine) -> usize {
+    engine.shared.shards().len()
+}
+
+/// Runs `work` while this thread holds the shard of a receiver, as a thread does that is suspended in a pass.
+pub fn hold_shard<T, R>(receiver: &crate::Address<T>, work: impl FnOnce() -> R) -> R {
+    receiver.shared.try_query(|_| work()).expect("no other thread runs a pass of this shard")
 }
 
 /// Returns how many changes of the topology wait for the next pass.
 pub fn pending_changes(engine: &Engine) -> usize {
-    engine.shared.board().topology.pending()
+    engine.shared.pending_changes()
 }
 
 /// Returns how many states a slot holds, for itself and for cuts.

@@ -138,11 +138,11 @@ impl Cell {
     /// Returns the newest write that has its sequence number, if that is later than the `seen` one.
     #[inline]
     pub(super) fn read_after(&self, seen: Option<&Snapshot<Written>>) -> Option<Snapshot<Written>> {
-        let versions = &self.slot.get()?.versions;
-        if seen.is_some_and(|seen| versions.is_head(seen)) {
+        let slot = self.slot.get()?;
+        if seen.is_some_and(|seen| slot.versions.is_head(seen)) {
             return None;
         }
-        versions.newest().filter(|newest| seen.is_none_or(|seen| newest.count > seen.count))
+        slot.newest().filter(|newest| seen.is_none_or(|seen| newest.count > seen.count))
     }
 
     /// Whether there is no write after this one.
@@ -226,7 +226,7 @@ impl Cell {
         let slot = self.slot.get()?.clone();
         let waiters = slot.versions.lock().term().pending.as_ref()?.1.clone();
         Some(Box::pin(async move {
-            let is_shown = || (slot.versions.newest()?.count > seen).then_some(Ok(()));
+            let is_shown = || (slot.newest()?.count > seen).then_some(Ok(()));
             slot.wait_for(&waiters, is_shown).await.is_ok()
         }))
     }
@@ -308,7 +308,7 @@ impl CellGuard<'_> {
     /// Returns the state that was written last, with its sequence number if that is assigned.
     pub(super) fn last(&mut self) -> Option<ObjectState> {
         let writer = self.versions.term();
-        match self.slot.versions.newest() {
+        match self.slot.newest() {
             Some(shown) if shown.count == writer.count => Written::state(&shown),
             _ => writer.pending.as_ref()?.0.numbered(Seq::ZERO),
         }

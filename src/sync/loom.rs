@@ -1,7 +1,7 @@
 //! loom's atomics, locks and threads, under the names of `std.rs`, and the sites that can be weakened.
 
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex as Plain};
+use std::sync::{Arc, Mutex as Plain, OnceLock};
 use std::task::Waker;
 use std::time::Instant;
 
@@ -113,6 +113,13 @@ const ACQREL: u8 = 6;
 /// The sites that this process has reached.
 static REACHED: Plain<Vec<(&'static str, Ordering, bool)>> = Plain::new(Vec::new());
 
+static HOOK: OnceLock<fn()> = OnceLock::new();
+
+/// Has each thread call `hook` before each named site. A process keeps its first hook.
+pub fn at_each_site(hook: fn()) {
+    HOOK.get_or_init(|| hook);
+}
+
 /// One place in the source that names an ordering.
 #[derive(Debug)]
 pub(crate) struct Site {
@@ -148,6 +155,7 @@ impl Site {
     }
 
     fn form(&self) -> u8 {
+        HOOK.get().inspect(|hook| hook());
         let known = self.form.load(Ordering::Relaxed);
         if known != NEW {
             return known;

@@ -15,6 +15,7 @@ mod fairness;
 mod follower;
 mod follower_groups;
 mod groups;
+mod isolation;
 mod lag;
 mod marks;
 mod memory;

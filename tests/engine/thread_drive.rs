@@ -333,11 +333,14 @@ fn a_waker_that_panics_in_it_leaves_the_others_working() {
             let bad = Arc::new(Noting(Mutex::default(), || panic!("in a waker")));
             let good = Arc::new(Noting(Mutex::default(), || ()));
             let mut waits: Vec<_> = (0..3).map(|_| clock.reached(Seq::new(round))).collect();
+            // A task wakes itself, and does not park, while the dispatcher thread holds the list of waiters.
             for wait in &mut waits {
+                until_asleep(&engine);
                 poll_until_asleep(wait, Waker::noop());
             }
             let wakers = [Waker::from(good.clone()), Waker::from(bad.clone()), good.clone().into()];
             for (wait, waker) in waits.iter_mut().zip(&wakers) {
+                until_asleep(&engine);
                 assert!(poll_once(wait, waker).is_pending());
             }
             // So that the dispatcher thread wakes them, and no other.

@@ -27,6 +27,9 @@ use slab::Slab;
 use super::source::{Phase, SourceState};
 use crate::engine::shared::ReadySet;
 
+/// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
+const ALWAYS_ACTIVE: usize = 4;
+
 /// When sources become idle.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ActivityLimits {
@@ -77,6 +80,11 @@ impl ActiveSet {
             has_passed_barrier: false,
             ready: Vec::new(),
         }
+    }
+
+    /// Whether the source with this id may ever become idle.
+    pub(super) fn may_idle(&self, id: usize) -> bool {
+        id >= ALWAYS_ACTIVE.min(self.limits.active_min)
     }
 
     /// Adds a source that has joined, with its wake-up flag set.

@@ -22,7 +22,11 @@ use crate::engine::lane::Run;
 impl Dispatcher {
     /// Lets the sources in `work` take turns until each of them is done or waits.
     pub(super) fn assign_messages(&mut self) {
+        if self.work.is_empty() {
+            return;
+        }
         let mut work = std::mem::take(&mut self.work);
+        work.iter().for_each(|&id| self.served.push(id));
         while !work.is_empty() {
             work.retain(|&id| self.run_turn(id));
         }

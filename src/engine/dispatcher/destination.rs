@@ -9,6 +9,7 @@
 
 use std::collections::VecDeque;
 
+use super::absorb::NewIds;
 use super::source::{Phase, SourceState};
 use super::sources::Sources;
 use crate::engine::lane::{Inbox, InboxWriter, Run};
@@ -74,6 +75,21 @@ impl Destination {
 
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
         self.writer.inbox()
+    }
+
+    /// Gives the destination its id in the shard that has absorbed it. `tickets` were drawn there before.
+    pub(super) fn renumber(&mut self, id: usize, sources: &NewIds, tickets: u64) {
+        self.id = id;
+        if !self.gone {
+            self.inbox().move_destination(super::to_id(id));
+        }
+        let renumber =
+            |source: &mut usize| sources.find(*source).map(|new| *source = new).is_some();
+        self.broadcasters.retain_mut(renumber);
+        self.waiting.retain_mut(|waiting| {
+            waiting.ticket += tickets;
+            renumber(&mut waiting.source)
+        });
     }
 
     // Sources come and go.
@@ -167,15 +183,6 @@ impl Destination {
         }
     }
 
-    /// Hands out a notice. It takes no entry that is granted to a source.
-    pub(super) fn hand_out_notice(&mut self, run: Run) {
-        if self.has_ungranted_entry() {
-            self.writer.write(run);
-        } else {
-            self.writer.push_overflow(run);
-        }
-    }
-
     /// In a follower: whether an entry is free for a run. If not, the receiver will request a pass when one is.
     pub(super) fn has_or_requests_entry(&mut self, is_broadcast: bool) -> bool {
         self.has_entry_for(is_broadcast) || {
@@ -200,7 +207,7 @@ impl Destination {
         is_broadcast: bool,
     ) {
         state.phase = Phase::Blocked { ticket, destination: self.id };
-        state.state().stalls.begin_wait(self.id as u32);
+        state.state().stalls.begin_wait(self.inbox().id());
         let at = self.waiting.partition_point(|waiting| waiting.ticket < ticket);
         // The queue may still have the same broadcast, from an earlier wait.
         if self.waiting.get(at).is_none_or(|waiting| waiting.ticket != ticket) {

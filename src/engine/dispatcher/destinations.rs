@@ -4,6 +4,7 @@ use std::ops::{Index, IndexMut};
 
 use slab::Slab;
 
+use super::absorb::NewIds;
 use super::destination::Destination;
 use super::source::Route;
 use super::sources::Sources;
@@ -34,6 +35,23 @@ impl Destinations {
 
     pub(super) fn get_mut(&mut self, id: usize) -> Option<&mut Destination> {
         self.slab.get_mut(id)
+    }
+
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.slab.len()
+    }
+
+    /// Takes over the destinations of another shard. Returns their new ids. Each has to be
+    /// [renumbered](Destination::renumber).
+    pub(super) fn absorb(&mut self, other: &mut Self) -> NewIds {
+        let destinations = std::mem::take(&mut other.slab).into_iter();
+        let ids: NewIds = destinations.map(|(old, it)| (old, self.slab.insert(it))).collect();
+        let find = |old| ids.find(old);
+        self.full.extend(other.full.drain(..).filter_map(find));
+        self.closing.extend(other.closing.drain(..).filter_map(find));
+        self.receivers_to_wake.extend(other.receivers_to_wake.drain(..).filter_map(find));
+        ids
     }
 
     /// Closes everything, when the engine has ended.

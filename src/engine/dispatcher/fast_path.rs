@@ -1,9 +1,8 @@
 //! The dispatcher's part of the fast path: a receiver assigns the sequence numbers of its own lane, without a pass.
 //!
-//! The receiver has read everything in its inbox, and holds the dispatcher's lock. The messages get the next sequence
-//! numbers, and the clock is published, as in a pass. The run goes to the receiver directly, without an entry in its
-//! inbox. So a round trip shares little memory: the lane with the message, and the part of the dispatcher that is used
-//! here. All promises hold.
+//! The receiver has read everything in its inbox, and holds the lock of its shard. The messages get the next sequence
+//! numbers, as in a pass. The run goes to the receiver directly, without an entry in its inbox. So a round trip shares
+//! little memory: the lane with the message, and the clock. All promises hold.
 //!
 //! Everything else is left to a pass: other lanes, marks, changes of the topology, ends, sources that wait for a free
 //! entry, and lanes with a wake-up flag. The receiver runs a full pass now and then (`receive/fast_path.rs`), so none
@@ -11,23 +10,19 @@
 
 use super::Dispatcher;
 use super::source::Phase;
-use crate::engine::clock::ClockCell;
 use crate::engine::lane::{Inbox, LaneState, NO_POSITION};
 
 impl Dispatcher {
     /// Assigns sequence numbers to the messages of a lane. To be called by the lane's receiver, when it has read
-    /// everything in its inbox. Returns how many, and the first. None if a pass is needed. `id` was the lane's before
-    /// the dispatcher was locked.
+    /// everything in its inbox. Returns how many, and the first. None if a pass is needed.
     #[inline(always)]
     pub(crate) fn assign_own_lane(
         &mut self,
-        id: u32,
         lane: &LaneState,
         inbox: &Inbox,
-        clock: &ClockCell,
     ) -> Option<(u64, u64)> {
         let pass = self.sources.passes();
-        let source = self.sources.get_mut(id as usize).filter(|_| !lane.is_released())?;
+        let source = self.sources.get_mut(lane.id()? as usize)?;
         let (tail, ended) = lane.published();
         let is_plain = !ended && source.revoked_at == NO_POSITION && source.phase == Phase::Active;
         // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
@@ -41,11 +36,11 @@ impl Dispatcher {
         let len = tail - source.assigned;
         source.assigned = tail;
         source.active_pass = pass;
-        let first_seq = self.sequencer.assign(len);
-        self.fast_path_runs += 1;
-        lane.set_assigned(tail, self.sequencer.last());
-        inbox.set_last_seq(self.sequencer.last());
-        self.sequencer.publish(clock, first_seq, 0);
+        self.board.counts.fast_path_runs.increment_alone();
+        let first_seq = self.sequencer.assign_at_once(len, self.destinations.len() == 1, |last| {
+            lane.set_assigned(tail, last);
+            inbox.set_last_seq(last);
+        });
         Some((len, first_seq))
     }
 }

@@ -5,6 +5,7 @@
 
 use slab::Slab;
 
+use super::absorb::NewIds;
 use crate::engine::shared::{Mark, Origin};
 use crate::sync::Arc;
 
@@ -60,6 +61,12 @@ impl Gates {
 
     pub(super) fn take_revocations(&mut self) -> Vec<(Arc<Mark>, Vec<Origin>)> {
         std::mem::take(&mut self.revocations)
+    }
+
+    /// Takes over the gates of another shard, between two passes. Returns their new ids.
+    pub(super) fn absorb(&mut self, other: &mut Self) -> NewIds {
+        let gates = std::mem::take(&mut other.closed).into_iter();
+        gates.map(|(old, gate)| (old, self.closed.insert(gate))).collect()
     }
 
     /// Takes everything, when the engine closes.

@@ -1,10 +1,9 @@
-//! Marks: events that need a sequence number and have no lane. Marks get their numbers before the messages of a pass,
-//! gates after them.
+//! Marks that wait for a pass. They get their numbers before the messages of the pass, gates after them.
 //!
 //! | mark | gets its number |
 //! |---|---|
 //! | plain | at once |
-//! | notice | at once, and is handed out to its receiver |
+//! | notice | at once, unless it has one; its receiver is woken |
 //! | mark of an outbox | after the messages that the outbox had sent before |
 //! | gate | in the pass that assigns the last number of the sources that it waits for ([`gates`](super::gates)) |
 //! | revocation | as a gate, after this pass has ended the sources itself |
@@ -23,8 +22,7 @@ use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, SourceKind};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
-use crate::engine::clock::ClockCell;
-use crate::engine::lane::{LaneState, NO_POSITION, Run, TargetLog};
+use crate::engine::lane::{LaneState, NO_POSITION, TargetLog};
 use crate::engine::shared::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::sync::Arc;
 
@@ -35,11 +33,8 @@ fn is_known(writer: &LaneState) -> bool {
 
 /// Assigns the next sequence number to a mark, unless it was withdrawn.
 fn assign_mark(mark: Arc<Mark>, sequencer: &mut Sequencer, wake_ups: &mut WakeUps) {
-    let seq = sequencer.next();
-    if mark.resolve(Some(seq)) {
-        sequencer.assign(1);
-        wake_ups.finish_mark(mark);
-    }
+    sequencer.assign_mark(&mark);
+    wake_ups.finish_mark(mark);
 }
 
 /// Assigns numbers to the marks of an outbox that come before its next message. Returns the position of the next mark.
@@ -90,36 +85,15 @@ impl Dispatcher {
 
     /// Assigns numbers to the gates that have opened. To be called after the messages have theirs.
     pub(super) fn assign_gates(&mut self) {
-        for mark in self.sources.gates.drain_open() {
-            assign_mark(mark, &mut self.sequencer, &mut self.wake_ups);
+        for gate in self.sources.gates.drain_open().filter_map(|mark| mark.open().cloned()) {
+            assign_mark(gate, &mut self.sequencer, &mut self.wake_ups);
         }
-    }
-
-    /// Assigns the next sequence number to a mark without a pass, or returns none if other marks wait.
-    ///
-    /// `accept` is called with the number before the clock is published. If it returns false, no number is assigned.
-    #[inline(always)]
-    pub(crate) fn try_assign_mark(
-        &mut self,
-        clock: &ClockCell,
-        now: u64,
-        accept: impl FnOnce(u64) -> bool,
-    ) -> Option<u64> {
-        if self.board.marks.has_pending() || !accept(self.sequencer.next()) {
-            return None;
-        }
-        let seq = self.sequencer.assign(1);
-        self.sequencer.publish(clock, seq, now);
-        Some(seq)
     }
 
     /// Assigns numbers to the marks that were submitted, without a pass, before the engine closes.
-    pub(crate) fn assign_last_marks(&mut self, clock: &ClockCell, now: u64) {
-        let before = self.sequencer.last();
+    pub(crate) fn assign_last_marks(&mut self, now: u64) {
         self.assign_marks();
-        if self.sequencer.last() > before {
-            self.sequencer.publish(clock, before + 1, now);
-        }
+        self.sequencer.publish(now);
     }
 
     /// Resolves all marks without a sequence number, when the engine has closed: none of them ever gets one.
@@ -133,8 +107,9 @@ impl Dispatcher {
         let mut submitted = self.board.marks.take_last();
         left.extend(std::iter::from_fn(|| submitted.pop()));
         for mark in left {
-            if mark.resolve(None) {
-                self.wake_ups.finish_mark(mark);
+            // Another shard may have a part of the same gate, and only one of them may link it.
+            if self.global.refuse(mark.whole()) {
+                self.wake_ups.finish_mark(mark.whole().clone());
             }
         }
         self.board.marks.finish_assigning();
@@ -169,26 +144,20 @@ impl Dispatcher {
         }
     }
 
-    /// Assigns the next number to a notice, and hands it out.
+    /// Delivers a notice, unless its author has, and has its receiver woken.
     fn hand_out_notice(&mut self, mark: Arc<Mark>) {
         let Some(notice) = mark.notice() else { return };
-        let (inbox, key) = (&notice.inbox, notice.key);
-        self.apply_changes_until(|| inbox.joined_at().is_some());
-        let Self { sequencer, destinations, wake_ups, .. } = self;
-        match inbox.destination_id() {
-            Some(id) if !inbox.is_closed() => {
-                let first_seq = sequencer.next();
-                let run = Run { key, len: 1, first_seq, mask: 0, last: false };
-                destinations[id].hand_out_notice(run);
-                destinations.wake_receiver(id);
-                assign_mark(mark, sequencer, wake_ups);
-            }
-            // The receiver has gone: the notice takes no sequence number.
-            _ => {
-                mark.resolve(None);
-                wake_ups.finish_mark(mark);
-            }
+        self.apply_changes_until(|| notice.inbox.joined_at().is_some());
+        let Self { sequencer, destinations, wake_ups, global, .. } = self;
+        if let Some(id) = notice.inbox.destination_id() {
+            destinations.wake_receiver(id);
         }
+        if mark.outcome(&global.clock).is_none() && !notice.deliver(|| sequencer.assign_mark(&mark))
+        {
+            // The receiver has gone: the notice takes no sequence number.
+            global.refuse(&mark);
+        }
+        wake_ups.finish_mark(mark);
     }
 
     fn revoke_writers(&mut self) {
@@ -234,7 +203,7 @@ impl Dispatcher {
             }
         }
         source.state().revoke_at(source.revoked_at);
-        self.wake_ups.wake_revoked(source);
+        self.sources.wake_revoked(id);
         // The next pass assigns the remaining numbers.
         self.sources.reactivate(id);
         self.sources.request_pass();

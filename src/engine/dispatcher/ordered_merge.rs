@@ -276,7 +276,9 @@ fn has_capacity(id: usize, sources: &mut Sources, destinations: &mut Destination
     };
     let stalls = &forwarder.explicit.state().stalls;
     match full {
-        Some(destination) if !forwarder.is_blocked => stalls.begin_wait(destination as u32),
+        Some(destination) if !forwarder.is_blocked => {
+            stalls.begin_wait(destinations[destination].inbox().id());
+        }
         None if forwarder.is_blocked => stalls.end_wait(),
         _ => {}
     }

@@ -124,7 +124,7 @@ impl OutboxTurn<'_> {
             target.mask |= 1 << len;
             len += 1;
         }
-        let first_seq = self.sequencer.next();
+        let first_seq = self.sequencer.assign(len);
         for &index in &*self.window {
             let target = outbox.targets[usize::from(index)].as_mut().expect("it has an entry");
             target.hand_out(self.destinations, first_seq, ended, keeps_flags);
@@ -133,7 +133,6 @@ impl OutboxTurn<'_> {
             outbox.log.state().clear_needs_pass(keeps_flags);
         }
         source.assigned += len;
-        self.sequencer.assign(len);
         while let Some(index) = self.window.pop() {
             self.finish_target_if_due(index);
         }

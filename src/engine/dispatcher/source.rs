@@ -4,7 +4,7 @@
 //! follower, a source is the lane of a forwarder, whose messages come with their sequence numbers.
 
 use crate::engine::lane::{ExplicitSeqs, LaneState, NO_POSITION, SubscriberCursor, TargetLog};
-use crate::engine::shared::{Chain, QUEUE_LINK};
+use crate::engine::shared::{Chain, Origin, QUEUE_LINK};
 use crate::sync::Arc;
 
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.
@@ -198,7 +198,7 @@ pub(super) enum Recipients {
 }
 
 impl SourceState {
-    pub(super) fn new(kind: SourceKind, can_idle: bool) -> Self {
+    pub(super) fn new(kind: SourceKind) -> Self {
         Self {
             kind,
             phase: Phase::Active,
@@ -206,7 +206,7 @@ impl SourceState {
             tail: 0,
             ended: false,
             active_pass: 0,
-            can_idle,
+            can_idle: false,
             checked: TopologyCheck::default(),
             ticket: None,
             gates: Vec::new(),
@@ -220,6 +220,17 @@ impl SourceState {
             SourceKind::Lane { lane, .. } | SourceKind::Broadcast(Broadcast { lane, .. }) => lane,
             SourceKind::Outbox(outbox) => outbox.log.state(),
             SourceKind::Forwarder(forwarder) => forwarder.explicit.state(),
+        }
+    }
+
+    /// An owner of the [`state`](Self::state).
+    pub(super) fn origin(&self) -> Origin {
+        match &self.kind {
+            SourceKind::Lane { lane, .. } | SourceKind::Broadcast(Broadcast { lane, .. }) => {
+                Origin::Lane(lane.clone())
+            }
+            SourceKind::Outbox(outbox) => Origin::Outbox(outbox.log.clone()),
+            SourceKind::Forwarder(forwarder) => Origin::Lane(forwarder.explicit.state().clone()),
         }
     }
 

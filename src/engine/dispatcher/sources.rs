@@ -4,9 +4,11 @@ use std::ops::{Index, IndexMut};
 
 use slab::Slab;
 
+use super::absorb::NewIds;
 use super::active_set::{ActiveSet, ActivityLimits};
 use super::gates::Gates;
 use super::source::{Broadcast, Member, Phase, Recipients, SourceKind, SourceState};
+use crate::engine::lane::NO_POSITION;
 use crate::engine::shared::{Mark, Origin, ReadySet};
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, Mechanism};
@@ -17,6 +19,8 @@ pub(super) struct Sources {
     pub(super) gates: Gates,
     /// Sources that may have free slots again, so that the pass has to wake a parked writer.
     writers_to_wake: Vec<usize>,
+    /// The parkers of revoked writers. Their sources may be released before the wake-up.
+    revoked_to_wake: Vec<Arc<Parker>>,
     /// The last ticket that was drawn. Sources draw a ticket when they begin to wait, forwarders when they join.
     last_ticket: u64,
     /// This pass clears no wake-up flag. See [`Dispatcher::pass_and_watch`](super::Dispatcher::pass_and_watch).
@@ -40,6 +44,7 @@ impl Sources {
             last_ticket: 0,
             keeps_flags: false,
             writers_to_wake: Vec::new(),
+            revoked_to_wake: Vec::new(),
             needs_pass: false,
             members_joined: false,
         }
@@ -68,16 +73,56 @@ impl Sources {
 
     /// Adds a source, which each pass polls at first.
     pub(super) fn add(&mut self, kind: SourceKind, ready: &ReadySet) {
+        let id = self.insert(SourceState::new(kind), ready);
+        self.active.join(id, &mut self.slab[id], self.passes);
+    }
+
+    fn insert(&mut self, mut source: SourceState, ready: &ReadySet) -> usize {
         let entry = self.slab.vacant_entry();
         let id = entry.key();
-        let can_idle = ready.reserve(id) && Mechanism::IdleLanes.is_on();
-        let source = entry.insert(SourceState::new(kind, can_idle));
+        source.can_idle =
+            self.active.may_idle(id) && ready.reserve(id) && Mechanism::IdleLanes.is_on();
         source.state().set_id(super::to_id(id));
-        self.active.join(id, source, self.passes);
+        entry.insert(source);
+        id
+    }
+
+    /// Takes over the sources of another shard. Returns their new ids, and by how much their tickets were raised.
+    pub(super) fn absorb(
+        &mut self,
+        other: &mut Self,
+        destinations: &NewIds,
+        ready: &ReadySet,
+    ) -> (NewIds, u64) {
+        let (gates, tickets) = (self.gates.absorb(&mut other.gates), self.last_ticket);
+        self.last_ticket += other.last_ticket;
+        let mut ids = NewIds::default();
+        for (old, mut source) in std::mem::take(&mut other.slab) {
+            source.renumber(destinations, &gates, tickets);
+            source.active_pass = self.passes;
+            let id = self.insert(source, ready);
+            ids.set(old, id);
+
+            // Its writer may set a bit in the other shard's ready set still. So it joins as a new source does.
+            let source = &mut self.slab[id];
+            if !matches!(source.phase, Phase::Blocked { .. }) {
+                source.phase = Phase::Active;
+                source.state().set_needs_pass();
+                self.active.join(id, source, self.passes);
+            }
+        }
+        self.writers_to_wake.extend(other.writers_to_wake.drain(..).filter_map(|id| ids.find(id)));
+        self.revoked_to_wake.append(&mut other.revoked_to_wake);
+        self.members_joined |= other.members_joined;
+        (ids, tickets)
     }
 
     /// Removes a source: all of its messages have their numbers, or its receiver has gone.
     pub(super) fn release(&mut self, id: usize) -> SourceState {
+        if self.slab[id].revoked_at != NO_POSITION {
+            // The writer may wait for the number of its last message.
+            self.wake_revoked(id);
+        }
         let mut source = self.slab.remove(id);
         source.state().release();
         self.active.set_stale();
@@ -197,8 +242,18 @@ impl Sources {
         self.writers_to_wake.push(id);
     }
 
+    /// Notes that the writer of a source was revoked, and has to be woken.
+    pub(super) fn wake_revoked(&mut self, id: usize) {
+        self.revoked_to_wake.extend(self.slab[id].states().map(|state| state.parker().clone()));
+    }
+
     /// Takes the next writer to wake that is parked.
     pub(super) fn next_parked_writer(&mut self) -> Option<Arc<Parker>> {
+        while let Some(parker) = self.revoked_to_wake.pop() {
+            if parker.has_waiter() {
+                return Some(parker);
+            }
+        }
         while let Some(id) = self.writers_to_wake.pop() {
             // A released source has no parked writer.
             let parker = self.slab.get(id).map(|source| source.state().parker());
@@ -211,7 +266,7 @@ impl Sources {
 
     /// Whether there may be writers left to wake.
     pub(super) fn has_writers_to_wake(&self) -> bool {
-        !self.writers_to_wake.is_empty()
+        !self.writers_to_wake.is_empty() || !self.revoked_to_wake.is_empty()
     }
 
     // Broadcasts.

@@ -102,6 +102,11 @@ impl Changes {
         self.generation
     }
 
+    /// The changes that were taken from the shared list, and not applied yet.
+    pub(super) fn taken(&mut self) -> &mut VecDeque<Change> {
+        &mut self.pending
+    }
+
     /// Makes sure that every change is applied that came before the messages of a source: a member that had joined a
     /// group when a message was sent gets it, and an outbox's target is known.
     ///
@@ -136,11 +141,6 @@ impl Dispatcher {
         self.board.topology.generation() == self.changes.generation
     }
 
-    /// Refuses sources that join from now on, unless there are changes to apply. Returns whether sources are refused.
-    pub(crate) fn start_closing(&self) -> bool {
-        self.board.topology.start_closing_at(self.changes.generation)
-    }
-
     /// Applies the changes that were listed, up to the limit of a pass.
     pub(super) fn apply_changes(&mut self) {
         let changes = &mut self.changes;
@@ -161,7 +161,7 @@ impl Dispatcher {
     fn apply(&mut self, change: Change) {
         match change {
             Change::AddReceiver { inbox, memberships } => {
-                self.destinations.add(inbox, self.sequencer.last());
+                self.destinations.add(inbox, self.sequencer.now());
                 self.add_members(memberships);
             }
             Change::AddLane { lane, inbox, key } => match self.destinations.connect(&inbox, key) {

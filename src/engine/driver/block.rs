@@ -44,7 +44,7 @@ pub(crate) enum WaitFor {
     /// Like `Event`, for a receiver that is behind others. It also waits for its assigned messages after the engine was
     /// closed, since the others continue to handle theirs.
     DependentEvent,
-    /// The sequence number of the caller's own message.
+    /// The sequence number of the caller's own message. The parker is that of its source.
     OwnSeq,
     /// The clock, or the progress of a receiver, to reach this sequence number.
     Seq(u64),
@@ -54,7 +54,7 @@ pub(crate) enum WaitFor {
     /// The next state of a slot.
     SlotChange,
     /// An answer: a mark that another thread still has to submit or to drop. The waiter is also woken when the engine
-    /// closes, by a list with a lock. It runs no passes, and so leaves the dispatcher to the answering threads: the
+    /// closes, by a list with a lock. It runs no passes, and so leaves the shard to the answering threads: the
     /// passes that it needs are requested by them.
     Answer,
 }
@@ -91,7 +91,7 @@ impl Shared {
     ///
     /// # Errors
     ///
-    /// If the deadline has passed, or the dispatcher's lock is poisoned.
+    /// If the deadline has passed, or the shard's lock is poisoned.
     pub(crate) fn wait<R>(
         &self,
         parker: &Arc<Parker>,
@@ -112,6 +112,7 @@ impl Shared {
                 // finds what they have published.
                 heavy!("wait.heavy");
                 self.request_pass();
+                self.sweep_for(what);
             }
             if let Some(found) = self.check_before_park(what, &mut waiter) {
                 parker.unregister();
@@ -134,7 +135,7 @@ impl Shared {
 
     /// The part of a wait before the thread parks. With manual passes, spinning cannot help, so this checks only once.
     fn spin<R>(&self, what: WaitFor, waiter: &mut impl FnMut(WaitStep) -> Option<R>) -> Option<R> {
-        if let Drive::Manual(_) = self.drive {
+        if let Drive::Manual(_) = self.engine.drive {
             return waiter(WaitStep::Check);
         }
         if let WaitFor::Message { polls, .. } = what {
@@ -150,6 +151,17 @@ impl Shared {
         for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
             self.try_pass_for(what);
             if let Some(found) = waiter(WaitStep::Check) {
+                return Some(found);
+            }
+            // The clock often moves by other receivers' passes. A waiter for any event gives them a moment.
+            let sweeps = match what {
+                WaitFor::Seq(_) => round == first,
+                what => what == WaitFor::Event && round == SPIN_ROUNDS,
+            };
+            if sweeps
+                && self.sweep_for(what)
+                && let Some(found) = waiter(WaitStep::Check)
+            {
                 return Some(found);
             }
             if round < SPIN_ROUNDS {
@@ -170,7 +182,20 @@ impl Shared {
         }
     }
 
-    /// The last check before the waiter parks. Fails if the dispatcher's lock is poisoned, because then nothing would
+    /// Has the messages of other shards numbered, for a waiter that needs the clock to move. True if it is one.
+    pub(super) fn sweep_for(&self, what: WaitFor) -> bool {
+        let needs_clock = match what {
+            WaitFor::Event | WaitFor::DependentEvent => true,
+            WaitFor::Seq(seq) => seq > self.clock().now(),
+            _ => false,
+        };
+        if needs_clock {
+            self.sweep_for_waiter();
+        }
+        needs_clock
+    }
+
+    /// The last check before the waiter parks. Fails if the shard's lock is poisoned, because then nothing would
     /// wake the waiter.
     pub(super) fn check_before_park<R>(
         &self,
@@ -186,7 +211,7 @@ impl Shared {
         // Checks once more, for what was published between the first check and the end of the engine.
         match waiter(WaitStep::Check) {
             Some(found) => Some(Ok(found)),
-            None if what == WaitFor::DependentEvent && self.board.topology.is_closing() => None,
+            None if what == WaitFor::DependentEvent && self.global.is_closing() => None,
             None => Some(Err(Unfinished::Poisoned)),
         }
     }
@@ -200,13 +225,17 @@ impl Shared {
     ) {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
-        let (clock_waiters, clock) = (&self.board.clock_waiters, &self.clock);
+        let clock_waiters = &self.global.clock_waiters;
         *id = match what {
             WaitFor::Message { .. } | WaitFor::Mark => None,
-            WaitFor::Event | WaitFor::DependentEvent | WaitFor::OwnSeq => {
-                Some(clock_waiters.add(parker, 0))
+            WaitFor::OwnSeq => {
+                parker.await_seqs();
+                None
             }
-            WaitFor::Seq(seq) if seq > clock.now() => Some(clock_waiters.add(parker, seq)),
+            WaitFor::Event | WaitFor::DependentEvent => Some(clock_waiters.add(parker, 0)),
+            WaitFor::Seq(seq) if seq > self.keep_handed_out() => {
+                Some(clock_waiters.add(parker, seq))
+            }
             // These wait for something else than the clock, but the engine may close.
             WaitFor::Seq(_) | WaitFor::Answer | WaitFor::SlotChange => {
                 Some(clock_waiters.add_for_close(parker))
@@ -216,7 +245,7 @@ impl Shared {
 
     pub(super) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
         if let Some(id) = id.take() {
-            self.board.clock_waiters.remove(id);
+            self.global.clock_waiters.remove(id);
         }
     }
 }

@@ -13,6 +13,9 @@ pub enum Drive {
     ///
     /// These are senders that wait, receivers that find nothing, and callers that wait for a sequence number. While no
     /// thread needs progress, no message gets a sequence number, and the clock stands still.
+    ///
+    /// Only with this drive does the dispatcher have several [shards](crate::how_it_works#words), so that channels do
+    /// not wait for each other's passes.
     #[default]
     Callers,
     /// A thread of its own runs it. Made by [`Drive::thread`] and [`Drive::named_thread`].

@@ -1,7 +1,7 @@
 //! What a `try_` method does before it reports that it has found nothing: a pass, or a wait for one.
 //!
 //! A `try_` method has to see everything that was sent before it was called. That takes a pass which begins after the
-//! call. If another thread holds the dispatcher, the caller *takes a ticket* and requests a pass. Then it waits until a
+//! call. If another thread holds the shard, the caller *takes a ticket* and requests a pass. Then it waits until a
 //! pass has ended that had seen the ticket when it began, or until it can run one itself.
 //!
 //! ```text
@@ -9,13 +9,13 @@
 //!     under the list's lock:          begin: a ticket was taken? → under the lock, read the last one
 //!       take a ticket                 the pass
 //!     request a pass                  end: under the lock, remove the tickets up to there; then wake their owners
-//!     the dispatcher is free? → run a pass
+//!     the shard is free? → run a pass
 //!     park
 //! ```
 //!
-//! The wait is short, because the thread that holds the dispatcher runs no user code until it has released it. After
+//! The wait is short, because the thread that holds the shard runs no user code until it has released it. After
 //! that it runs wakers, and only then the pass that was requested. A waker can take long, or wait for the caller. So
-//! the caller does not rely on that pass: it also looks for a free dispatcher, now and then.
+//! the caller does not rely on that pass: it also looks for a free shard, now and then.
 
 use super::Shared;
 use super::mode::Drive;
@@ -70,16 +70,33 @@ impl PassTickets {
     }
 }
 
+/// Whether a call that looks for messages may wait for the pass of another thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Thread,
+    /// A poll never waits. Nor does a call that can park next, and may have a time limit.
+    Task,
+}
+
 impl Shared {
+    /// Runs a pass for a call that has taken all that was handed out.
+    pub(crate) fn pass_for(&self, caller: Caller, is_needed: impl FnOnce() -> bool) {
+        match caller {
+            Caller::Thread => self.pass_for_try(is_needed),
+            Caller::Task if self.is_sharded() || is_needed() => self.try_pass_beside_thread(),
+            Caller::Task => {}
+        }
+    }
+
     /// Runs a pass for a `try_` method that has found nothing.
     ///
-    /// With a dispatcher thread, or if another thread holds the dispatcher, that happens only if `is_needed`: there is
+    /// With a dispatcher thread, or if another thread holds the shard, that happens only if `is_needed`: there is
     /// something that a pass can find. Then the call may wait, until a pass has begun and ended.
     pub(crate) fn pass_for_try(&self, is_needed: impl FnOnce() -> bool) {
-        match &self.drive {
+        match &self.engine.drive {
             Drive::Manual(hook) => return hook.0(),
             Drive::Callers => {
-                if let Some(held) = self.dispatcher.try_lock() {
+                if let Some(held) = self.try_lock() {
                     self.run_passes_and_callbacks(held);
                     return;
                 }
@@ -94,28 +111,37 @@ impl Shared {
     /// Returns when a pass has ended that has begun after the call, or when the engine is closed.
     #[cold]
     fn complete_pass(&self) {
-        if let Some(held) = self.dispatcher.try_lock() {
+        let mut shard = self.live();
+        // A shard that is absorbed ends its tickets without a pass.
+        while !shard.pass_or_wait() && shard.dispatcher.is_retired() {
+            shard = shard.live();
+        }
+    }
+
+    /// Runs a pass, and returns true. Or waits until a ticket of this shard is served, or can never be.
+    fn pass_or_wait(&self) -> bool {
+        if let Some(held) = self.try_lock() {
             self.run_passes_and_callbacks(held);
-            return;
+            return true;
         }
         if self.is_poisoned() {
-            return;
+            return false;
         }
         let parker = Arc::new(Parker::default());
         parker.register_thread();
         self.pass_tickets.take(&parker);
         self.request_pass();
-        if self.is_poisoned() {
-            // The end of the engine wakes only those who had their ticket before.
-            return;
+        if self.is_poisoned() || self.dispatcher.is_retired() {
+            // The end of a shard wakes only the callers that had their ticket before.
+            return false;
         }
         for round in 0.. {
             if !parker.has_waiter_unfenced() {
-                return;
+                break;
             }
-            if let Some(held) = self.dispatcher.try_lock() {
+            if let Some(held) = self.try_lock() {
                 self.run_passes_and_callbacks(held);
-                return;
+                return true;
             }
             if round < SPIN_ROUNDS {
                 (0..1 << round).for_each(|_| sync::pause());
@@ -125,5 +151,6 @@ impl Shared {
                 parker.park(TRY_POLL_INTERVAL.and_then(Deadline::after));
             }
         }
+        false
     }
 }

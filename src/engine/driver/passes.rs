@@ -5,7 +5,7 @@
 //!                                                                         └─ no ─▶ run the callbacks of marks
 //! ```
 //!
-//! Wakers and callbacks run after the dispatcher's lock was released, because they can run user code.
+//! Wakers and callbacks run after the shard's lock was released, because they can run user code.
 //!
 //! **Which thread continues.** If another thread has requested a pass meanwhile, the thread that releases the lock has
 //! to run it. After a few such passes it yields with the lock free, so that the requesting threads run their passes
@@ -13,17 +13,26 @@
 
 use super::Shared;
 use super::mode::Drive;
-use crate::engine::dispatcher::{Dispatcher, PassEffects};
-use crate::engine::shared::CombiningGuard;
-use crate::sync::{self, EXTRA_PASSES, Ordering::Relaxed};
+use super::shards::Locked;
+use super::sweep::Occasion;
+use crate::engine::dispatcher::PassEffects;
+use crate::sync::{self, EXTRA_PASSES};
+
+/// What some passes in a row have done, and have left to do.
+#[derive(Default)]
+pub(super) struct PassOutcome {
+    pub(super) did_something: bool,
+    has_callbacks: bool,
+    pub(super) sweep: Option<Occasion>,
+}
 
 impl Shared {
     /// Runs a pass if no other thread does. Leaves passes to the dispatcher thread, if there is one.
     #[inline]
     pub(crate) fn try_pass(&self) {
-        match &self.drive {
+        match &self.engine.drive {
             Drive::Callers => self.try_pass_beside_thread(),
-            Drive::Thread(_) if !self.thread.has_ended() => {}
+            Drive::Thread(_) if !self.engine.thread.has_ended() => {}
             Drive::Thread(_) => self.try_pass_beside_thread(),
             Drive::Manual(hook) => hook.0(),
         }
@@ -32,7 +41,7 @@ impl Shared {
     /// Runs a pass if no other thread does, also if there is a dispatcher thread.
     #[inline]
     pub(super) fn try_pass_beside_thread(&self) {
-        match &self.drive {
+        match &self.engine.drive {
             Drive::Manual(hook) => hook.0(),
             _ => {
                 self.pass_if_free();
@@ -40,44 +49,48 @@ impl Shared {
         }
     }
 
-    /// Runs a pass if the dispatcher is free, whatever the drive. True if a pass did something.
+    /// Runs a pass if the shard is free, whatever the drive. True if a pass did something.
     #[inline]
     pub(super) fn pass_if_free(&self) -> bool {
-        self.dispatcher.try_lock().is_some_and(|held| self.run_passes_and_callbacks(held))
+        self.try_lock().is_some_and(|held| self.run_passes_and_callbacks(held))
     }
 
-    /// Runs a pass, or has the holder of the dispatcher run one, whatever the drive. True if a pass did something.
+    /// Runs a pass, or has the holder of the shard run one, whatever the drive. True if a pass did something.
     pub(crate) fn pass_or_request(&self) -> bool {
-        self.dispatcher.lock_or_request().is_some_and(|held| self.run_passes_and_callbacks(held))
+        self.lock_or_request().is_some_and(|held| self.run_passes_and_callbacks(held))
     }
 
     /// Makes sure that a full pass begins after this moment, on any thread.
     #[cold]
     pub(crate) fn request_pass(&self) {
-        // Relaxed: a count.
-        self.pass_requests.fetch_add(1, Relaxed);
-        match &self.drive {
+        self.board.counts.requests.add(1);
+        match &self.engine.drive {
             Drive::Callers => {
                 self.pass_or_request();
             }
             Drive::Thread(_) => {
                 // Pairs with the heavy barriers of the dispatcher thread, before it parks and when it ends.
                 light!("drive.kick.light");
-                if self.thread.has_ended() {
+                if self.engine.thread.has_ended() {
                     self.pass_or_request();
                 } else {
-                    self.thread.wake();
+                    self.engine.thread.wake();
                 }
             }
             Drive::Manual(hook) => hook.0(),
         }
     }
 
+    /// Runs a pass, and one of each other shard that has a message without a number. True if a pass did something.
+    pub(crate) fn pass_everywhere(&self) -> bool {
+        self.pass_or_request() | self.sweep(Occasion::Waiting)
+    }
+
     /// Runs passes until nothing is left to do. If another thread is running a pass, waits for its end.
     pub(crate) fn run_until_idle(&self) {
         let mut attempt = 0_u32;
         while !self.is_poisoned() {
-            match self.dispatcher.try_lock().map(|held| self.run_passes_and_callbacks(held)) {
+            match self.try_lock().map(|held| self.run_passes_and_callbacks(held)) {
                 Some(true) => attempt = 0,
                 Some(false) => return,
                 None => sync::back_off(attempt),
@@ -86,36 +99,52 @@ impl Shared {
         }
     }
 
-    /// Runs passes and then callbacks, until none are due. True if a pass did something.
-    pub(super) fn run_passes_and_callbacks<'a>(
-        &'a self,
-        held: CombiningGuard<'a, Dispatcher>,
-    ) -> bool {
-        let (mut did_something, has_callbacks) = self.run_passes(held);
-        // Other threads may have requested passes during the callbacks. `run_callbacks` also returns after a number of
-        // callbacks, so that a pass runs in between.
-        while has_callbacks && self.run_callbacks() {
-            let Some(held) = self.dispatcher.lock_or_request() else { break };
-            let (did_more, _) = self.run_passes(held);
-            did_something |= did_more;
-        }
-        did_something
+    /// Runs passes, callbacks and a sweep, until none are due. True if a pass did something.
+    pub(super) fn run_passes_and_callbacks<'a>(&'a self, held: Locked<'a>) -> bool {
+        let PassOutcome { did_something, sweep, .. } = self.run_without_sweep(held);
+        sweep.is_some_and(|occasion| self.sweep(occasion)) || did_something
     }
 
-    /// Runs passes until none is due. Returns whether one did something, and whether there are callbacks to run.
-    fn run_passes<'a>(&'a self, mut held: CombiningGuard<'a, Dispatcher>) -> (bool, bool) {
-        let (mut did_something, mut watches, mut has_callbacks) = (false, false, false);
+    /// Runs passes and then callbacks, until none are due. Leaves a sweep that is due to the caller.
+    #[inline]
+    pub(super) fn run_without_sweep<'a>(&'a self, held: Locked<'a>) -> PassOutcome {
+        let mut outcome = PassOutcome::default();
+        self.run_passes(held, &mut outcome);
+        // `run_callbacks` returns after a number of callbacks, so that a pass runs in between.
+        while outcome.has_callbacks && self.run_callbacks() {
+            if let Some(held) = self.lock_or_request() {
+                self.run_passes(held, &mut outcome);
+            }
+        }
+        outcome
+    }
+
+    /// Runs passes until none is due.
+    fn run_passes<'a>(&'a self, mut held: Locked<'a>, outcome: &mut PassOutcome) {
+        let mut watches = false;
         for passes in 0.. {
-            let tickets = self.pass_tickets.begin_pass();
+            if let Some(&shutdown) = self.engine.shutdown.get() {
+                self.end_shards(&mut [held], shutdown);
+                break;
+            }
+            let shard = held.shard;
+            let tickets = shard.pass_tickets.begin_pass();
             let mut effects = self.run_pass(&mut held, watches);
-            did_something |= effects.assigned > 0 || effects.needs_pass;
-            has_callbacks |= effects.has_callbacks;
-            let is_requested = held.release();
+            outcome.did_something |= effects.has_assigned || effects.needs_pass;
+            outcome.has_callbacks |= effects.has_callbacks;
+            let to_list = held.dispatcher.take_to_list();
+            let is_requested = held.dispatcher.release();
             if let Some(last) = tickets {
-                self.pass_tickets.end_pass(last);
+                shard.pass_tickets.end_pass(last);
             }
             let is_due = effects.needs_pass || is_requested;
-            let has_waiters_left = self.apply_effects(&mut effects);
+            let has_waiters_left = shard.apply_effects(&mut effects);
+            if let Some(sources) = to_list {
+                outcome.sweep = outcome.sweep.max(shard.list_sources(sources));
+            }
+            if effects.is_sweep_due {
+                outcome.sweep.get_or_insert(Occasion::Busy);
+            }
             // Waiters that remain need a pass after the next message. So the lanes need their flags set. A pass that
             // finds nothing sets them. If every pass finds something, one that `watches` does it.
             let needs_flags = has_waiters_left && !watches;
@@ -124,44 +153,27 @@ impl Shared {
             }
             watches = needs_flags && !is_due && passes >= EXTRA_PASSES;
             if is_due && passes >= EXTRA_PASSES {
-                // Threads that keep requesting passes find the dispatcher free meanwhile, and run them themselves.
+                // Threads that keep requesting passes find the shard free meanwhile, and run them themselves.
                 sync::give_way();
             }
-            match self.dispatcher.lock_or_request() {
+            match self.lock_or_request() {
                 Some(again) => held = again,
                 None => break,
             }
         }
-        (did_something, has_callbacks)
     }
 
     /// Runs one pass. With `watches`, it also sets the flags by which all lanes request a pass after their next
     /// message.
-    fn run_pass(&self, held: &mut CombiningGuard<'_, Dispatcher>, watches: bool) -> PassEffects {
+    fn run_pass(&self, held: &mut Locked<'_>, watches: bool) -> PassEffects {
         let now = self.timestamp();
-        self.poison_on_panic(held, |held| {
-            if watches {
-                held.pass_and_watch(&self.clock, now)
-            } else {
-                held.pass(&self.clock, now)
-            }
-        })
+        held.poison_on_panic(|it| if watches { it.pass_and_watch(now) } else { it.pass(now) })
     }
 
     /// Wakes the waiters that a pass has found. True if others remain, for numbers that the clock has not reached.
     fn apply_effects(&self, effects: &mut PassEffects) -> bool {
         self.wake_mark_waiters(effects.take_marks());
         effects.take_wakes().for_each(|parker| parker.wake());
-        effects.clock_moved && self.board.clock_waiters.wake(self.clock.now())
-    }
-
-    /// Wakes the waiters whose sequence number the clock has reached.
-    #[cold]
-    pub(super) fn wake_clock_waiters(&self) {
-        if self.board.clock_waiters.wake(self.clock().now()) {
-            // The pass sets the flags by which the lanes request a pass after their next message, for the waiters that
-            // remain.
-            self.request_pass();
-        }
+        effects.clock_moved && self.global.clock_waiters.wake(self.clock().now())
     }
 }

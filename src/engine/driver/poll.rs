@@ -22,7 +22,7 @@ use super::mode::Drive;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::{self, Arc, Ordering::Relaxed, TASK_YIELDS};
 
-/// In `Shared::polling_thread`: tasks of several threads wait.
+/// In `EngineState::polling_thread`: tasks of several threads wait.
 const MANY_THREADS: usize = usize::MAX;
 
 /// A task's wait, from one poll to the next.
@@ -50,7 +50,7 @@ impl Shared {
     ///
     /// # Errors
     ///
-    /// If the dispatcher's lock is poisoned.
+    /// If the shard's lock is poisoned.
     #[inline]
     pub(crate) fn poll<R>(
         self: &Arc<Self>,
@@ -114,15 +114,17 @@ impl Shared {
     #[inline]
     fn has_many_threads(&self) -> bool {
         // Relaxed: a hint.
-        self.polling_thread.load(Relaxed) == MANY_THREADS || self.is_polled_elsewhere()
+        self.engine.polling_thread.load(Relaxed) == MANY_THREADS || self.is_polled_elsewhere()
     }
 
     fn is_polled_elsewhere(&self) -> bool {
         let current = sync::thread_id();
         // Relaxed, both: as above.
-        let previous = self.polling_thread.load(Relaxed);
+        let previous = self.engine.polling_thread.load(Relaxed);
         if previous != current {
-            self.polling_thread.store(if previous == 0 { current } else { MANY_THREADS }, Relaxed);
+            self.engine
+                .polling_thread
+                .store(if previous == 0 { current } else { MANY_THREADS }, Relaxed);
         }
         previous != 0 && previous != current
     }
@@ -137,7 +139,10 @@ impl Shared {
         mut waiter: impl FnMut(WaitStep) -> Option<R>,
     ) -> Poll<Result<R, Unfinished>> {
         self.try_pass_for(what);
-        if let Some(found) = waiter(WaitStep::Check) {
+        let sweeps = task_wait.stage == 0 && what != WaitFor::DependentEvent;
+        let found = waiter(WaitStep::Check)
+            .or_else(|| (sweeps && self.sweep_for(what)).then(|| waiter(WaitStep::Check))?);
+        if let Some(found) = found {
             task_wait.finish();
             return Poll::Ready(Ok(found));
         }
@@ -168,6 +173,7 @@ impl Shared {
         }
         if !what.is_locked() {
             self.request_pass();
+            self.sweep_for(what);
         }
         match self.check_before_park(what, &mut waiter) {
             Some(found) => {
@@ -180,7 +186,7 @@ impl Shared {
 
     /// Whether another poll can find something without a wake-up. Not with manual passes, or if no pass can run.
     pub(super) fn may_poll_again(&self) -> bool {
-        !matches!(self.drive, Drive::Manual(_)) && !self.is_poisoned()
+        !matches!(self.engine.drive, Drive::Manual(_)) && !self.is_poisoned()
     }
 }
 

@@ -5,60 +5,100 @@ use std::time::Duration;
 use super::Shared;
 use crate::engine::dispatcher::Dispatcher;
 use crate::engine::wait::now;
-use crate::sync::Ordering::Relaxed;
+use crate::sync::{Ordering::Relaxed, back_off};
 
 impl Shared {
-    /// Reads something from the dispatcher. None if another thread holds it.
+    /// Reads something from the shard. None if another thread holds it.
     pub(crate) fn try_query<R>(&self, query: impl FnOnce(&Dispatcher) -> R) -> Option<R> {
-        let held = self.dispatcher.try_lock()?;
-        let answer = query(&held);
-        if held.release() {
-            self.request_pass();
-        }
+        let held = self.try_lock()?;
+        let answer = query(&held.dispatcher);
+        held.release();
         Some(answer)
     }
 
-    /// How many passes there were, and how many runs receivers have assigned by the fast path. None if passes still
-    /// run.
-    pub(crate) fn final_pass_counts(&self) -> Option<(u64, u64)> {
-        self.final_pass_counts.get().copied()
+    /// Reads something from the shard between two passes. None if no pass will run any more.
+    pub(crate) fn query<R>(&self, query: impl Fn(&Dispatcher) -> R) -> Option<R> {
+        for attempt in 0_u32.. {
+            if let answer @ Some(_) = self.try_query(&query) {
+                return answer;
+            }
+            if self.is_poisoned() {
+                break;
+            }
+            back_off(attempt);
+        }
+        None
+    }
+
+    /// How many passes there were, how many runs receivers have assigned by the fast path, and how often a pass was
+    /// requested. None of them falls.
+    pub(crate) fn pass_counts(&self) -> [u64; 3] {
+        // In this order: a shard that is dropped meanwhile is left out, and not counted twice.
+        let mut sums = self.engine.past_counts.all().map(|count| count.get());
+        for shard in self.shards() {
+            for (sum, count) in sums.iter_mut().zip(shard.board.counts.all()) {
+                *sum += count.get();
+            }
+        }
+        let reported = self.engine.reported_counts.all();
+        std::array::from_fn(|index| reported[index].raise(sums[index]))
+    }
+
+    /// How many changes of the topology no pass has applied yet, in all shards.
+    pub(crate) fn pending_changes(&self) -> usize {
+        self.shards().iter().map(|shard| shard.board.topology.pending()).sum()
+    }
+
+    /// Returns the clock, and when it was published; 0 without timestamps. Lock-free.
+    pub(crate) fn read_clock(&self) -> (u64, u64) {
+        let (now, record) = (self.now(), &self.global.record);
+        if self.time_origin().is_none() {
+            return (now, 0);
+        }
+        // The thread that has claimed the number may be suspended before its record.
+        if record.read().0 < now {
+            record.publish(now, self.timestamp());
+        }
+        record.read()
     }
 
     /// Counts messages that a leaving receiver has not received, and will drop.
     pub(crate) fn add_discarding(&self, messages: u64) {
         // Relaxed: a count.
-        self.discarding.fetch_add(messages, Relaxed);
+        self.engine.discarding.fetch_add(messages, Relaxed);
     }
 
     /// Counts the messages that a leaving receiver has dropped. It had expected `expected`.
     pub(crate) fn add_discarded(&self, messages: u64, expected: u64) {
         // Relaxed: a count.
-        self.discarded.fetch_add(messages, Relaxed);
+        self.engine.discarded.fetch_add(messages, Relaxed);
         // Relaxed: a count. Wrapping, both: there can be fewer than expected.
-        self.discarding.fetch_add(messages.wrapping_sub(expected), Relaxed);
+        self.engine.discarding.fetch_add(messages.wrapping_sub(expected), Relaxed);
     }
 
     /// How many messages were dropped with their receivers. Never falls.
     pub(crate) fn discarded(&self) -> u64 {
         // Relaxed: a count.
-        self.discarded.load(Relaxed)
+        self.engine.discarded.load(Relaxed)
     }
 
     /// How many messages were dropped with their receivers, or will be.
     pub(crate) fn discarding(&self) -> u64 {
         // Relaxed: a count.
-        self.discarding.load(Relaxed)
-    }
-
-    /// How often a pass was requested.
-    pub(crate) fn pass_request_count(&self) -> u64 {
-        // Relaxed: a count.
-        self.pass_requests.load(Relaxed)
+        self.engine.discarding.load(Relaxed)
     }
 
     /// The time since a timestamp. None if timestamps are off.
     pub(crate) fn elapsed_since(&self, timestamp: u64) -> Option<Duration> {
-        let origin = self.time_origin?;
+        let origin = self.time_origin()?;
         Some((now() - origin).saturating_sub(Duration::from_nanos(timestamp)))
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        for (past, own) in self.engine.past_counts.all().into_iter().zip(self.board.counts.all()) {
+            past.add(own.get());
+        }
     }
 }

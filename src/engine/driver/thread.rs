@@ -74,17 +74,17 @@ impl Shared {
     /// Makes the dispatcher thread end, if there is one.
     pub(crate) fn stop_thread(&self) {
         // Relaxed: the barrier orders it.
-        self.thread.must_stop.store(true, Relaxed);
+        self.engine.thread.must_stop.store(true, Relaxed);
         // Pairs with the heavy barrier of the dispatcher thread before it parks: that thread sees the flag, or this one
         // sees its parker registered.
         light!("drive.stop.light");
-        self.thread.wake();
+        self.engine.thread.wake();
     }
 }
 
 fn run(shared: &Arc<Shared>, idle: Idle) {
     let _end = EndGuard(shared);
-    let thread = &shared.thread;
+    let thread = &shared.engine.thread;
     let mut idle_rounds = 0;
     while !thread.must_stop() && !shared.is_poisoned() {
         if shared.pass_if_free() {
@@ -106,17 +106,17 @@ fn run(shared: &Arc<Shared>, idle: Idle) {
 
 /// Parks the thread, unless a full pass that begins after this moment does something.
 fn park(shared: &Shared) {
-    let DispatcherThread { parker, .. } = &shared.thread;
+    let DispatcherThread { parker, .. } = &shared.engine.thread;
     parker.register_thread();
-    let id = shared.board.clock_waiters.add(parker, 0);
+    let id = shared.global.clock_waiters.add(parker, 0);
     // Pairs with the light barriers of the threads that request a pass, or stop this thread.
     heavy!("drive.thread.heavy");
-    if shared.pass_or_request() || shared.thread.must_stop() || shared.is_poisoned() {
+    if shared.pass_or_request() || shared.engine.thread.must_stop() || shared.is_poisoned() {
         parker.unregister();
     } else {
         parker.park(None);
     }
-    shared.board.clock_waiters.remove(id);
+    shared.global.clock_waiters.remove(id);
 }
 
 /// Leaves the passes to other threads when the dispatcher thread ends, also by a panic.
@@ -125,7 +125,7 @@ struct EndGuard<'a>(&'a Shared);
 impl Drop for EndGuard<'_> {
     fn drop(&mut self) {
         // Relaxed: the barrier orders it.
-        self.0.thread.has_ended.store(true, Relaxed);
+        self.0.engine.thread.has_ended.store(true, Relaxed);
         // Pairs with the light barrier of a thread that requests a pass: that thread sees the flag, or the pass below
         // sees what it has published.
         heavy!("drive.gone.heavy");

@@ -1,5 +1,6 @@
 //! `Marker`: submits marks, gates, fences and notices. `Source`: the senders that a gate or a fence is about.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use super::ticket::{Prepared, Ticket};
@@ -74,7 +75,8 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Never waits for a pass. With [`Drive::Callers`](crate::Drive::Callers), the mark has its number when the call
+    /// returns. That claim is lock-free while fewer than 13 threads are suspended inside one.
     pub fn submit(&self) -> Ticket {
         self.prepare().fire()
     }
@@ -83,13 +85,14 @@ impl Marker {
     ///
     /// `then` gets an error if the engine was closed before that.
     ///
-    /// It runs on the thread that ran the pass: the dispatcher thread, if there is one. The engine is not locked then,
-    /// so `then` may send, create and drop handles, submit marks, and wait for a number. The callbacks of an engine run
-    /// one at a time, in the order of their numbers, and a pass runs after 64 of them.
+    /// It runs on the dispatcher thread, if there is one. Otherwise it runs within this call, or on another thread that
+    /// runs passes or callbacks. That thread holds no shard, so `then` may send, create and drop handles, submit marks,
+    /// and wait for a number. The callbacks of an engine run one at a time, in the order of their numbers, and a pass
+    /// runs after 64 of them.
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Deadlocks
     ///
@@ -103,30 +106,29 @@ impl Marker {
         &self,
         then: impl FnOnce(Result<Seq, WaitError>) + Send + 'static,
     ) -> Ticket {
-        self.prepare_mark(Some(Box::new(then)), MarkKind::Plain).fire()
+        self.prepare_plain(Some(Box::new(then))).fire()
     }
 
     /// Submits a mark and waits for its number.
     ///
     /// # Blocking
     ///
-    /// If no other thread is running a pass, the mark gets its number at once, in some nanoseconds. Otherwise this
-    /// blocks the thread until the number is known.
+    /// Lock-free: the mark gets its number at once. The call blocks the thread until a pass only with manual passes, or
+    /// behind other marks that wait for a dispatcher thread.
     ///
     /// # Errors
     ///
     /// If the engine is closed.
     #[inline]
     pub fn mark(&self) -> Result<Seq, WaitError> {
-        match self.shared.try_assign_mark() {
-            Some(seq) => Ok(seq),
-            None => self.submit().wait(),
-        }
+        let (seq, deferred) = self.shared.try_claim_one();
+        self.shared.run_deferred(deferred);
+        seq.map_or_else(|| self.submit().wait(), Ok)
     }
 
     /// Prepares a mark, to be submitted later.
     pub fn prepare(&self) -> Prepared {
-        self.prepare_mark(None, MarkKind::Plain)
+        self.prepare_plain(None)
     }
 
     /// Prepares a mark with a callback, to be submitted later.
@@ -136,7 +138,7 @@ impl Marker {
         &self,
         then: impl FnOnce(Result<Seq, WaitError>) + Send + 'static,
     ) -> Prepared {
-        self.prepare_mark(Some(Box::new(then)), MarkKind::Plain)
+        self.prepare_plain(Some(Box::new(then)))
     }
 
     /// Submits a **gate**: a mark that gets its number once all these sources have ended.
@@ -159,7 +161,7 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -174,7 +176,7 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -184,8 +186,7 @@ impl Marker {
         sources: &[Source],
         then: impl FnOnce(Result<Seq, WaitError>) + Send + 'static,
     ) -> Result<Ticket, AddressError> {
-        let origins = self.origins_of(sources)?;
-        Ok(self.prepare_mark(Some(Box::new(then)), MarkKind::Gate(origins)).fire())
+        Ok(self.prepare_over(sources, MarkKind::Gate, Some(Box::new(then)))?.fire())
     }
 
     /// Prepares a [gate](Self::gate), to be submitted later.
@@ -194,7 +195,7 @@ impl Marker {
     ///
     /// [`Foreign`](AddressError::Foreign) if a source belongs to another engine.
     pub fn prepare_gate(&self, sources: &[Source]) -> Result<Prepared, AddressError> {
-        Ok(self.prepare_mark(None, MarkKind::Gate(self.origins_of(sources)?)))
+        self.prepare_over(sources, MarkKind::Gate, None)
     }
 
     /// Ends senders from outside, and submits a [gate](Self::gate) that waits for their end: the **fence**.
@@ -230,11 +231,12 @@ impl Marker {
     /// # The number
     ///
     /// The fence's number is not that of the decision: other gates over the same senders may get lower ones. To give
-    /// the decision a number, [mark](Self::mark) first.
+    /// the decision a number, [mark](Self::mark) first. The fence needs a pass of each sender's
+    /// [shard](crate::how_it_works#words), so later events can get lower numbers, too.
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -249,7 +251,7 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -259,8 +261,7 @@ impl Marker {
         sources: &[Source],
         then: impl FnOnce(Result<Seq, WaitError>) + Send + 'static,
     ) -> Result<Ticket, AddressError> {
-        let origins = self.origins_of(sources)?;
-        Ok(self.prepare_mark(Some(Box::new(then)), MarkKind::Revoke(origins)).fire())
+        Ok(self.prepare_over(sources, MarkKind::Revoke, Some(Box::new(then)))?.fire())
     }
 
     /// Prepares a [fence](Self::fence), to be submitted later. The senders end when it is submitted.
@@ -269,7 +270,7 @@ impl Marker {
     ///
     /// [`Foreign`](AddressError::Foreign) if a source belongs to another engine.
     pub fn prepare_fence(&self, sources: &[Source]) -> Result<Prepared, AddressError> {
-        Ok(self.prepare_mark(None, MarkKind::Revoke(self.origins_of(sources)?)))
+        self.prepare_over(sources, MarkKind::Revoke, None)
     }
 
     /// Delivers a [`Notice`] to a receiver: an event that is no message, in order with the receiver's messages.
@@ -298,7 +299,7 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Never blocks, even if the receiver's inbox is full.
+    /// Waits at most for a short lock, even if the receiver's inbox is full.
     ///
     /// # Errors
     ///
@@ -321,23 +322,54 @@ impl Marker {
         to: &Address<T>,
         notice: Notice,
     ) -> Result<Prepared, NotifyError> {
-        if !Arc::ptr_eq(&self.shared, &to.shared) {
+        if !self.shared.is_of_same_engine(&to.shared) {
             return Err(NotifyError { notice, reason: AddressError::Foreign });
         }
         let mark = Mark::for_notice(to.endpoint.add_notice(notice)?, None);
-        Ok(Prepared::new(self.shared.clone(), mark))
+        Ok(Prepared::new(to.shared.clone(), mark))
     }
 
-    fn origins_of(&self, sources: &[Source]) -> Result<Vec<Origin>, AddressError> {
-        let origin = |source: &Source| {
-            let is_ours = source.belongs_to(self);
-            if is_ours { Ok(source.origin.clone()) } else { Err(AddressError::Foreign) }
-        };
-        sources.iter().map(origin).collect()
+    /// Submits a mark that gets its number at the end of the next pass of the marker's shard.
+    #[cfg(feature = "net")]
+    pub(crate) fn after_pass(&self, callback: Option<Callback>) -> Ticket {
+        Prepared::new(self.shared.clone(), Mark::new(callback, MarkKind::Gate(Vec::new()))).fire()
     }
 
-    fn prepare_mark(&self, callback: Option<Callback>, kind: MarkKind) -> Prepared {
-        Prepared::new(self.shared.clone(), Mark::new(callback, kind))
+    /// Prepares a gate or a fence, with a part for each shard of its sources.
+    fn prepare_over(
+        &self,
+        sources: &[Source],
+        kind: fn(Vec<Origin>) -> MarkKind,
+        callback: Option<Callback>,
+    ) -> Result<Prepared, AddressError> {
+        if !sources.iter().all(|source| source.belongs_to(self)) {
+            return Err(AddressError::Foreign);
+        }
+        // In the order of the sources: the order of addresses would differ from run to run.
+        let (mut by_shard, mut indices) = (Vec::new(), BTreeMap::new());
+        for Source { shared, origin } in sources {
+            let shard = std::ptr::from_ref(shared.live());
+            let index = *indices.entry(shard).or_insert_with(|| {
+                by_shard.push((shared, Vec::new()));
+                by_shard.len() - 1
+            });
+            by_shard[index].1.push(origin.clone());
+        }
+
+        if by_shard.len() > 1 {
+            let gate = Mark::of_parts(callback, by_shard.len());
+            let part = |(shard, origins): (&Arc<Shared>, _)| {
+                (shard.clone(), Mark::part_of(&gate, kind(origins)))
+            };
+            let parts = by_shard.into_iter().map(part).collect();
+            return Ok(Prepared::of_parts(self.shared.clone(), gate, parts));
+        }
+        let (shard, origins) = by_shard.pop().unwrap_or((&self.shared, Vec::new()));
+        Ok(Prepared::new(shard.clone(), Mark::new(callback, kind(origins))))
+    }
+
+    fn prepare_plain(&self, callback: Option<Callback>) -> Prepared {
+        Prepared::new(self.shared.clone(), Mark::new(callback, MarkKind::Plain))
     }
 }
 
@@ -353,7 +385,7 @@ impl Source {
 
     /// Whether the sender belongs to the engine of `marker`.
     pub(crate) fn belongs_to(&self, marker: &Marker) -> bool {
-        Arc::ptr_eq(&self.shared, &marker.shared)
+        self.shared.is_of_same_engine(&marker.shared)
     }
 
     /// Whether both name the same sender.

@@ -7,10 +7,10 @@
 //!                                                        └──answer dropped────────────────────────┘
 //! ```
 //!
-//! **With a number.** `Reply::send` stores the value. Then the mark gets its number: at once if no other thread is
-//! running a pass, and otherwise from the next pass. So the number is higher than that of all events that the replying
-//! thread knew of, and lower than that of everything that it sends afterwards. A thread that reads this number from the
-//! clock finds the answer in place. The `Answer` checks the mark alone, and the value once the mark is resolved.
+//! **With a number.** `Reply::send` stores the value. Then it submits the mark, which nearly always gets its number at
+//! once. So the number is higher than that of all events that the replying thread knew of, and lower than that of
+//! everything that it sends afterwards. A thread that reads this number from the clock finds the answer in place. The
+//! `Answer` checks the mark alone, and the value once the mark is resolved.
 //!
 //! **Without a number.** A mark never gets a number if the reply was dropped, or if the engine was closed before. A
 //! dropped reply resolves its mark itself, which was never submitted. [`OneShotState`] tells the two cases apart.
@@ -29,7 +29,7 @@ use std::time::Duration;
 use std::{fmt, mem};
 
 use super::ticket::Ticket;
-use crate::engine::clock::Seq;
+use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::{MarkWait, Shared, TaskWait, WaitFor, WaitStep};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError, WaitError};
 use crate::engine::shared::{Mark, MarkKind};
@@ -161,7 +161,7 @@ impl<R> Reply<R> {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -188,7 +188,7 @@ impl<R> Reply<R> {
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///
@@ -254,7 +254,7 @@ impl<R> Reply<R> {
             return Err(SendError::closed(value));
         }
         self.oneshot.put(value).map_err(SendError::closed)?;
-        shared.assign_or_submit_mark(mark);
+        shared.submit_mark(mark);
         // If the `Answer` was dropped meanwhile, the value is gone: it was sent, and not read.
         match self.oneshot.has_no_seq().then(|| self.oneshot.take_value()).flatten() {
             Some(value) => Err(SendError::closed(value)),
@@ -266,7 +266,7 @@ impl<R> Reply<R> {
 impl<R> Drop for Reply<R> {
     fn drop(&mut self) {
         if !self.sent && self.oneshot.set_unanswered() {
-            self.oneshot.mark.resolve(None);
+            self.oneshot.mark.withdraw(Withdrawal::Refused);
             self.oneshot.mark.wake();
         }
     }
@@ -311,10 +311,11 @@ impl<R> Answer<R> {
     ///
     /// If there is no answer yet, the [`Reply`] was dropped, the engine is closed, or the answer was taken before.
     pub fn try_take(&mut self) -> Result<(Seq, R), TryAnswerError> {
-        let OneShot { shared, mark, .. } = &*self.oneshot;
+        let oneshot = &*self.oneshot;
         // The end of the engine is read before the last look at the mark, so that no number is missed.
-        let ended = || shared.is_poisoned().then(|| mark.outcome().unwrap_or(Err(WaitError)));
-        match mark.outcome().or_else(ended) {
+        let ended =
+            || oneshot.shared.is_poisoned().then(|| oneshot.outcome().unwrap_or(Err(WaitError)));
+        match oneshot.outcome().or_else(ended) {
             Some(outcome) => Ok(self.take(outcome)?),
             None => Err(TryAnswerError::Empty),
         }
@@ -366,6 +367,10 @@ impl<R> Drop for Answer<R> {
 }
 
 impl<R> OneShot<R> {
+    fn outcome(&self) -> Option<Result<Seq, WaitError>> {
+        self.mark.outcome(self.shared.clock())
+    }
+
     /// Stores the value, or returns it if the answer was dropped.
     fn put(&self, value: R) -> Result<(), R> {
         let mut state = self.state.lock();
@@ -383,10 +388,10 @@ impl<R> OneShot<R> {
 
     /// Whether the engine ended before the mark had its number.
     fn has_no_seq(&self) -> bool {
-        match self.mark.outcome() {
+        match self.outcome() {
             Some(outcome) => outcome.is_err(),
             // Once more: the mark may have got its number just before the end.
-            None => self.shared.is_poisoned() && !matches!(self.mark.outcome(), Some(Ok(_))),
+            None => self.shared.is_poisoned() && !matches!(self.outcome(), Some(Ok(_))),
         }
     }
 
@@ -429,8 +434,6 @@ impl<R> fmt::Debug for Reply<R> {
 
 impl<R> fmt::Debug for Answer<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Answer")
-            .field("outcome", &self.oneshot.mark.outcome())
-            .finish_non_exhaustive()
+        f.debug_struct("Answer").field("outcome", &self.oneshot.outcome()).finish_non_exhaustive()
     }
 }

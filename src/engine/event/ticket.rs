@@ -2,14 +2,15 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Weak;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crate::engine::clock::Seq;
+use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::{MarkWait, Shared, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::lane::TargetLog;
-use crate::engine::shared::{Mark, Withdrawal};
+use crate::engine::shared::Mark;
 use crate::engine::wait::{Deadline, ThreadBudget};
 use crate::sync::Arc;
 
@@ -21,6 +22,8 @@ use crate::sync::Arc;
 pub struct Prepared {
     shared: Arc<Shared>,
     mark: Arc<Mark>,
+    /// Of a gate over several shards: what each of them gets in place of the mark.
+    parts: Vec<(Arc<Shared>, Arc<Mark>)>,
     is_fired: bool,
 }
 
@@ -51,35 +54,51 @@ pub struct Ticket {
 
 impl Prepared {
     pub(super) fn new(shared: Arc<Shared>, mark: Arc<Mark>) -> Self {
-        Self { shared, mark, is_fired: false }
+        Self::of_parts(shared, mark, Vec::new())
+    }
+
+    pub(super) fn of_parts(
+        shared: Arc<Shared>,
+        mark: Arc<Mark>,
+        parts: Vec<(Arc<Shared>, Arc<Mark>)>,
+    ) -> Self {
+        Self { shared, mark, parts, is_fired: false }
     }
 
     /// Submits the mark.
     ///
     /// # Blocking
     ///
-    /// Never blocks.
+    /// Waits at most for a short lock.
     pub fn fire(mut self) -> Ticket {
         self.is_fired = true;
-        self.shared.submit_mark(&self.mark);
+        if self.parts.is_empty() {
+            self.shared.submit_mark(&self.mark);
+        }
+        self.parts.iter().for_each(|(shard, part)| shard.submit_mark(part));
         Ticket::new(self.shared.clone(), self.mark.clone())
     }
 
     /// Submits the mark with its place in the order of an outbox: after the `position` messages that the outbox has
     /// sent.
     ///
+    /// Without a position, everything before the mark has its number.
+    ///
     /// Fails with the mark if that is a gate, or belongs to another engine.
     pub(crate) fn fire_after(
-        self,
+        mut self,
         shared: &Arc<Shared>,
         ring: &Arc<TargetLog>,
-        position: u64,
+        position: Option<u64>,
     ) -> Result<Ticket, Self> {
-        if Arc::ptr_eq(shared, &self.shared) && self.mark.attach_to_outbox(ring, position) {
-            Ok(self.fire())
-        } else {
-            Err(self)
+        if !shared.is_of_same_engine(&self.shared) || !self.mark.is_plain() {
+            return Err(self);
         }
+        if let Some(position) = position {
+            self.mark.attach_to_outbox(ring, position);
+            self.shared = shared.clone();
+        }
+        Ok(self.fire())
     }
 }
 
@@ -96,15 +115,20 @@ impl Ticket {
         Self { shared, mark, mark_wait: None, budget: ThreadBudget::default() }
     }
 
+    /// A reference to the mark that does not keep it.
+    pub(crate) fn weak_mark(&self) -> Weak<Mark> {
+        Arc::downgrade(&self.mark)
+    }
+
     /// Why the mark was withdrawn, if it was.
     pub(crate) fn withdrawal(&self) -> Option<Withdrawal> {
         self.mark.withdrawal()
     }
 
-    /// Returns the mark's number, if it has one. Runs no pass.
+    /// Returns the mark's number, if it has one. Wait-free, and runs no pass.
     ///
-    /// The clock may not have reached the number yet. On a thread that has received a message with a higher number, or
-    /// has read such a time from the clock, this returns the number.
+    /// On a thread that has received a message with a higher number, or has read such a time from the clock, this
+    /// returns the number. With manual passes, the clock may not have reached the number yet.
     pub fn seq(&self) -> Option<Seq> {
         self.outcome()?.ok()
     }
@@ -113,7 +137,7 @@ impl Ticket {
     ///
     /// `None` means that neither is certain yet.
     pub fn outcome(&self) -> Option<Result<Seq, WaitError>> {
-        self.mark.outcome()
+        self.mark.outcome(self.shared.clock())
     }
 
     /// Waits for the mark's number, and until the clock has reached it.
@@ -171,6 +195,6 @@ impl fmt::Debug for Prepared {
 
 impl fmt::Debug for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Ticket").field("outcome", &self.mark.outcome()).finish_non_exhaustive()
+        f.debug_struct("Ticket").field("outcome", &self.outcome()).finish_non_exhaustive()
     }
 }

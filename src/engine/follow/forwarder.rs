@@ -75,7 +75,7 @@ impl<T: Send + 'static> Recipients<T> {
     fn publish<R>(&self, shared: &Shared, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
         match self {
             Self::Receiver { endpoint, .. } => {
-                let _forwarding = shared.forward_lock.lock();
+                let _forwarding = shared.engine.forward_lock.lock();
                 (!endpoint.forwarded.contains(seq)).then(publish)
             }
             Self::Group(group) => group.state.publish_if_unused(seq, publish),

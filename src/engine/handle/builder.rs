@@ -117,8 +117,7 @@ impl Builder {
         }
         let driver = if let Drive::Thread(driver) = &drive { Some(driver.clone()) } else { None };
         let shared =
-            Shared::new(drive, start, timestamps, capacity, inbox, activity_limits, seq_mode);
-        let shared = Arc::new(shared);
+            Shared::first(drive, start, timestamps, capacity, inbox, activity_limits, seq_mode);
         let thread = driver.map(|driver| ThreadGuard::start(&shared, &driver)).transpose();
         let thread = thread.map_err(|_| BuildError::NoThread)?.map(Arc::new);
         Ok(Engine { shared, thread })
@@ -205,13 +204,13 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     /// If a size is 0 or too large.
     pub fn group(self) -> Result<Group<T>, BuildError> {
         let (capacity, inbox) = self.sizes()?;
-        Ok(Group::new(self.engine.shared.clone(), self.name, capacity, inbox))
+        Ok(Group::new(self.engine.shared.new_shard(), self.name, capacity, inbox))
     }
 
     /// Creates a receiver with the sizes of the engine, which are valid.
     pub(super) fn default_receiver(self) -> Receiver<T> {
         let (capacity, inbox) =
-            (self.engine.shared.lane_capacity, self.engine.shared.inbox_capacity);
+            (self.engine.shared.engine.lane_capacity, self.engine.shared.engine.inbox_capacity);
         self.create_receiver(capacity, inbox)
     }
 
@@ -222,15 +221,15 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     fn sizes(&self) -> Result<(usize, usize), BuildError> {
         let shared = &self.engine.shared;
         let sizes = (
-            self.capacity.unwrap_or(shared.lane_capacity),
-            self.inbox.unwrap_or(shared.inbox_capacity),
+            self.capacity.unwrap_or(shared.engine.lane_capacity),
+            self.inbox.unwrap_or(shared.engine.inbox_capacity),
         );
         check_sizes(sizes.0, sizes.1)?;
         Ok(sizes)
     }
 
     fn create_receiver(self, capacity: usize, inbox: usize) -> Receiver<T> {
-        let shared = self.engine.shared.clone();
+        let shared = self.engine.shared.new_shard();
         let (endpoint, receiver) = Receiver::create(shared.clone(), self.name, capacity, inbox);
         let inbox = endpoint.inbox.clone();
         shared.submit_change(Change::AddReceiver { inbox, memberships: Vec::new() });

@@ -11,7 +11,7 @@ use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::wait::{Deadline, Parker, ThreadBudget};
 use crate::sync::Arc;
 
-/// Tells up to which sequence number everything is handed out, and waits for a number.
+/// Tells the last sequence number that was assigned, and waits for a number.
 ///
 /// This is a handle. Clones belong to the same engine. [Progress](mod@crate::progress) compares the clock with the
 /// progress of receivers.
@@ -37,7 +37,7 @@ pub struct Clock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reading {
-    /// Everything up to this number is handed out.
+    /// The last number that was assigned.
     pub seq: Seq,
     /// When the number was published. None without [`timestamps`](crate::Builder::timestamps), and before the first
     /// event.
@@ -45,23 +45,25 @@ pub struct Reading {
 }
 
 impl Clock {
-    /// Returns the sequence number up to which everything is handed out.
+    /// Returns the last sequence number that was assigned.
     ///
-    /// This is wait-free: it loads one word and runs no pass. With [`Drive::Callers`](crate::Drive::Callers) the clock
-    /// stands still while no thread or task waits for anything, even if there are messages to hand out.
+    /// This is wait-free, and runs no pass. With [`Drive::Callers`](crate::Drive::Callers), messages get no numbers
+    /// while no thread or task waits for anything.
     ///
-    /// A message that is sent after this returned t has a number above t. But t can be below the number of a message
-    /// that was just received, because messages are handed out before the clock is published.
+    /// A message that is sent after this returned t has a number above t. A pass may still be handing out a message up
+    /// to t: `try_recv` waits for that pass. With manual passes and in a follower, the clock moves only at the end of
+    /// the pass, so t can be below the number of a message that was just received.
     #[inline]
     pub fn now(&self) -> Seq {
-        Seq::new(self.shared.clock().now())
+        Seq::new(self.shared.now())
     }
 
     /// Returns the clock's number together with the time at which it was published.
     ///
-    /// This runs no pass. It reads again if the clock is written meanwhile, so the two always belong together.
+    /// This is lock-free, and runs no pass. It reads again if a newer time is published meanwhile, so the two always
+    /// belong together. A suspended writer does not delay it.
     pub fn read(&self) -> Reading {
-        let (seq, at) = self.shared.clock().read();
+        let (seq, at) = self.shared.read_clock();
         let published_at = (at != 0)
             .then(|| {
                 self.shared
@@ -76,8 +78,8 @@ impl Clock {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until then, and runs passes as the [`Drive`](crate::Drive) allows. In a task, use
-    /// [`reached`](Self::reached).
+    /// Blocks the thread until then, and runs passes as the [`Drive`](crate::Drive) allows, also for receivers that
+    /// are not reading. In a task, use [`reached`](Self::reached).
     ///
     /// # Errors
     ///

@@ -193,7 +193,7 @@ enum DrainEnd {
 
 /// Returns why the drain has ended, or none if it has not.
 fn drain_end(shared: &Shared, deadline: Option<Deadline>) -> Option<DrainEnd> {
-    if shared.receivers.all().iter().all(|receiver| receiver.is_drained()) {
+    if shared.engine.receivers.all().iter().all(|receiver| receiver.is_drained()) {
         return Some(DrainEnd::AllReceived);
     }
     deadline.is_some_and(Deadline::has_passed).then_some(DrainEnd::Timeout)
@@ -201,13 +201,20 @@ fn drain_end(shared: &Shared, deadline: Option<Deadline>) -> Option<DrainEnd> {
 
 /// Sets the flag CLOSING on every lane, so that nothing more is sent.
 fn stop_senders(shared: &Shared) {
-    shared.board().topology.start_closing();
+    shared.global.start_closing();
+    // A shard that is added after this finds the flag, through the lock of the list.
+    shared.shards().iter().for_each(|shard| stop_senders_of(shard));
+}
+
+fn stop_senders_of(shared: &Shared) {
+    // A source that has not found the flag is in the list after this.
+    drop(shared.lock_topology());
     let mut attempt = 0_u32;
     let parkers = loop {
         attempt = attempt.saturating_add(1);
         shared.pass_or_request();
         let stopped = shared.try_query(|dispatcher| {
-            // Only a dispatcher that has applied all joins knows every lane.
+            // Only a shard that has applied all joins knows every lane.
             let lanes = dispatcher.is_current().then(|| dispatcher.lanes())?;
             Some(lanes.inspect(|lane| lane.begin_closing()).map(parker_of).collect::<Vec<_>>())
         });
@@ -234,11 +241,11 @@ fn drain(shared: &Shared, deadline: Option<Deadline>) {
     let parker = Arc::new(Parker::default());
     loop {
         parker.register_thread();
-        let waiter = shared.drain_waiters.add(&parker, 0);
+        let waiter = shared.engine.drain_waiters.add(&parker, 0);
         // Pairs with the heavy barriers of receivers that park or are dropped: they see this waiter, or the check below
         // sees what they have read.
         heavy!("close.drain.heavy");
-        shared.run_until_idle();
+        shared.shards().iter().for_each(|shard| shard.run_until_idle());
         let has_ended = shared.is_poisoned() || drain_end(shared, deadline).is_some();
         if !has_ended {
             let next_check = CLOSE_POLL_INTERVAL.and_then(Deadline::after);
@@ -246,7 +253,7 @@ fn drain(shared: &Shared, deadline: Option<Deadline>) {
             parker.park(next_check.or(deadline));
         }
         parker.unregister();
-        shared.drain_waiters.remove(waiter);
+        shared.engine.drain_waiters.remove(waiter);
         if has_ended {
             return;
         }

@@ -1,21 +1,17 @@
 //! Notices: events for one receiver that are no messages, and never wait.
 //!
 //! ```text
-//!   caller: PendingNotice, with a key of the receiver ──▶ pass: writes the key into the inbox ──▶ receiver
+//!   caller: PendingNotice, with a key of the receiver ──▶ the inbox's queue of notices ──▶ receiver
 //! ```
 //!
-//! A pending notice has a key in the receiver's table, as a lane has. So a pass hands it out like a lane's last run: it
-//! writes the key into the inbox or, if that is full, into the inbox's [overflow queue](super::inbox). That keeps the
-//! notice's place in the order. Keys of notices have the bit [`NOTICE_KEY`].
+//! A pending notice has a key in the receiver's table, as a lane has. The [inbox](super::inbox) has its key and
+//! its sequence number.
 
 use std::any::{Any, type_name};
 use std::fmt;
 
 use super::inbox::Inbox;
 use crate::sync::{Arc, Mutex};
-
-/// In a key: it belongs to a pending notice, and not to a lane.
-pub(crate) const NOTICE_KEY: u32 = 1 << 28;
 
 /// An event for one receiver, besides its messages: a value of any type. Clones share the value.
 ///
@@ -77,6 +73,9 @@ impl fmt::Debug for Notice {
 pub(crate) trait NoticeKeys: Send + Sync {
     /// Frees the key of a notice that was received, or that no pass will hand out.
     fn release_notice_key(&self, key: u32);
+
+    /// Whether the receiver was dropped.
+    fn has_left(&self) -> bool;
 }
 
 /// A notice on its way to the receiver.
@@ -107,5 +106,11 @@ impl PendingNotice {
     /// Frees the key, since no pass will hand the notice out.
     pub(crate) fn withdraw(&self) {
         self.keys.release_notice_key(self.key);
+    }
+
+    /// Puts the notice into its inbox, with the number that `claim` returns. False if the receiver was dropped or has
+    /// closed: then `claim` is not called.
+    pub(crate) fn deliver(&self, claim: impl FnOnce() -> Option<u64>) -> bool {
+        !self.keys.has_left() && self.inbox.notices.push(self.key, claim)
     }
 }

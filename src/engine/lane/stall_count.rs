@@ -1,15 +1,15 @@
 //! Counts how often a lane had to wait, and names the receiver that it waits for.
 
 use crate::sync::Ordering::Relaxed;
-use crate::sync::atomic::{AtomicU32, AtomicU64};
+use crate::sync::atomic::{AtomicU64, AtomicUsize};
 
 /// How often a lane had to wait. Only slow paths write it, and only reports read it.
 #[derive(Default)]
 pub(crate) struct StallCount {
     /// How often the sender waited for a free slot, or the dispatcher for a free entry in the inbox.
     count: AtomicU64,
-    /// The dispatcher's index of the receiver whose full inbox the lane waits for, + 1; or 0.
-    waits_for: AtomicU32,
+    /// The id of the full inbox that the lane waits for, or 0.
+    waits_for: AtomicUsize,
 }
 
 impl StallCount {
@@ -19,11 +19,11 @@ impl StallCount {
         self.count.fetch_add(1, Relaxed);
     }
 
-    /// Notes that the lane waits for a free entry in the inbox of a destination.
-    pub(crate) fn begin_wait(&self, destination: u32) {
+    /// Notes that the lane waits for a free entry in the inbox with this id.
+    pub(crate) fn begin_wait(&self, inbox: usize) {
         self.increment();
         // Relaxed: a report.
-        self.waits_for.store(destination + 1, Relaxed);
+        self.waits_for.store(inbox, Relaxed);
     }
 
     /// Notes that the lane waits for no inbox any more.
@@ -32,10 +32,10 @@ impl StallCount {
         self.waits_for.store(0, Relaxed);
     }
 
-    /// Returns how often the lane had to wait, and the destination that it waits for now.
+    /// Returns how often the lane had to wait, and the id of the inbox that it waits for now.
     pub(crate) fn read(&self) -> (u64, Option<usize>) {
         // Relaxed, both: a report.
-        let waits_for = self.waits_for.load(Relaxed).checked_sub(1);
-        (self.count.load(Relaxed), waits_for.map(|destination| destination as usize))
+        let waits_for = Some(self.waits_for.load(Relaxed)).filter(|&inbox| inbox != 0);
+        (self.count.load(Relaxed), waits_for)
     }
 }

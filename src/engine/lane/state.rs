@@ -23,7 +23,7 @@ use super::stall_count::StallCount;
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
-use crate::sync::atomic::{AtomicU32, AtomicU64};
+use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Ordering::Relaxed};
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
@@ -48,6 +48,8 @@ pub(crate) struct LaneState {
     receiver: Option<Arc<Parker>>,
     /// The dispatcher's index for this lane. Written by the dispatcher.
     id: AtomicU32,
+    /// Whether the sweeper has this source in its list: see `driver/sweep.rs`.
+    is_listed: AtomicBool,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
     pub(crate) stalls: StallCount,
@@ -107,6 +109,7 @@ impl LaneState {
             parker,
             receiver,
             id: AtomicU32::new(UNKNOWN),
+            is_listed: AtomicBool::new(false),
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
             receiver_label: LabelCell::default(),
@@ -268,7 +271,7 @@ impl LaneState {
         }
     }
 
-    /// Whether a pass has to follow the next message. The answer stays true while the caller holds the dispatcher,
+    /// Whether a pass has to follow the next message. The answer stays true while the caller holds the shard,
     /// since only a pass clears the flag.
     #[inline]
     pub(crate) fn needs_pass(&self) -> bool {
@@ -314,6 +317,20 @@ impl LaneState {
         // Relaxed: a change that the caller announces after this read is applied by a later pass than the one that has
         // written it. An earlier pass would have come before what was read here.
         self.id.load(Relaxed) == RELEASED
+    }
+
+    /// Notes that the sweeper has to know this source. True if it does not: then the caller adds the source.
+    #[inline]
+    pub(crate) fn set_listed(&self) -> bool {
+        // Relaxed, both: the barriers of the pass and of the sweeper order them. Read first: the line is seldom
+        // written.
+        !self.is_listed.load(Relaxed) && !self.is_listed.swap(true, Relaxed)
+    }
+
+    /// Notes that the sweeper forgets this source. A heavy barrier and a last check have to follow.
+    pub(crate) fn clear_listed(&self) {
+        // Relaxed: see `set_listed`. By swap, since passes swap it, too.
+        self.is_listed.swap(false, Relaxed);
     }
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────

@@ -5,15 +5,21 @@
 
 use super::event_reader::EventReader;
 use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
 use crate::sync::Local;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Lends up to `max` messages to `f`: those at hand and, unless the call has looked for them, those sent since.
-    pub(super) fn lend_batch(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
+    pub(super) fn lend_batch(
+        &mut self,
+        max: usize,
+        caller: Caller,
+        mut f: impl FnMut(Seq, &T),
+    ) -> usize {
         let mut taken = 0;
         loop {
             taken += self.lend_at_hand(max - taken, &mut f);
-            if taken == max || self.has_looked || !self.find_later() {
+            if taken == max || self.has_looked || !self.find_later(caller) {
                 return taken;
             }
         }
@@ -48,11 +54,16 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Takes up to `max` messages: those at hand and, unless the call has looked for them, those sent since.
-    pub(super) fn take_batch(&mut self, max: usize, mut f: impl FnMut(Seq, T)) -> usize {
+    pub(super) fn take_batch(
+        &mut self,
+        max: usize,
+        caller: Caller,
+        mut f: impl FnMut(Seq, T),
+    ) -> usize {
         let mut taken = 0;
         loop {
             taken += self.take_batch_up_to(max - taken, u64::MAX, &mut f);
-            if taken == max || self.has_looked || !self.find_later() {
+            if taken == max || self.has_looked || !self.find_later(caller) {
                 return taken;
             }
         }
@@ -77,12 +88,12 @@ impl<T: Send + 'static> EventReader<T> {
     /// Looks, once, for messages that were sent since those at hand, which were taken.
     #[cold]
     #[inline(never)]
-    fn find_later(&mut self) -> bool {
+    fn find_later(&mut self, caller: Caller) -> bool {
         self.has_looked = true;
         if self.runs.is_lane_consumed() || self.shared.is_manual() {
             return false;
         }
-        self.shared.pass_for_try(|| self.needs_pass());
+        self.shared.pass_for(caller, || self.needs_pass());
         self.find_run()
     }
 

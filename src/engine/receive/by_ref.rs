@@ -9,6 +9,7 @@ use super::Receiver;
 use super::event_reader::EventReader;
 use super::future::WaitGuard;
 use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::lane::MessageRef;
 use crate::engine::wait::Deadline;
@@ -81,7 +82,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Blocking
     ///
     /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///
@@ -165,7 +166,7 @@ impl<T: Send + 'static> Receiver<T> {
         self.events.begin_batch();
         while max > 0 && taken == 0 {
             self.ensure_message(None).map_err(RecvTimeoutError::without_limit)?;
-            taken = self.events.lend_batch(max, &mut f);
+            taken = self.events.lend_batch(max, Caller::Thread, &mut f);
         }
         Ok(taken)
     }
@@ -178,7 +179,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Blocking
     ///
     /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///
@@ -197,7 +198,7 @@ impl<T: Send + 'static> Receiver<T> {
         self.events.begin_batch();
         while max > 0 && taken == 0 {
             self.try_with_pass(EventReader::try_message)?;
-            taken = self.events.lend_batch(max, &mut f);
+            taken = self.events.lend_batch(max, Caller::Thread, &mut f);
         }
         Ok(taken)
     }

@@ -68,7 +68,7 @@ impl<T: Send + 'static> Receiver<T> {
             lane.state().parker().wake();
         }
         if let Some(dependencies) = &mut self.events.dependencies {
-            dependencies.leave(self.shared.clock().now());
+            dependencies.leave(self.shared.handed_out());
         }
         let inbox = self.endpoint.inbox.clone();
         self.shared.submit_change(Change::RemoveReceiver { inbox });

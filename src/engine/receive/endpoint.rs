@@ -7,6 +7,9 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 
+use std::sync::Weak;
+use std::time::Duration;
+
 use slab::Slab;
 
 use super::progress::ProgressCell;
@@ -14,8 +17,8 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::Shared;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, NOTICE_KEY, Notice, NoticeKeys,
-    PendingNotice, Producer, SubscriberCursor, TargetLog,
+    ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, Notice, NoticeKeys, PendingNotice, Producer,
+    SubscriberCursor, TargetLog,
 };
 use crate::engine::shared::{AnyReceiver, Change, ReceiverStats};
 use crate::engine::trace::Label;
@@ -44,6 +47,8 @@ pub(crate) struct Endpoint<T> {
     pub(crate) capacity: usize,
     /// In a follower: which sequence numbers the receiver is to get.
     pub(crate) forwarded: ForwardedSeqs,
+    /// For reports. The receiver owns it.
+    shard: Weak<Shared>,
     state: Mutex<EndpointState<T>>,
     /// Messages that the receiver lost in gaps, or because it was removed from a group.
     missed: AtomicU64,
@@ -91,7 +96,12 @@ struct EndpointState<T> {
 }
 
 impl<T: Send + 'static> Endpoint<T> {
-    pub(crate) fn new(name: Option<Box<str>>, capacity: usize, inbox: usize) -> Arc<Self> {
+    pub(crate) fn new(
+        shard: Weak<Shared>,
+        name: Option<Box<str>>,
+        capacity: usize,
+        inbox: usize,
+    ) -> Arc<Self> {
         let state = Mutex::new(EndpointState {
             has_left: false,
             discards_counted: false,
@@ -104,7 +114,7 @@ impl<T: Send + 'static> Endpoint<T> {
         let (inbox, forwarded) = (Inbox::new(inbox), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
         let label = Label::new(name.as_deref(), id);
-        Arc::new(Self { inbox, name, id, label, capacity, forwarded, state, missed })
+        Arc::new(Self { inbox, name, id, label, capacity, forwarded, shard, state, missed })
     }
 
     /// From now on, the receiver publishes its progress in `cell`.
@@ -182,10 +192,11 @@ impl<T: Send + 'static> Endpoint<T> {
             AddressError::TooMany
         } else {
             let entry = state.notices.vacant_entry();
-            let key = u32::try_from(entry.key()).expect("fewer keys than LANES_MAX") | NOTICE_KEY;
+            let key = u32::try_from(entry.key()).expect("fewer keys than LANES_MAX");
             let pending_notice =
                 Arc::new(PendingNotice::new(self.inbox.clone(), key, notice, self.clone()));
             entry.insert(pending_notice.clone());
+            self.inbox.notices.set_capacity(state.notices.len(), ENTRIES_KEPT);
             return Ok(pending_notice);
         };
         Err(NotifyError { notice, reason })
@@ -193,7 +204,7 @@ impl<T: Send + 'static> Endpoint<T> {
 
     /// The notice that an inbox entry names.
     pub(super) fn pending_notice(&self, key: u32) -> Arc<PendingNotice> {
-        self.state.lock().notices[(key & !NOTICE_KEY) as usize].clone()
+        self.state.lock().notices[key as usize].clone()
     }
 
     /// The notices that the dropped receiver has not taken. The caller drops them where it holds no lock.
@@ -259,17 +270,24 @@ impl<T: Send + 'static> Endpoint<T> {
 impl<T: Send + 'static> NoticeKeys for Endpoint<T> {
     fn release_notice_key(&self, key: u32) {
         let mut state = self.state.lock();
-        let pending_notice = state.notices.try_remove((key & !NOTICE_KEY) as usize);
+        let pending_notice = state.notices.try_remove(key as usize);
         free_if_empty(&mut state.notices);
+        if state.notices.is_empty() {
+            self.inbox.notices.set_capacity(0, ENTRIES_KEPT);
+        }
         drop(state);
         // Outside the lock: this may be the last owner, and drop the notice.
         drop(pending_notice);
     }
+
+    fn has_left(&self) -> bool {
+        self.state.lock().has_left
+    }
 }
 
 impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
-    fn destination_id(&self) -> Option<usize> {
-        self.inbox.destination_id()
+    fn inbox_id(&self) -> usize {
+        self.inbox.id()
     }
 
     fn label(&self) -> Label {
@@ -291,9 +309,12 @@ impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
 
     fn report(
         &self,
-        clock: u64,
+        asks_shard: bool,
         outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
-    ) -> Option<(ReceiverStats, Option<u64>)> {
+    ) -> Option<ReceiverStats> {
+        let shard = self.shard.upgrade()?;
+        // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
+        let clock = shard.handed_out();
         let (inbox_len, inbox_capacity) = self.inbox.occupancy();
         let state = self.state.lock();
         if state.has_left {
@@ -317,7 +338,7 @@ impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
         for (_, incoming) in &state.lanes {
             let lane = &incoming.lane;
             let (stalls, waits_for) = lane.state().stalls.read();
-            let waits_for = waits_for.map(|port| (port, Some(port) == self.destination_id()));
+            let waits_for = waits_for.map(|inbox| (inbox, inbox == self.inbox.id()));
             stats.add_lane(
                 incoming.counts(),
                 stalls,
@@ -327,7 +348,14 @@ impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
                 self.forwarded.passed_by(lane.state()).map(Seq::new),
             );
         }
-        Some((stats, oldest))
+        drop(state);
+
+        let age = |seq| shard.elapsed_since(shard.query(|it| it.assigned_at(seq))??);
+        stats.lag_time = shard.time_origin().and_then(|_| match oldest {
+            Some(seq) => asks_shard.then(|| age(seq))?,
+            None => Some(Duration::ZERO),
+        });
+        Some(stats)
     }
 }
 

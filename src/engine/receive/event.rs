@@ -1,6 +1,8 @@
 //! What a receiver returns.
 
 use crate::engine::clock::Seq;
+use crate::engine::driver::Unfinished;
+use crate::engine::error::{RecvTimeoutError, TryRecvError};
 use crate::engine::lane::Notice;
 
 /// What a receiver is told: a message, a notice, or how far the clock has come.
@@ -22,4 +24,30 @@ pub enum Event<T> {
     /// A notice and its sequence number. It cannot be serialized, because its value can be of any type.
     #[cfg_attr(feature = "serde", serde(skip))]
     Notice(Seq, Notice),
+}
+
+/// What comes next for a receiver.
+pub(super) enum Found<R> {
+    Item(R),
+    Closed,
+    /// No message, but a notice comes next.
+    Notice,
+}
+
+pub(super) fn to_result<R>(found: Result<Found<R>, Unfinished>) -> Result<R, RecvTimeoutError> {
+    match found {
+        Ok(Found::Item(item)) => Ok(item),
+        Ok(Found::Closed) | Err(Unfinished::Poisoned) => Err(RecvTimeoutError::Closed),
+        Ok(Found::Notice) => Err(RecvTimeoutError::Notice),
+        Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),
+    }
+}
+
+pub(super) fn to_try_result<R>(found: Option<Found<R>>) -> Result<R, TryRecvError> {
+    match found {
+        Some(Found::Item(item)) => Ok(item),
+        Some(Found::Closed) => Err(TryRecvError::Closed),
+        Some(Found::Notice) => Err(TryRecvError::Notice),
+        None => Err(TryRecvError::Empty),
+    }
 }

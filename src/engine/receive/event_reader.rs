@@ -2,25 +2,17 @@
 //!
 //! An [`EventReader`] combines the [runs](RunReader) with the clock, the `closed` flag and the
 //! [dependencies](Dependencies) of the receiver. It reads the clock and the flag *before* its last look for a message.
-//! The dispatcher hands out a message before it publishes the clock that covers it, so after a look that finds nothing,
-//! the receiver has everything up to that clock.
+//! The receiver's clock covers only what its shard has handed out (`shared/floor.rs`). So after a look that finds
+//! nothing, the receiver has everything up to that clock.
 
 use super::endpoint::Endpoint;
-use super::event::Event;
+use super::event::{Event, Found};
 use super::progress::{Dependencies, LastNotice};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shared, WaitFor, WaitStep};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::sync::Arc;
-
-/// What comes next for a receiver.
-pub(super) enum Found<R> {
-    Item(R),
-    Closed,
-    /// No message, but a notice comes next.
-    Notice,
-}
 
 /// See the module's documentation.
 pub(super) struct EventReader<T> {
@@ -42,7 +34,8 @@ pub(super) struct EventReader<T> {
 
 impl<T: Send + 'static> EventReader<T> {
     pub(super) fn new(shared: Arc<Shared>, endpoint: Arc<Endpoint<T>>) -> Self {
-        let fast_path_uses = shared.allows_fast_path().then_some(0);
+        // The first message takes a pass, which counts as a use.
+        let fast_path_uses = shared.allows_fast_path().then_some(1);
         let timed = shared.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
         let dependencies = timed.map(|(dependencies, cell)| {
             endpoint.set_progress(&cell);
@@ -229,15 +222,14 @@ impl<T: Send + 'static> EventReader<T> {
     fn check_stages(&mut self, next: &mut Option<u64>) {
         let Some(dependencies) = &mut self.dependencies else { return };
         let Some((handled, notice)) = dependencies.find_ended_stage(*next) else { return };
-        if self.shared.clock().now() < handled && !self.shared.is_poisoned() {
+        if self.now().get() < handled && !self.shared.is_poisoned() {
             // The stage got its last message from a pass that still hands out others. The clock wakes this receiver.
             return;
         }
         // Everything up to there was handed out. Only a second look proves that nothing of that is left.
         *next = self.runs.next_seq();
         if next.is_none_or(|next| next > handled) {
-            let clock = self.shared.clock().now();
-            let seq = clock.max(self.last_seq.get());
+            let seq = self.now().max(self.last_seq).get();
             self.last_notice = Some(Box::new(LastNotice::new(notice, seq)));
         }
     }
@@ -372,6 +364,7 @@ impl<T: Send + 'static> EventReader<T> {
     /// Up to where the receiver has received everything, as the next message and `clock` tell. The clock was read
     /// before the call.
     pub(super) fn received_up_to(&mut self, clock: Seq) -> Seq {
+        self.runs.note_handed_out(clock.get());
         let reached = self.runs.next_seq().map_or_else(|| clock.get(), |next| next - 1);
         Seq::new(self.cap_clock(reached))
     }
@@ -381,8 +374,9 @@ impl<T: Send + 'static> EventReader<T> {
         self.dependencies.as_mut().map_or(clock, |dependencies| dependencies.cap_clock(clock))
     }
 
-    fn now(&self) -> Seq {
-        Seq::new(self.shared.clock().now())
+    /// Up to where everything for the receiver is handed out. Never falls.
+    fn now(&mut self) -> Seq {
+        Seq::new(self.runs.handed_out())
     }
 
     /// How the receiver has to wait for the next event.
@@ -403,9 +397,11 @@ impl<T: Send + 'static> EventReader<T> {
             // Any idle forwarder of the follower can hold back a message, even one with another receiver.
             return WaitFor::Event;
         }
-        // Receivers that wait for each other's progress pass no fences.
-        let fenced = self.dependencies.is_none();
-        WaitFor::Message { polls: self.runs.pace, one_lane: self.waits_for_one_lane(), fenced }
+        WaitFor::Message {
+            polls: self.runs.pace,
+            one_lane: self.waits_for_one_lane(),
+            fenced: true,
+        }
     }
 
     /// Whether the receiver waits for the next message of one lane, and reads that lane's tail itself.

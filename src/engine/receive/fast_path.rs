@@ -1,15 +1,16 @@
 //! The fast path: round trips as fast as through a plain channel.
 //!
 //! A receiver whose last run was short waits for the next message as a plain channel would: it spins on the tail of the
-//! same lane. When the tail moves, the receiver locks the dispatcher, assigns the sequence numbers of this lane alone
+//! same lane. When the tail moves, the receiver locks its shard, assigns the sequence numbers of this lane alone
 //! (`dispatcher/fast_path.rs`), and has the message.
 //!
-//! Three cache lines move to the receiver: first the tail, then the message and the dispatcher's line at the same time.
+//! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
 //!
-//! Now and then the receiver runs a full pass instead, for its other lanes and for all other receivers. It also leaves
-//! to a pass what it must not decide alone: see `dispatcher/fast_path.rs`.
+//! Now and then the receiver runs a full pass instead, for its other lanes, and a sweep for all other receivers. It
+//! also leaves to a pass what it must not decide alone: see `dispatcher/fast_path.rs`.
 
-use super::event_reader::{EventReader, Found};
+use super::event::Found;
+use super::event_reader::EventReader;
 use crate::engine::clock::Seq;
 use crate::sync::{FAST_PATH_POLLS, pause};
 
@@ -92,9 +93,10 @@ impl<T: Send + 'static> EventReader<T> {
         let interval = if has_one { FULL_PASS_INTERVAL_ONE_LANE } else { FULL_PASS_INTERVAL };
         if *uses & (interval - 1) == 0 {
             std::hint::cold_path();
-            return self.shared.try_pass();
+            self.shared.try_pass();
+            return self.shared.sweep_while_busy();
         }
-        self.note_pass();
-        self.runs.assign_own_lane();
+        // That is a look at all lanes if the others have their wake-up flags: their senders run passes.
+        self.has_looked |= self.runs.assign_own_lane() & has_one;
     }
 }

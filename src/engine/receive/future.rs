@@ -14,7 +14,7 @@ use futures_core::stream::FusedStream;
 use super::event_reader::EventReader;
 use super::{Event, Receiver, to_result};
 use crate::engine::clock::Seq;
-use crate::engine::driver::WaitStep;
+use crate::engine::driver::{Caller, WaitStep};
 use crate::engine::error::{RecvError, RecvTimeoutError};
 use crate::sync::Mechanism;
 
@@ -52,6 +52,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// Waits as a task for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
     ///
     /// Slots of a sender's lane become free when a quarter of the lane has been read, and at the end of the batch.
+    /// A poll waits for no pass of another thread: the batch then ends with the messages that were handed out.
     ///
     /// # Cancel safety
     ///
@@ -73,13 +74,14 @@ impl<T: Send + 'static> Receiver<T> {
     where
         F: FnMut(Seq, T) + Unpin + 'a,
     {
-        self.batch_async(max, move |events| events.take_batch(max, &mut f))
+        self.batch_async(max, move |events| events.take_batch(max, Caller::Task, &mut f))
     }
 
     /// Waits as a task for a message, then lends it and the messages behind it, up to `max`, to `f`. Returns how many.
     ///
     /// No message is moved or cloned. Slots of a sender's lane become free when a quarter of the lane has been read,
     /// and at the end of the batch.
+    /// A poll waits for no pass of another thread: the batch then ends with the messages that were handed out.
     ///
     /// # Cancel safety
     ///
@@ -101,7 +103,7 @@ impl<T: Send + 'static> Receiver<T> {
     where
         F: FnMut(Seq, &T) + Unpin + 'a,
     {
-        self.batch_async(max, move |events| events.lend_batch(max, &mut f))
+        self.batch_async(max, move |events| events.lend_batch(max, Caller::Task, &mut f))
     }
 
     /// Waits for messages, and lets `take` have them. It returns how many it has taken.

@@ -116,7 +116,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// # Blocking
     ///
     /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, or is taking a message, the call may wait for the end of that.
+    /// meanwhile; if another thread holds the same shard, or is taking a message, the call may wait for that.
     /// A waker that runs within a call of a shared receiver does not wait for that: it may find nothing.
     ///
     /// # Errors

@@ -24,8 +24,10 @@ use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::task::{Context, Poll, Wake, Waker};
 
+use super::event::to_try_result;
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
 use crate::engine::error::TryRecvError;
 use crate::engine::wait::QueuedCall;
 use crate::sync::{self, Arc, Guard, Mutex, drop_catching};
@@ -113,7 +115,7 @@ impl<T: Send + 'static> WorkQueue<T> {
             if let Some(receiver) = state.receiver.take() {
                 drop(state);
                 let mut serving = Serving::new(self, receiver);
-                let found = serving.look();
+                let found = serving.look(is_try);
                 drop(serving);
                 if found.is_ok() {
                     return Ok(found);
@@ -205,6 +207,22 @@ impl<T: Send + 'static> WorkQueue<T> {
     }
 }
 
+impl<T: Send + 'static> Receiver<T> {
+    /// Receives the next message if there is one, without waiting for the pass of another thread.
+    fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
+        loop {
+            let Self { shared, events, .. } = self;
+            to_try_result(events.try_message().or_else(|| {
+                shared.pass_for(Caller::Task, || events.needs_pass());
+                events.try_message()
+            }))?;
+            if let Some(message) = events.take_from_run() {
+                return Ok(message);
+            }
+        }
+    }
+}
+
 /// The thread that serves: it has the receiver. Dropping this puts the receiver back.
 struct Serving<'a, T: Send + 'static> {
     queue: &'a Arc<WorkQueue<T>>,
@@ -221,10 +239,12 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
         self.receiver.as_mut().expect("the receiver is here until this is dropped or has parked")
     }
 
-    /// Takes the next message, if there is one. Passes over notices.
-    fn look(&mut self) -> Outcome<T> {
+    /// Takes the next message, if there is one. Passes over notices. Only a `try_` call waits for another thread's
+    /// pass.
+    fn look(&mut self, is_try: bool) -> Outcome<T> {
         loop {
-            let found = self.receiver().try_recv();
+            let receiver = self.receiver();
+            let found = if is_try { receiver.try_recv() } else { receiver.try_recv_at_once() };
             if !matches!(found, Err(TryRecvError::Notice)) {
                 return found;
             }
@@ -260,7 +280,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
             let tries = state.calls.iter().filter(|waiting| waiting.is_try);
             let tries: Vec<_> = tries.map(|waiting| waiting.call.clone()).collect();
             drop(state);
-            let look = || if tries.is_empty() { self.park() } else { self.look() };
+            let look = || if tries.is_empty() { self.park() } else { self.look(true) };
             match catch_unwind(AssertUnwindSafe(look)) {
                 Ok(found) => {
                     if self.deliver(found, &tries) {

@@ -110,8 +110,6 @@ pub(crate) fn blocking_receiver<T>(shared: &Shared, producer: &Producer<T>) -> O
 
 /// Finds the receiver whose full inbox keeps the messages of a lane, or of an outbox, from their sequence numbers.
 pub(crate) fn receiver_with_full_inbox(shared: &Shared, state: &LaneState) -> Option<Label> {
-    let destination = state.stalls.read().1?;
-    shared
-        .receivers
-        .find_map(|entry| (entry.destination_id() == Some(destination)).then(|| entry.label()))
+    let inbox = state.stalls.read().1?;
+    shared.engine.receivers.find_map(|entry| (entry.inbox_id() == inbox).then(|| entry.label()))
 }

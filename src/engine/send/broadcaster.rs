@@ -114,6 +114,11 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// The broadcaster's messages get higher sequence numbers than the sender's.
     ///
+    /// # Blocking
+    ///
+    /// Unites the [shards](crate::how_it_works#words) of the sender's receiver and the group, for good.
+    /// Waits while another thread runs a pass of either.
+    ///
     /// # Errors
     ///
     /// If the group belongs to another engine. The error returns the sender.
@@ -121,9 +126,10 @@ impl<T: Send + 'static> Sender<T> {
     where
         T: Clone + Sync,
     {
-        if !Arc::ptr_eq(&self.writer.shared, group.shared()) {
+        if !self.writer.shared.is_of_same_engine(group.shared()) {
             return Err(self);
         }
+        let _united = self.writer.shared.unite(group.shared());
         let lane = self.writer.producer.lane().state().clone();
         // The broadcaster joins before the sender ends. Otherwise a receiver that gets messages from both could lose
         // its last source, and close. The order of the messages is safe: the dispatcher assigns numbers to the
@@ -139,7 +145,9 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// # Blocking
     ///
-    /// Wait-free while the lane has a free slot. Blocks the thread while the lane is full, until the slowest member
+    /// Wait-free while the lane has a free slot, with [these exceptions](crate::how_it_works#blocking).
+    ///
+    /// Blocks the thread while the lane is full, until the slowest member
     /// reads. In a task, use [`send_async`](Self::send_async).
     ///
     /// # Errors
@@ -159,7 +167,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If the lane is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///

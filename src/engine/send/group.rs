@@ -104,14 +104,20 @@ impl<T: Send + 'static> Group<T> {
 
     /// Makes a receiver a member. A receiver that is a member already stays one.
     ///
+    /// # Blocking
+    ///
+    /// Unites the [shards](crate::how_it_works#words) of the group and the receiver, for good.
+    /// Waits while another thread runs a pass of either.
+    ///
     /// # Errors
     ///
     /// [`Foreign`](AddressError::Foreign) if the receiver belongs to another engine, and
     /// [`Closed`](AddressError::Closed) if it was dropped, or has closed because its last source was gone.
     pub fn join(&self, receiver: &Address<T>) -> Result<(), AddressError> {
-        if !Arc::ptr_eq(&self.state.shared, &receiver.shared) {
+        if !self.state.shared.is_of_same_engine(&receiver.shared) {
             return Err(AddressError::Foreign);
         }
+        let _united = self.state.shared.unite(&receiver.shared);
         self.state.join(&receiver.endpoint)
     }
 

@@ -200,7 +200,7 @@ impl<T: Send + 'static> GroupState<T> {
         }
         // Under the lock, so that this change comes before that of the next receiver or lane that joins.
         let change = Change::RemoveMembers { memberships: memberships.clone() };
-        let listed = self.shared.board().topology.push(change);
+        let listed = self.shared.lock_topology().push(change);
         lists.wake_outboxes();
         drop(lists);
         if at_once {
@@ -268,7 +268,7 @@ impl<T: Send + 'static> GroupState<T> {
     /// The lock keeps receivers from joining meanwhile.
     pub(crate) fn publish_if_unused<R>(&self, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
         let lists = self.lists.lock();
-        let _forwarding = self.shared.forward_lock.lock();
+        let _forwarding = self.shared.engine.forward_lock.lock();
         let is_unused = lists.members.iter().all(|member| !member.endpoint.forwarded.contains(seq));
         is_unused.then(publish)
     }
@@ -346,7 +346,7 @@ impl<T: Send + 'static> GroupState<T> {
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) -> usize {
         let mut refused = Vec::new();
-        let topology = &self.shared.board().topology;
+        let topology = self.shared.lock_topology();
         let listed = topology.join_members(memberships, &mut refused, make_change);
         lists.remove_refused(refused);
         listed

@@ -99,14 +99,14 @@ impl<T: Send + 'static> Group<T> {
         }
         let group = self.clone();
         let again = move |_| group.dismiss_after(sent, member, passes - 1, then);
-        drop(Marker::new(self.shared().clone()).submit_then(again));
+        drop(Marker::new(self.shared().clone()).after_pass(Some(Box::new(again))));
     }
 
     /// Waits until a dismissed receiver is no member, and its last broadcasts have their sequence numbers.
     pub(crate) async fn dismissed(&self, member: &Address<T>) {
         for _ in 0..2 * PASSES_MAX {
             let is_due = self.members().contains(member) || member.unassigned_broadcasts() > 0;
-            if !is_due || Marker::new(self.shared().clone()).submit().await.is_err() {
+            if !is_due || Marker::new(self.shared().clone()).after_pass(None).await.is_err() {
                 break;
             }
         }

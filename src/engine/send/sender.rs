@@ -118,7 +118,9 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Wait-free while the lane has a free slot. Blocks the thread while the lane is full, until the receiver reads. In
+    /// Wait-free while the lane has a free slot, with [these exceptions](crate::how_it_works#blocking).
+    ///
+    /// Blocks the thread while the lane is full, until the receiver reads. In
     /// a task, use [`send_async`](Self::send_async).
     ///
     /// # Errors
@@ -139,7 +141,7 @@ impl<T: Send + 'static> Sender<T> {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If the lane is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///

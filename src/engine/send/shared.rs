@@ -107,7 +107,7 @@ impl<T: Send + 'static> SharedSender<T> {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If the value cannot be sent, the call runs one pass, and the passes that are
-    /// requested meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// requested meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///

@@ -32,7 +32,7 @@ use crate::engine::driver::{Shared, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
 use crate::engine::lane::{Lane, NEEDS_PASS, WAKE_RECEIVER};
 use crate::engine::receive::Address;
-use crate::engine::wait::{QueuedCall, WaiterId};
+use crate::engine::wait::QueuedCall;
 use crate::sync::{Arc, Guard, Mutex, drop_catching, resume_panic};
 
 /// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
@@ -50,8 +50,6 @@ struct QueueState<T: Send + 'static> {
     queued: VecDeque<QueuedValue<T>>,
     /// The call whose value is the last in the lane, and has no sequence number yet.
     awaits_seq: Option<Arc<SendCall<T>>>,
-    /// The registration of the lane's parker with the clock.
-    clock_waiter: Option<WaiterId>,
     /// A thread is flushing the queue.
     is_flushing: bool,
     /// That thread must flush once more.
@@ -104,7 +102,6 @@ impl<T: Send + 'static> SharedQueue<T> {
             sender: None,
             queued: VecDeque::new(),
             awaits_seq: None,
-            clock_waiter: None,
             is_flushing: false,
             flush_again: false,
         };
@@ -207,7 +204,7 @@ impl<T: Send + 'static> SharedQueue<T> {
             } else if is_registered || state.is_idle() || state.sender.is_none() {
                 state.is_flushing = false;
                 if state.is_idle() {
-                    state.unregister_waker(self.shared());
+                    state.unregister_waker();
                 }
                 return;
             } else {
@@ -276,11 +273,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut state = self.state.lock();
         let (sender, queued) = (state.sender.take(), std::mem::take(&mut state.queued));
         state.awaits_seq = None;
-        let clock_waiter = state.clock_waiter.take();
         drop(state);
-        if let Some(waiter) = clock_waiter {
-            self.shared().board().clock_waiters.remove(waiter);
-        }
         if let Some(sender) = &sender {
             lane_of(sender).state().parker().unregister();
         }
@@ -391,28 +384,20 @@ impl<T: Send + 'static> QueueState<T> {
         }
     }
 
-    /// Lets the lane's parker flush the queue: when a slot is free, or, if a number is awaited, when the clock moves.
-    fn register_waker(&mut self, queue: &Arc<SharedQueue<T>>) {
-        self.remove_clock_waiter(queue.shared());
+    /// Lets the lane's parker flush the queue: when a slot is free, or, if a number is awaited, when that is assigned.
+    fn register_waker(&self, queue: &Arc<SharedQueue<T>>) {
         let Some(sender) = &self.sender else { return };
         let parker = lane_of(sender).state().parker();
         parker.register_waker(&Waker::from(queue.clone()));
         if self.awaits_seq.is_some() {
-            self.clock_waiter = Some(queue.shared().board().clock_waiters.add(parker, 0));
+            parker.await_seqs();
         }
     }
 
     /// The queue is idle. Without this, the waker would keep the queue alive.
-    fn unregister_waker(&mut self, shared: &Shared) {
-        self.remove_clock_waiter(shared);
+    fn unregister_waker(&self) {
         if let Some(sender) = &self.sender {
             lane_of(sender).state().parker().unregister();
-        }
-    }
-
-    fn remove_clock_waiter(&mut self, shared: &Shared) {
-        if let Some(waiter) = self.clock_waiter.take() {
-            shared.board().clock_waiters.remove(waiter);
         }
     }
 }

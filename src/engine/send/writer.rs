@@ -148,8 +148,7 @@ impl<T: Send + 'static> Writer<T> {
     /// What has become of the last value, which was published by [`publish_for_seq`](Self::publish_for_seq).
     pub(crate) fn seq_outcome(&self) -> Option<SeqOutcome> {
         let (state, tail) = (self.producer.state(), self.producer.tail());
-        let clock = self.shared.clock();
-        let seq = state.seq_of_last(tail).filter(|&seq| clock.now() >= seq);
+        let seq = state.seq_of_last(tail).filter(|&seq| self.shared.handed_out() >= seq);
         // If the receiver leaves before the value is taken back, `drained` decides.
         let revoked = || state.revoked_at().filter(|&end| end < tail && state.claim_from(end));
         let drained = || state.drained_up_to().map(SeqOutcome::Drained);
@@ -225,8 +224,7 @@ impl<T: Send + 'static> Writer<T> {
         if tail == 0 {
             return Some(Err(StampedError::NothingSent));
         }
-        let clock = self.shared.clock();
-        match state.seq_of_last(tail).filter(|&seq| clock.now() >= seq) {
+        match state.seq_of_last(tail).filter(|&seq| self.shared.handed_out() >= seq) {
             Some(seq) => Some(Ok(Seq::new(seq))),
             None => (state.is_disconnected())
                 .then(|| state.seq_of_last(tail).map(Seq::new).ok_or(StampedError::Closed)),

@@ -1,30 +1,31 @@
-//! A mark: an event without a receiver. It is submitted, and a pass assigns the next sequence number to it.
+//! A mark: an event without a receiver, which gets the next sequence number.
 //!
 //! ```text
-//!   submit ──▶ PendingMarks ──▶ pass: assigns the number ──▶ after the pass: wakes the waiter, runs the callback
-//!                                 │
-//!                                 └─▶ a gate waits here until its last sender has ended and all messages have numbers
+//!   submit ─┬─ a plain mark, a notice ────────────────────────┬─▶ claim ─▶ wake the waiter, run the callback
+//!           └─ PendingMarks ─▶ a pass; a gate waits for ends ─┘
 //! ```
 //!
-//! **The sequence number** is in the mark itself, so a reader can look it up long after the pass. It is published
-//! before the clock that covers it. So a reader of the clock at t can read the number of every mark up to t.
+//! The submitting thread claims the number of a plain mark or a notice itself. Gates and the marks of outboxes depend
+//! on lanes, so a pass of their shard claims it. With manual passes, a pass claims all numbers.
+//!
+//! **The sequence number** is in the mark itself, so a reader can look it up long after the claim. A reader of the
+//! clock at t can read the number of every mark up to t: see `clock/seq_cell.rs`.
 //!
 //! **Order.** A pass loads the tails of the lanes, then takes the pending marks, and assigns their numbers first. A
 //! message that is sent after a mark was submitted is in a tail only after the mark is in the list. So the pass that
 //! finds the message has taken the mark before, and the mark has the lower number.
 //!
+//! **A gate over several shards** has a *part* for each. The pass that opens the last part claims the gate's number.
+//!
 //! **Waiting.** A waiter registers its parker under the mark's lock, and then checks the number once more. The thread
 //! that has assigned the number takes the parker under the same lock. The second of them sees what the first has done,
 //! so neither needs a barrier. A mark has room for two waiters: [`TICKET_WAITER`] and [`ANSWER_WAITER`].
 
-use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use crate::engine::clock::Seq;
+use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState, Withdrawal};
 use crate::engine::error::WaitError;
 use crate::engine::lane::{LaneState, PendingNotice, TargetLog};
-use crate::engine::wait::{Notify, Parker};
-use crate::sync::atomic::AtomicU64;
+use crate::engine::wait::{Node, Notify, Parker};
+use crate::sync::atomic::{AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// The waiter that has submitted the mark.
@@ -32,24 +33,14 @@ pub(crate) const TICKET_WAITER: usize = 0;
 /// The waiter for the answer that belongs to the mark.
 pub(crate) const ANSWER_WAITER: usize = 1;
 
-/// In `seq`: the mark has no sequence number yet.
-const PENDING: u64 = 0;
-/// In `seq`: the mark never gets a number, because the engine was closed.
-const CLOSED: u64 = u64::MAX;
-/// In `seq`: the mark never gets a number, because a newer mark has replaced it.
-const CONFLATED: u64 = u64::MAX - 1;
-/// In `seq`: the mark never gets a number, because its publisher was fenced.
-const FENCED: u64 = u64::MAX - 2;
-
-/// Why a mark was withdrawn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Withdrawal {
-    Conflated,
-    Fenced,
-}
+/// In `position`: the mark needs no pass for its number.
+const PLAIN: u64 = u64::MAX;
 
 /// User code that runs when the sequence number is known, or when the engine is closed.
 pub(crate) type Callback = Box<dyn FnOnce(Result<Seq, WaitError>) + Send>;
+
+/// A callback, and its mark once it is announced. It is allocated with the mark, so that a claim allocates nothing.
+type Announcement = Box<Node<(Callback, Option<Arc<Mark>>)>>;
 
 /// The write end whose messages a gate waits for: they get their sequence numbers in the order sent.
 #[derive(Clone)]
@@ -69,14 +60,15 @@ impl Origin {
 
 /// See the module's documentation.
 pub(crate) struct Mark {
-    /// The sequence number, or one of the constants above.
-    seq: AtomicU64,
+    seq: SeqCell,
     /// A mark can be in two lists at once: see `mark_queue.rs`.
     pub(super) links: [Mutex<Option<Arc<Self>>>; 2],
     waiters: Mutex<[Option<Arc<Parker>>; 2]>,
-    callback: Mutex<Option<Callback>>,
+    /// None if there is no callback. The lock is empty once the callback is announced.
+    callback: Option<Mutex<Option<Announcement>>>,
     kind: Mutex<MarkKind>,
-    /// For the mark of an outbox: how many messages of the outbox come before it. Written before the mark is submitted.
+    /// For the mark of an outbox: how many messages of the outbox come before it. [`PLAIN`] for a plain mark.
+    /// Written before the mark is submitted.
     position: AtomicU64,
     attachment: Attachment,
 }
@@ -87,6 +79,10 @@ enum Attachment {
     Notice(Arc<PendingNotice>),
     /// States that become visible. Their slots' waiters have to be woken.
     States(Vec<Arc<Notify>>),
+    /// The mark is a gate, and so many of its parts have not opened.
+    Parts(AtomicUsize),
+    /// The mark is a part of this gate, and never gets a number itself.
+    PartOf(Arc<Mark>),
 }
 
 /// Which events must have lower sequence numbers than the mark, in addition to those that came before its submission.
@@ -120,29 +116,51 @@ impl Mark {
         Self::with(None, MarkKind::Plain, Attachment::States(changed))
     }
 
+    /// A gate that opens when so many [parts](Self::part_of) have.
+    pub(crate) fn of_parts(callback: Option<Callback>, parts: usize) -> Arc<Self> {
+        Self::with(callback, MarkKind::Gate(Vec::new()), Attachment::Parts(AtomicUsize::new(parts)))
+    }
+
+    /// The part of a gate for the sources of one shard.
+    pub(crate) fn part_of(gate: &Arc<Self>, kind: MarkKind) -> Arc<Self> {
+        Self::with(None, kind, Attachment::PartOf(gate.clone()))
+    }
+
     fn with(callback: Option<Callback>, kind: MarkKind, attachment: Attachment) -> Arc<Self> {
         Arc::new(Self {
-            seq: AtomicU64::new(PENDING),
+            seq: SeqCell::default(),
             links: [Mutex::new(None), Mutex::new(None)],
             waiters: Mutex::default(),
-            callback: Mutex::new(callback),
+            callback: callback.map(|callback| Mutex::new(Some(Node::new((callback, None))))),
+            position: AtomicU64::new(if matches!(kind, MarkKind::Plain) { PLAIN } else { 0 }),
             kind: Mutex::new(kind),
-            position: AtomicU64::new(0),
             attachment,
         })
     }
 
-    /// Makes a plain mark follow the first `position` messages of an outbox. False if the mark is not plain. Called
-    /// before the mark is submitted.
-    pub(crate) fn attach_to_outbox(&self, log: &Arc<TargetLog>, position: u64) -> bool {
-        let mut kind = self.kind.lock();
-        let is_plain = matches!(*kind, MarkKind::Plain);
-        if is_plain {
-            *kind = MarkKind::Outbox(log.clone());
-            // Relaxed: the mark is submitted after this, under the list's lock.
-            self.position.store(position, Relaxed);
-        }
-        is_plain
+    /// Makes a plain mark follow the first `position` messages of an outbox. Called before the mark is submitted.
+    pub(crate) fn attach_to_outbox(&self, log: &Arc<TargetLog>, position: u64) {
+        *self.kind.lock() = MarkKind::Outbox(log.clone());
+        // Relaxed: the mark is submitted after this, under the list's lock.
+        self.position.store(position, Relaxed);
+    }
+
+    /// Whether the mark needs no pass for its number.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.position() == PLAIN
+    }
+
+    /// The gate of which this mark is a part; otherwise the mark itself.
+    pub(crate) fn whole(self: &Arc<Self>) -> &Arc<Self> {
+        if let Attachment::PartOf(gate) = &self.attachment { gate } else { self }
+    }
+
+    /// Opens a gate, or a part of one. Returns the gate if it gets its number now.
+    pub(crate) fn open(self: &Arc<Self>) -> Option<&Arc<Self>> {
+        let gate = self.whole();
+        let Attachment::Parts(closed) = &gate.attachment else { return Some(gate) };
+        // AcqRel: the gate's claim comes after the claims of all shards for its sources.
+        (closed.fetch_sub(1, ord!("gate.part.open", AcqRel)) == 1).then_some(gate)
     }
 
     pub(crate) fn notice(&self) -> Option<&Arc<PendingNotice>> {
@@ -158,50 +176,37 @@ impl Mark {
 
     /// How many messages of its outbox come before the mark.
     pub(crate) fn position(&self) -> u64 {
-        // Relaxed: the caller has taken the mark off the list before.
+        // Relaxed: the caller submits the mark, or has taken it off the list.
         self.position.load(Relaxed)
     }
 
     /// The sequence number, or an error if the mark never gets one. None while the mark is pending.
-    pub(crate) fn outcome(&self) -> Option<Result<Seq, WaitError>> {
-        // Acquire: pairs with `resolve`. The caller sees what the dispatcher had done before, such as the numbers of
-        // earlier marks.
-        match self.seq.load(ord!("mark.number.read", Acquire)) {
-            PENDING => None,
-            CLOSED | CONFLATED | FENCED => Some(Err(WaitError)),
-            seq => Some(Ok(Seq::new(seq))),
+    #[inline]
+    pub(crate) fn outcome(&self, clock: &ClockCell) -> Option<Result<Seq, WaitError>> {
+        match self.seq.get(clock) {
+            SeqState::Pending => None,
+            SeqState::Assigned(seq) => Some(Ok(seq)),
+            SeqState::Withdrawn(_) => Some(Err(WaitError)),
         }
     }
 
-    /// Assigns the sequence number, or none for ever. False if the mark was withdrawn.
-    ///
-    /// The dispatcher calls this before it publishes the clock that covers the number. The owner of a mark calls it
-    /// with `None` if it will not submit the mark.
-    pub(crate) fn resolve(&self, seq: Option<u64>) -> bool {
-        let seq = seq.unwrap_or(CLOSED);
-        // Release: pairs with `outcome`. Relaxed on failure: nothing is read.
-        let publish = ord!("mark.number.publish", Release);
-        self.seq.compare_exchange(PENDING, seq, publish, Relaxed).is_ok()
+    #[inline]
+    pub(crate) fn seq_cell(&self) -> &SeqCell {
+        &self.seq
     }
 
-    /// Withdraws the mark, unless it has an outcome. A withdrawn mark never gets a number, and uses none up.
+    pub(super) fn claim(&self, clock: &ClockCell) -> Option<Seq> {
+        self.seq.claim(clock)
+    }
+
+    /// Withdraws the mark, unless its claim has begun. A withdrawn mark never gets a number, and uses none up.
     pub(crate) fn withdraw(&self, why: Withdrawal) -> bool {
-        let why = match why {
-            Withdrawal::Conflated => CONFLATED,
-            Withdrawal::Fenced => FENCED,
-        };
-        // Relaxed, both: this publishes nothing. Either this exchange or that of `resolve` is first.
-        self.seq.compare_exchange(PENDING, why, Relaxed, Relaxed).is_ok()
+        self.seq.withdraw(why)
     }
 
     /// Why the mark was withdrawn, if it was.
     pub(crate) fn withdrawal(&self) -> Option<Withdrawal> {
-        // Relaxed: a withdrawal publishes nothing.
-        match self.seq.load(Relaxed) {
-            CONFLATED => Some(Withdrawal::Conflated),
-            FENCED => Some(Withdrawal::Fenced),
-            _ => None,
-        }
+        if let SeqState::Withdrawn(why) = self.seq.get_final() { Some(why) } else { None }
     }
 
     /// Whether the mark makes states of several slots visible.
@@ -227,16 +232,11 @@ impl Mark {
     }
 
     pub(crate) fn has_callback(&self) -> bool {
-        self.callback.lock().is_some()
+        self.callback.is_some()
     }
 
-    /// Runs the callback, which is user code. Returns what it panics with.
-    pub(crate) fn run_callback(&self) -> Result<(), Box<dyn Any + Send>> {
-        let callback = self.callback.lock().take();
-        match (callback, self.outcome()) {
-            (Some(callback), Some(outcome)) => catch_unwind(AssertUnwindSafe(|| callback(outcome))),
-            _ => Ok(()),
-        }
+    pub(super) fn take_callback(&self) -> Option<Announcement> {
+        self.callback.as_ref()?.lock().take()
     }
 
     /// Moves the kind out of the mark. Only the dispatcher calls this, once.

@@ -1,16 +1,14 @@
-//! The queues of marks: those that wait for a sequence number, and those whose callbacks have to run.
+//! The marks that wait for a pass of a shard.
 //!
-//! Each queue is a [`Chain`], a linked list through the marks themselves. So submitting a prepared mark allocates
+//! The queue is a [`Chain`], a linked list through the marks themselves. So submitting a prepared mark allocates
 //! nothing. A mark has two links, and can be in two chains at once: in a queue by [`QUEUE_LINK`], and among the marks
 //! that a pass has resolved by [`DONE_LINK`].
-
-use std::any::Any;
 
 use super::mark::Mark;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
-/// The link for the marks that wait for a sequence number, and later for those whose callbacks wait.
+/// The link for the marks that wait for a sequence number.
 pub(crate) const QUEUE_LINK: usize = 0;
 /// The link for the marks that a pass has resolved.
 pub(crate) const DONE_LINK: usize = 1;
@@ -74,7 +72,7 @@ impl<const LINK: usize> Drop for Chain<LINK> {
 /// Marks that were submitted and have no sequence number yet. Any thread may submit one.
 #[derive(Default)]
 pub(crate) struct PendingMarks {
-    /// Whether there are any. Written under the lock.
+    /// Whether there are any, or a pass is assigning the numbers of those that it has taken. Written under the lock.
     has_any: AtomicBool,
     queue: Mutex<PendingQueue>,
 }
@@ -85,8 +83,6 @@ struct PendingQueue {
     len: usize,
     /// How many marks the last sweep has left.
     len_after_sweep: usize,
-    /// A pass has taken marks, and has not assigned all their numbers yet.
-    is_assigning: bool,
     /// No pass takes marks any more.
     is_closed: bool,
 }
@@ -95,7 +91,7 @@ struct PendingQueue {
 const SWEEP_MIN: usize = 64;
 
 impl PendingMarks {
-    /// Adds a mark. False if the engine is closed. The caller requests a pass afterwards.
+    /// Adds a mark. False if the engine is closed, or the shard was absorbed. The caller requests a pass afterwards.
     pub(crate) fn push(&self, mark: &Arc<Mark>) -> bool {
         let mut queue = self.queue.lock();
         if queue.is_closed {
@@ -112,32 +108,38 @@ impl PendingMarks {
         true
     }
 
-    /// Whether a mark is pending that was submitted before something that the caller has seen.
+    /// Whether a mark has no number yet that was submitted before something that the caller has seen.
     #[inline]
     pub(crate) fn has_pending(&self) -> bool {
-        // Relaxed: a caller that relies on seeing a mark has synchronised with the thread that submitted it, by what
-        // that thread published later, or by its request for a pass.
-        self.has_any.load(Relaxed)
-    }
-
-    /// Whether a mark has no number yet that was submitted before something that the caller has seen.
-    pub(crate) fn has_unresolved(&self) -> bool {
-        let queue = self.queue.lock();
-        !queue.marks.is_empty() || queue.is_assigning
-    }
-
-    /// The marks that were taken have their numbers.
-    pub(crate) fn finish_assigning(&self) {
-        self.queue.lock().is_assigning = false;
+        // A caller that relies on seeing a mark has synchronised with the thread that submitted it, by what that thread
+        // published later, or by its request for a pass. Acquire: pairs with `finish_assigning`.
+        self.has_any.load(ord!("marks.pending.read", Acquire))
     }
 
     /// Takes all marks. [`finish_assigning`](Self::finish_assigning) has to follow.
     pub(crate) fn take(&self) -> Chain<QUEUE_LINK> {
-        let mut queue = self.queue.lock();
-        // Relaxed: as in `push`.
-        self.has_any.store(false, Relaxed);
-        (queue.len, queue.len_after_sweep, queue.is_assigning) = (0, 0, true);
-        std::mem::take(&mut queue.marks)
+        self.queue.lock().take()
+    }
+
+    /// The marks that were taken have their numbers.
+    pub(crate) fn finish_assigning(&self) {
+        let queue = self.queue.lock();
+        // Release: pairs with `has_pending`, whose caller finds the numbers, and claims higher ones.
+        self.has_any.store(!queue.marks.is_empty(), ord!("marks.pending.clear", Release));
+    }
+
+    /// Moves the marks of another shard here, and closes its queue. Calls `retire` before a mark can be added.
+    pub(crate) fn absorb(&self, other: &Self, retire: impl FnOnce()) {
+        let (mut queue, mut other) = (self.queue.lock(), other.queue.lock());
+        other.is_closed = true;
+        let mut marks = other.take();
+        while let Some(mark) = marks.pop() {
+            queue.marks.push(mark);
+            queue.len += 1;
+            // Relaxed: see `has_pending`.
+            self.has_any.store(true, Relaxed);
+        }
+        retire();
     }
 
     /// Closes the queue, and takes all marks. No mark can be added after this.
@@ -148,6 +150,11 @@ impl PendingMarks {
 }
 
 impl PendingQueue {
+    fn take(&mut self) -> Chain<QUEUE_LINK> {
+        (self.len, self.len_after_sweep) = (0, 0);
+        std::mem::take(&mut self.marks)
+    }
+
     /// Removes the withdrawn marks if the queue has doubled since the last sweep. So marks that are submitted and
     /// withdrawn while no pass runs do not pile up.
     fn sweep(&mut self) -> Chain<QUEUE_LINK> {
@@ -166,72 +173,5 @@ impl PendingQueue {
             self.len_after_sweep = self.len;
         }
         withdrawn
-    }
-}
-
-/// Marks whose callbacks have to run, in the order of their sequence numbers.
-#[derive(Default)]
-pub(crate) struct CallbackQueue {
-    /// A thread is running callbacks.
-    is_running: AtomicBool,
-    /// Whether there are any. Written under the lock.
-    has_any: AtomicBool,
-    marks: Mutex<Chain<QUEUE_LINK>>,
-}
-
-/// How many callbacks run in a row. Then a pass runs in between.
-const CALLBACKS_MAX: usize = 64;
-
-impl CallbackQueue {
-    pub(crate) fn push(&self, mark: Arc<Mark>) {
-        let mut marks = self.marks.lock();
-        marks.push(mark);
-        // Relaxed: see `has_pending`.
-        self.has_any.store(true, Relaxed);
-    }
-
-    /// Whether callbacks are pending, as far as the caller has synchronised with the threads that added them.
-    pub(crate) fn has_pending(&self) -> bool {
-        // Relaxed: a caller that relies on the answer has synchronised with the thread that added the mark: by the lock
-        // of the dispatcher, which that thread held, or in `run`.
-        self.has_any.load(Relaxed)
-    }
-
-    fn pop(&self) -> Option<Arc<Mark>> {
-        let mut marks = self.marks.lock();
-        let mark = marks.pop();
-        // Relaxed: see `has_pending`.
-        self.has_any.store(!marks.is_empty(), Relaxed);
-        mark
-    }
-
-    /// Runs some callbacks. If another thread is running them, it finds the new ones, and this call runs none. True if
-    /// more may be pending. `report` gets what a callback panics with.
-    pub(crate) fn run(&self, report: impl Fn(Box<dyn Any + Send>)) -> bool {
-        loop {
-            // Release: pairs with the swap below. The thread that is running callbacks finds the marks that this thread
-            // has added.
-            if self.is_running.swap(true, ord!("errands.take", Release)) {
-                return false;
-            }
-            for _ in 0..CALLBACKS_MAX {
-                let Some(mark) = self.pop() else { break };
-                if let Err(panic) = mark.run_callback() {
-                    report(panic);
-                }
-                // Here no lock is held: the mark may be the last owner of values that the callback has not used up.
-                drop(mark);
-            }
-            let has_more = self.has_pending();
-            // Acquire: see above. A swap, so that it is either before or after the swap of a thread that has added a
-            // mark.
-            self.is_running.swap(false, ord!("errands.release", Acquire));
-            if has_more {
-                return true;
-            }
-            if !self.has_pending() {
-                return false;
-            }
-        }
     }
 }

@@ -28,7 +28,9 @@
 //! The bits are hints. A bit without a reason costs the pass one look at a lane: one that has ended, one that is active
 //! again, or a new lane with the same index.
 
-use std::sync::OnceLock;
+use std::array;
+
+use once_cell::race::OnceBox;
 
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{Ordering::Relaxed, READY_WIDTH as WIDTH};
@@ -40,19 +42,19 @@ const LANES_MAX: usize = WIDTH * WIDTH * WIDTH;
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
 pub struct ReadySet {
     root: AtomicU64,
-    groups: Box<[Group]>,
+    /// Allocated when the first lane can become idle. Most shards have too few lanes for that.
+    groups: OnceBox<[Group; WIDTH]>,
 }
 
 struct Group {
     word: AtomicU64,
     /// Allocated when the first lane of the group joins.
-    leaves: OnceLock<Box<[AtomicU64]>>,
+    leaves: OnceBox<[AtomicU64; WIDTH]>,
 }
 
 impl Default for ReadySet {
     fn default() -> Self {
-        let group = |_| Group { word: AtomicU64::new(0), leaves: OnceLock::new() };
-        Self { root: AtomicU64::new(0), groups: (0..WIDTH).map(group).collect() }
+        Self { root: AtomicU64::new(0), groups: OnceBox::new() }
     }
 }
 
@@ -62,16 +64,22 @@ impl ReadySet {
         if lane >= LANES_MAX {
             return false;
         }
-        let leaves = &self.groups[lane / (WIDTH * WIDTH)].leaves;
-        leaves.get_or_init(|| (0..WIDTH).map(|_| AtomicU64::new(0)).collect());
+        let group = |_| Group { word: AtomicU64::new(0), leaves: OnceBox::new() };
+        let groups = self.groups.get_or_init(|| Box::new(array::from_fn(group)));
+        let leaves = &groups[lane / (WIDTH * WIDTH)].leaves;
+        leaves.get_or_init(|| Box::new(array::from_fn(|_| AtomicU64::new(0))));
         true
+    }
+
+    fn groups(&self) -> &[Group] {
+        self.groups.get().map_or(&[], <[Group; WIDTH]>::as_slice)
     }
 
     /// Adds a lane that has published a message. The caller requests a pass afterwards.
     #[cold]
     pub fn set_ready(&self, lane: usize) {
         let group = lane / (WIDTH * WIDTH);
-        let Some(leaves) = self.groups.get(group).and_then(|group| group.leaves.get()) else {
+        let Some(leaves) = self.groups().get(group).and_then(|group| group.leaves.get()) else {
             return;
         };
         let leaf = lane / WIDTH % WIDTH;
@@ -79,7 +87,7 @@ impl ReadySet {
         // write the word, since its read-modify-write continues the release sequence of this one.
         leaves[leaf].fetch_or(1 << (lane % WIDTH), ord!("ready.raise.leaf", Release));
         // Release: a pass that takes this bit finds the bit below.
-        self.groups[group].word.fetch_or(1 << leaf, ord!("ready.raise.group", Release));
+        self.groups()[group].word.fetch_or(1 << leaf, ord!("ready.raise.group", Release));
         // Release: as above.
         self.root.fetch_or(1 << group, ord!("ready.raise.root", Release));
     }
@@ -98,7 +106,7 @@ impl ReadySet {
     fn drain_groups(&self, mut found: impl FnMut(usize)) {
         // Acquire: pairs with `set_ready`. Where a bit is set here, the word below is set, too.
         for group in bits(self.root.swap(0, ord!("ready.take.root", Acquire))) {
-            let Group { word, leaves } = &self.groups[group];
+            let Group { word, leaves } = &self.groups()[group];
             let leaves = leaves.get().expect("`set_ready` finds a lane that was reserved");
             // Acquire: as above.
             for leaf in bits(word.swap(0, ord!("ready.take.group", Acquire))) {

@@ -103,8 +103,7 @@ pub enum HeldUp {
 }
 
 impl ReceiverStats {
-    /// Adds a lane. `blocked_by` is the destination whose full inbox blocks the lane, and whether that is this
-    /// receiver.
+    /// Adds a lane. `blocked_by` is the id of the full inbox that blocks the lane, and whether that is this receiver's.
     pub(crate) fn add_lane(
         &mut self,
         counts: LaneCounts,
@@ -127,8 +126,8 @@ impl ReceiverStats {
         self.depth += depth;
         self.lag += assigned.saturating_sub(received).min(depth);
         let unnumbered = sent.saturating_sub(assigned.max(received));
-        // The dispatcher's id of the receiver. `Stats` turns it into an index.
-        let held_by = blocked_by.map(|(destination, _)| destination);
+        // The id of an inbox. `Stats` turns it into an index.
+        let held_by = blocked_by.map(|(inbox, _)| inbox);
         self.lanes.push(LaneStats {
             sent,
             depth,
@@ -145,8 +144,8 @@ impl ReceiverStats {
 
 /// A receiver of messages of any type, for reports.
 pub(crate) trait AnyReceiver: Send + Sync {
-    /// The dispatcher's id of this receiver.
-    fn destination_id(&self) -> Option<usize>;
+    /// The id of the receiver's inbox.
+    fn inbox_id(&self) -> usize;
 
     /// The receiver's name in traces.
     fn label(&self) -> Label;
@@ -155,14 +154,14 @@ pub(crate) trait AnyReceiver: Send + Sync {
     /// have handled everything.
     fn is_drained(&self) -> bool;
 
-    /// The report, and the sequence number of the oldest unhandled message, if known. None if the receiver has gone.
+    /// The report. None if the receiver has gone. `outbox_index` finds the index of an outbox in the report.
     ///
-    /// `clock` was read before the call. `outbox_index` finds the index of an outbox in the report.
+    /// With `asks_shard`, the call waits for the shard's lock if the engine has timestamps.
     fn report(
         &self,
-        clock: u64,
+        asks_shard: bool,
         outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
-    ) -> Option<(ReceiverStats, Option<u64>)>;
+    ) -> Option<ReceiverStats>;
 }
 
 /// Weak references to all objects of a kind.
@@ -174,22 +173,38 @@ struct Entries<T: ?Sized> {
     list: Vec<Weak<T>>,
     /// When the list is this long, the next `add` removes the entries of dropped objects.
     sweep_len: usize,
+    /// How many objects were ever added.
+    added: u64,
 }
 
 impl<T: ?Sized> Default for Registry<T> {
     fn default() -> Self {
-        Self { entries: Mutex::new(Entries { list: Vec::new(), sweep_len: 16 }) }
+        Self { entries: Mutex::new(Entries { list: Vec::new(), sweep_len: 16, added: 0 }) }
     }
 }
 
 impl<T: ?Sized> Registry<T> {
     pub(crate) fn add(&self, entry: &Arc<T>) {
         let mut entries = self.entries.lock();
+        // An entry keeps the memory of its object. The newest objects are dropped first, most often.
+        while entries.list.pop_if(|entry| entry.strong_count() == 0).is_some() {}
         if entries.list.len() >= entries.sweep_len {
             entries.list.retain(|entry| entry.strong_count() > 0);
             entries.sweep_len = 2 * entries.list.len().max(8);
         }
         entries.list.push(Arc::downgrade(entry));
+        entries.added += 1;
+    }
+
+    /// How many objects were ever added.
+    pub(crate) fn added(&self) -> u64 {
+        self.entries.lock().added
+    }
+
+    /// Calls `act` if exactly so many objects were added, while no other can be. False otherwise.
+    pub(crate) fn if_unchanged(&self, added: u64, act: impl FnOnce() -> bool) -> bool {
+        let entries = self.entries.lock();
+        entries.added == added && act()
     }
 
     /// The first result of `find` among all objects, in the order in which they were added.

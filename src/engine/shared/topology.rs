@@ -1,15 +1,15 @@
 //! Changes of the topology: which sources and receivers exist, and which source sends to which receiver.
 //!
-//! Any thread can submit a change: a join, a leave, an end. [`Topology`] appends it to a list and increments a
-//! generation. The next pass finds the generation changed, and applies the list. Only the holder of the dispatcher
-//! reads the result, so there are no snapshots and no epochs.
+//! Any thread can submit a change: a join, a leave, an end. The [`Topology`] of its shard appends it to a list and
+//! increments a generation. The next pass finds the generation changed, and applies the list. Only the holder of the
+//! shard reads the result, so there are no snapshots and no epochs.
 
 use std::collections::VecDeque;
 
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, SubscriberCursor, TargetLog};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
 /// A change of the topology.
 pub(crate) enum Change {
@@ -86,10 +86,56 @@ pub(crate) struct Topology {
     /// For a follower: passes commit every sequence number up to this one. Read and written under the list's lock.
     promised: AtomicU64,
     changes: Mutex<VecDeque<Change>>,
-    /// No source can join any more. Written under the list's lock.
-    is_closing: AtomicBool,
     /// No pass applies changes any more, so the list stays empty. Read and written under its lock.
     is_closed: AtomicBool,
+}
+
+/// The locked list, to which a change can be added.
+pub(crate) struct TopologyGuard<'a> {
+    topology: &'a Topology,
+    changes: Guard<'a, VecDeque<Change>>,
+}
+
+impl TopologyGuard<'_> {
+    /// Adds a change, and returns how many are pending. The caller requests a pass afterwards.
+    pub(crate) fn push(mut self, change: Change) -> usize {
+        let topology = self.topology;
+        // Relaxed: under the list's lock.
+        if topology.is_closed.load(Relaxed) {
+            // The lock first: the change may be the last owner of a waker.
+            drop(self);
+            return 0;
+        }
+        if let Change::AddForwarder { explicit_seqs, .. }
+        | Change::AddGroupForwarder { explicit_seqs, .. } = &change
+        {
+            // Relaxed: under the list's lock. No pass promises more before it has applied this change.
+            explicit_seqs.state().advance_to(topology.promised.load(Relaxed));
+        }
+        self.changes.push_back(change);
+        topology.increment_generation();
+        self.changes.len()
+    }
+
+    /// Adds the change that `make` makes of the memberships, and returns how many changes are pending.
+    ///
+    /// Memberships of receivers that have closed, which is final, go to `refused` instead.
+    pub(crate) fn join_members(
+        self,
+        mut memberships: Vec<Membership>,
+        refused: &mut Vec<Membership>,
+        make: impl FnOnce(Vec<Membership>) -> Change,
+    ) -> usize {
+        refused.extend(memberships.extract_if(.., |membership| membership.inbox.is_closed()));
+        self.push(make(memberships))
+    }
+
+    /// Moves the changes of another shard here. `earlier` has those that the other shard had taken from its list.
+    pub(crate) fn absorb(&mut self, earlier: &mut VecDeque<Change>, other: &mut Self) {
+        self.changes.append(earlier);
+        self.changes.append(&mut other.changes);
+        self.topology.increment_generation();
+    }
 }
 
 impl Topology {
@@ -106,80 +152,14 @@ impl Topology {
         self.generation.load(Relaxed)
     }
 
-    /// Refuses sources that join from now on, because the engine is closing.
-    pub(crate) fn start_closing(&self) {
-        let _changes = self.changes.lock();
-        // Relaxed: under the list's lock.
-        self.is_closing.store(true, Relaxed);
-    }
-
-    /// Refuses sources that join from now on, unless the list has changed since `generation`: then a source may have
-    /// joined. Returns whether sources are refused.
-    pub(crate) fn start_closing_at(&self, generation: u64) -> bool {
-        let _changes = self.changes.lock();
-        let is_closing = self.is_closing() || self.generation() == generation;
-        // Relaxed: under the list's lock.
-        self.is_closing.store(is_closing, Relaxed);
-        is_closing
-    }
-
-    /// Whether the engine is closing or closed. Callers ask after they have submitted a change, or tried to.
-    pub(crate) fn is_closing(&self) -> bool {
-        // Relaxed: a thread that submits a change after the flag was set has taken the list's lock after that.
-        self.is_closing.load(Relaxed)
-    }
-
-    /// Adds a change, and returns how many are pending. The caller requests a pass afterwards.
-    pub(crate) fn push(&self, change: Change) -> usize {
-        // Declared before the guard, so that a change that is not added is dropped after the lock is released.
-        let mut change = Some(change);
-        self.append(&mut self.changes.lock(), &mut change)
-    }
-
-    /// Adds a change by which a source joins a receiver, and returns how many are pending. None if the receiver has
-    /// closed, which is final, or if the engine is closing.
-    pub(crate) fn join(&self, change: Change, to: &Inbox) -> Option<usize> {
-        let mut change = Some(change);
-        let mut changes = self.changes.lock();
-        if to.is_closed() || self.is_closing() {
-            return None;
-        }
-        Some(self.append(&mut changes, &mut change))
-    }
-
-    /// Moves the change into the list, unless no pass will apply it. Called under the list's lock.
-    fn append(&self, changes: &mut VecDeque<Change>, change: &mut Option<Change>) -> usize {
-        // Relaxed: under the list's lock.
-        if self.is_closed.load(Relaxed) {
-            return 0;
-        }
-        let Some(change) = change.take() else { return changes.len() };
-        if let Change::AddForwarder { explicit_seqs, .. }
-        | Change::AddGroupForwarder { explicit_seqs, .. } = &change
-        {
-            // Relaxed: under the list's lock. No pass promises more before it has applied this change.
-            explicit_seqs.state().advance_to(self.promised.load(Relaxed));
-        }
-        changes.push_back(change);
+    fn increment_generation(&self) {
         // Relaxed: see `generation`. The lock admits one writer.
         self.generation.store(self.generation() + 1, Relaxed);
-        changes.len()
     }
 
-    /// Adds the change that `make` makes of the memberships, and returns how many changes are pending.
-    ///
-    /// Memberships of receivers that have closed, which is final, go to `refused` instead.
-    pub(crate) fn join_members(
-        &self,
-        mut memberships: Vec<Membership>,
-        refused: &mut Vec<Membership>,
-        make: impl FnOnce(Vec<Membership>) -> Change,
-    ) -> usize {
-        let mut change = None;
-        let mut changes = self.changes.lock();
-        refused.extend(memberships.extract_if(.., |membership| membership.inbox.is_closed()));
-        change.replace(make(memberships));
-        self.append(&mut changes, &mut change)
+    /// Locks the list. No inbox of the shard closes meanwhile.
+    pub(crate) fn lock(&self) -> TopologyGuard<'_> {
+        TopologyGuard { topology: self, changes: self.changes.lock() }
     }
 
     /// Promises that a follower commits every sequence number up to `seq`. False if the list has changed since

@@ -46,8 +46,8 @@ pub struct Cut {
 
 impl Cut {
     pub(crate) fn new(shared: &Arc<Shared>, seen: Seq) -> Result<Self, CutError> {
-        let board = shared.board();
-        let (read_point, at) = board
+        let (read_point, at) = shared
+            .global
             .read_points
             .acquire(shared.clock(), seen)
             .ok_or(CutError::TooMany(READ_POINTS_MAX))?;
@@ -66,7 +66,7 @@ impl Cut {
     pub fn take<T: Send + Sync + 'static>(slots: &[&Latest<T>]) -> Result<Self, CutError> {
         let first = slots.first().ok_or(CutError::NoSlot)?;
         let shared = &first.slot().shared;
-        if slots.iter().any(|slot| !Arc::ptr_eq(&slot.slot().shared, shared)) {
+        if slots.iter().any(|slot| !slot.slot().shared.is_of_same_engine(shared)) {
             return Err(CutError::Foreign);
         }
         Self::new(shared, slots.iter().map(|slot| slot.seen()).max().unwrap_or_default())
@@ -95,8 +95,8 @@ impl Cut {
         &self,
         slot: &SlotInner<T, W, H>,
     ) -> Result<Option<Snapshot<T>>, AddressError> {
-        let is_own = Arc::ptr_eq(&slot.shared, &self.shared);
-        is_own.then(|| slot.versions.at(self.at)).ok_or(AddressError::Foreign)
+        let is_own = slot.shared.is_of_same_engine(&self.shared);
+        is_own.then(|| slot.versions.at(self.at, self.shared.clock())).ok_or(AddressError::Foreign)
     }
 
     /// Returns, for each of several slots, the newest state with a number up to the cut's.
@@ -115,7 +115,7 @@ impl Cut {
 impl Drop for Cut {
     /// Drops the states that slots have kept for this cut alone.
     fn drop(&mut self) {
-        self.shared.board().read_points.release(self.read_point);
+        self.shared.global.read_points.release(self.read_point);
     }
 }
 

@@ -18,7 +18,7 @@ use crate::sync::{Arc, Ordering::Relaxed};
 /// numbers.
 ///
 /// A read never goes back to a state older than one that this handle has read, nor older than a state that a received
-/// message or the clock has told the thread of. The number of a state can be just above the clock.
+/// message or the clock has told the thread of. With manual passes, a state's number can be just above the clock.
 ///
 /// The handle keeps the state that it has read last. A clone belongs to the same slot and has read the same state.
 ///
@@ -73,7 +73,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
     ///
     /// For handles that are shared. The state does not count as read by this handle.
     pub fn get(&self) -> Option<Snapshot<T>> {
-        self.slot.versions.newest()
+        self.slot.newest()
     }
 
     /// Returns the number of the state that this handle has read last; zero if there is none.
@@ -225,7 +225,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
         // In this order: once the slot is closed, the list has the last version. That waits for its number, or has it
         // and is read below.
         let is_closed = self.slot.is_closed();
-        let is_over = is_closed && !self.slot.versions.has_pending();
+        let is_over = is_closed && !self.slot.versions.has_pending(self.slot.shared.clock());
         if self.refresh() {
             Some(Ok(()))
         } else if is_over {
@@ -237,7 +237,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
 
     /// Reads the newest state. True if this handle has not read it before.
     fn refresh(&mut self) -> bool {
-        let newest = self.slot.versions.newest();
+        let newest = self.slot.newest();
         let is_newer = newest.as_ref().is_some_and(|newest| newest.seq() > self.seen());
         if is_newer {
             self.current = newest;

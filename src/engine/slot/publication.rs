@@ -5,11 +5,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crate::engine::clock::Seq;
+use crate::engine::clock::{Seq, Withdrawal};
+use crate::engine::driver::Shared;
 use crate::engine::error::{PublicationError, WaitTimeoutError};
 use crate::engine::event::Ticket;
-use crate::engine::shared::Withdrawal;
+use crate::engine::shared::{Mark, MarkKind};
 use crate::engine::wait::ThreadBudget;
+use crate::sync::Arc;
 
 /// A published state, or several with one number, which may have no number yet.
 ///
@@ -43,6 +45,13 @@ enum PublicationState {
 impl Publication {
     pub(super) fn assigned(seq: Seq) -> Self {
         Self { state: PublicationState::Assigned(seq), budget: ThreadBudget::default() }
+    }
+
+    /// Of a state that has met the end of its engine.
+    pub(super) fn refused(shared: &Arc<Shared>) -> Self {
+        let mark = Mark::new(None, MarkKind::Plain);
+        mark.withdraw(Withdrawal::Refused);
+        Self::pending(Ticket::new(shared.clone(), mark))
     }
 
     pub(super) fn pending(ticket: Ticket) -> Self {
@@ -104,7 +113,7 @@ fn publication_error(ticket: &Ticket) -> PublicationError {
     match ticket.withdrawal() {
         Some(Withdrawal::Conflated) => PublicationError::Conflated,
         // `publish_all` returns an error for a fenced batch, and no publication.
-        Some(Withdrawal::Fenced) | None => PublicationError::Closed,
+        Some(Withdrawal::Fenced | Withdrawal::Refused) | None => PublicationError::Closed,
     }
 }
 

@@ -16,11 +16,11 @@ use super::publication::Publication;
 use super::publisher::Publisher;
 use super::retired::PanicPayload;
 use super::versions_writer::Withdrawable;
-use crate::engine::clock::Seq;
+use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::Shared;
 use crate::engine::error::PublishReason;
 use crate::engine::event::Ticket;
-use crate::engine::shared::{Mark, Withdrawal};
+use crate::engine::shared::Mark;
 use crate::engine::wait::Notify;
 use crate::sync::{Arc, drop_catching, resume_panic};
 
@@ -89,7 +89,7 @@ pub fn publish_all(parts: &mut [Part<'_>]) -> Result<Publication, PublishReason>
     if parts.iter().any(|part| !part.publisher.is_staged()) {
         return Err(PublishReason::NothingStaged);
     }
-    if parts.iter().any(|part| !Arc::ptr_eq(part.publisher.shared(), &shared)) {
+    if parts.iter().any(|part| !part.publisher.shared().is_of_same_engine(&shared)) {
         return Err(PublishReason::Foreign);
     }
     let mark =
@@ -103,11 +103,13 @@ pub fn publish_all(parts: &mut [Part<'_>]) -> Result<Publication, PublishReason>
             return Err(reason);
         }
     }
-    let (seq, deferred) = shared.try_assign_mark_with(|seq| mark.resolve(Some(seq.get())));
-    let is_enlisted = seq.is_none() && shared.enqueue_mark(&mark);
+    let claims = shared.claims_at_once();
+    let seq = if claims { shared.global.assign(&mark) } else { None };
+    let deferred = shared.finish_claim(seq);
+    let is_enlisted = !claims && shared.enqueue_mark(&mark);
     parts.iter_mut().for_each(|part| part.publisher.end_batch());
     // From here on no other publisher can withdraw the mark.
-    let is_fenced = mark.withdrawal().is_some();
+    let is_fenced = mark.withdrawal() == Some(Withdrawal::Fenced);
     shared.run_deferred(deferred);
     if is_enlisted {
         shared.request_pass();

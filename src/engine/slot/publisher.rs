@@ -6,11 +6,11 @@ use super::SlotInner;
 use super::publication::Publication;
 use super::version::{SeqOrMark, Version};
 use super::versions_writer::{VersionListGuard, Withdrawable};
-use crate::engine::clock::Seq;
+use crate::engine::clock::{ClockCell, Seq, Withdrawal};
 use crate::engine::driver::Deferred;
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
-use crate::engine::shared::{Mark, Withdrawal};
+use crate::engine::shared::Mark;
 use crate::engine::wait::Notify;
 use crate::sync::{Arc, drop_catching};
 
@@ -21,12 +21,12 @@ use crate::sync::{Arc, drop_catching};
 /// # Blocking
 ///
 /// Publishing never waits for readers, nor for a sequence number. It can wait for a moment while another thread takes
-/// the slot over or drops a [`Cut`](crate::Cut).
+/// the slot over or drops a [`Cut`](crate::Cut). While there are cuts, it can also take a short lock of their list.
 ///
 /// # Memory
 ///
 /// From the third state on, publishing allocates nothing, unless readers keep old states or are reading one just then,
-/// or another thread is running a pass.
+/// or the state needs a pass for its number.
 ///
 /// # Panics
 ///
@@ -47,10 +47,11 @@ impl<T: Send + Sync + 'static> Publisher<T> {
 
     /// Publishes a state.
     ///
-    /// The state gets its number during the call, or soon after it if another thread is running a pass. Unless the
-    /// engine is closed before that, the number is lower than that of any message sent after this call.
+    /// The state gets its number during the call. It needs a pass only with manual passes, or behind marks that wait
+    /// for a dispatcher thread. Unless the engine is closed before that, the number is lower than that of any message
+    /// sent after this call.
     ///
-    /// Readers see the state once it has its number. So a read that follows this call, even on the same thread, can
+    /// Readers see the state once it has its number. So with these drives a read that follows, even on this thread, can
     /// return the state before. To compute the next state from the last one, keep the last one. Or wait for its number
     /// with [`Publication::stamp`] before you read it; if a lock orders such updates, wait before you release the lock.
     ///
@@ -103,7 +104,8 @@ impl<T: Send + Sync + 'static> Publisher<T> {
             drop(versions);
             return Err(PublishError { value: state, reason });
         }
-        let withdrawn = if conflates { withdraw_pending(&versions) } else { None };
+        let withdrawn =
+            if conflates { withdraw_pending(&versions, slot.shared.clock()) } else { None };
         let wake = |has_number| {
             if let Some(withdrawn) = withdrawn {
                 withdrawn.wake();
@@ -121,7 +123,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     pub(super) fn refusal(&self, versions: &mut VersionListGuard<'_, T>) -> Option<PublishReason> {
         let term = versions.term();
         if term.id != self.term {
-            let at = term.began.as_ref().and_then(SeqOrMark::seq);
+            let at = term.began.as_ref().and_then(|began| began.seq(self.slot.shared.clock()));
             return Some(PublishReason::Fenced { at });
         }
         self.slot.shared.is_closing().then_some(PublishReason::Closed)
@@ -137,7 +139,11 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// None if the number is not known yet, if there was no previous publisher, or if this one was fenced itself.
     pub fn began(&self) -> Option<Seq> {
         let mut versions = self.slot.versions.lock();
-        if self.is_current(&mut versions) { versions.term().began.as_ref()?.seq() } else { None }
+        if self.is_current(&mut versions) {
+            versions.term().began.as_ref()?.seq(self.slot.shared.clock())
+        } else {
+            None
+        }
     }
 
     /// Returns how many readers there are: each [`Latest`](crate::Latest) counts.
@@ -167,12 +173,13 @@ impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> Slot
         if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
         wake: impl FnOnce(bool),
     ) -> Publication {
-        let mut pending = Some(version);
-        let (seq, deferred) = self.shared.try_assign_mark_with(|seq| {
-            pending.take().map(|version| versions.insert(version, SeqOrMark::Seq(seq))).is_some()
-        });
-        if let (Some(seq), None) = (seq, &pending)
-            && let Some(old) = versions.prune_one(self.shared.board().read_points.any())
+        if !self.shared.claims_at_once() {
+            return self.submit(versions, version, if_pending, wake);
+        }
+        let seq = versions.insert_and_claim(version, self.shared.clock());
+        let deferred = self.shared.finish_claim(seq);
+        if let Some(seq) = seq
+            && let Some(old) = versions.prune_one(self.shared.global.read_points.any())
         {
             let old = versions.recycle(old);
             self.shared.run_deferred(deferred);
@@ -184,40 +191,51 @@ impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> Slot
             }
             return Publication::assigned(seq);
         }
-        self.finish_write(versions, (seq, pending, deferred), if_pending, wake)
+        self.finish_write(versions, seq, deferred, wake)
     }
 
-    /// The rest of a write whose version is `pending`, or whose slot keeps further versions.
+    /// The rest of [`write`](Self::write), if versions stay for cuts or readers, or if the engine is closed.
     #[cold]
     fn finish_write(
         self: &Arc<Self>,
-        mut versions: VersionListGuard<'_, T, W>,
-        (seq, pending, deferred): (Option<Seq>, Option<Box<Version<T>>>, Deferred),
-        if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
+        versions: VersionListGuard<'_, T, W>,
+        seq: Option<Seq>,
+        deferred: Deferred,
         wake: impl FnOnce(bool),
     ) -> Publication {
-        let (mut publication, mut needs_pass) = (seq.map(Publication::assigned), false);
-        if let Some(mut version) = pending {
-            let waiters = version.value_mut().as_ref().map(|it| if_pending(versions.term(), it));
-            let mark = Mark::for_states(Vec::from_iter(waiters));
-            versions.insert(version, SeqOrMark::Mark(mark.clone()));
-            needs_pass = self.shared.enqueue_mark(&mark);
-            publication = Some(Publication::pending(Ticket::new(self.shared.clone(), mark)));
-        }
         let garbage = self.prune(versions);
         self.shared.run_deferred(deferred);
         wake(seq.is_some());
+        drop(garbage);
+        seq.map_or_else(|| Publication::refused(&self.shared), Publication::assigned)
+    }
+
+    /// Inserts a version that gets its number in a pass.
+    #[cold]
+    fn submit(
+        self: &Arc<Self>,
+        mut versions: VersionListGuard<'_, T, W>,
+        mut version: Box<Version<T>>,
+        if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
+        wake: impl FnOnce(bool),
+    ) -> Publication {
+        let waiters = version.value_mut().as_ref().map(|it| if_pending(versions.term(), it));
+        let mark = Mark::for_states(Vec::from_iter(waiters));
+        versions.insert(version, SeqOrMark::Mark(mark.clone()));
+        let needs_pass = self.shared.enqueue_mark(&mark);
+        let garbage = self.prune(versions);
+        wake(false);
         if needs_pass {
             self.shared.request_pass();
         }
         drop(garbage);
-        publication.expect("the state was inserted in one way or the other")
+        Publication::pending(Ticket::new(self.shared.clone(), mark))
     }
 }
 
 /// Withdraws the mark of the newest version, if that waits for its number alone.
-fn withdraw_pending<T>(versions: &VersionListGuard<'_, T>) -> Option<Arc<Mark>> {
-    let mark = versions.pending_mark()?;
+fn withdraw_pending<T>(versions: &VersionListGuard<'_, T>, clock: &ClockCell) -> Option<Arc<Mark>> {
+    let mark = versions.pending_mark(clock)?;
     let is_withdrawn = !mark.covers_several_slots() && mark.withdraw(Withdrawal::Conflated);
     is_withdrawn.then(|| mark.clone())
 }

@@ -6,7 +6,7 @@ use std::any::Any;
 use std::ptr::NonNull;
 
 use super::version::{SeqOrMark, Version, release};
-use crate::engine::clock::Seq;
+use crate::engine::clock::SeqCell;
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicU32;
 use crate::sync::{drop_catching, resume_panic};
@@ -148,7 +148,7 @@ impl<T> Garbage<T> {
     /// Keeps the memory of one version as `spare`, unless there is some. Runs no user code.
     pub(super) fn recycle(&mut self, spare: &mut Option<Box<Version<T>>>) {
         if let Some(mut version) = self.first.take_if(|_| spare.is_none()) {
-            let mark = version.replace_seq_or_mark(SeqOrMark::Seq(Seq::ZERO));
+            let mark = version.replace_seq_or_mark(SeqOrMark::Seq(SeqCell::default()));
             self.contents = Some((mark, spare.insert(version).take_value()));
         }
     }

@@ -8,16 +8,15 @@ use std::mem::needs_drop;
 use std::ops::Deref;
 use std::ptr::{self, NonNull};
 
-use crate::engine::clock::Seq;
-use crate::engine::error::WaitError;
+use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState};
 use crate::engine::shared::Mark;
 use crate::sync::atomic::{AtomicPtr, AtomicUsize};
 use crate::sync::{Arc, Ordering::Relaxed, UnsafeCell};
 
 /// Where a sequence number comes from.
 pub(super) enum SeqOrMark {
-    /// It was assigned before the version was inserted.
-    Seq(Seq),
+    /// The publisher claims it itself.
+    Seq(SeqCell),
     /// It is the number of this mark.
     Mark(Arc<Mark>),
 }
@@ -25,10 +24,15 @@ pub(super) enum SeqOrMark {
 impl SeqOrMark {
     /// The number, if it is assigned.
     #[inline]
-    pub(super) fn seq(&self) -> Option<Seq> {
+    pub(super) fn seq(&self, clock: &ClockCell) -> Option<Seq> {
+        self.cell().get(clock).seq()
+    }
+
+    #[inline]
+    pub(super) fn cell(&self) -> &SeqCell {
         match self {
-            Self::Seq(seq) => Some(*seq),
-            Self::Mark(mark) => mark.outcome()?.ok(),
+            Self::Seq(cell) => cell,
+            Self::Mark(mark) => mark.seq_cell(),
         }
     }
 }
@@ -56,7 +60,7 @@ impl<T> Version<T> {
         Box::new(Self {
             owners: AtomicUsize::new(1),
             older: AtomicPtr::new(ptr::null_mut()),
-            seq_or_mark: UnsafeCell::new(SeqOrMark::Seq(Seq::ZERO)),
+            seq_or_mark: UnsafeCell::new(SeqOrMark::Seq(SeqCell::default())),
             value: UnsafeCell::new(None),
         })
     }
@@ -81,16 +85,16 @@ impl<T> Version<T> {
     }
 
     /// The mark, if the version waits for its number.
-    pub(super) fn pending_mark(&self) -> Option<&Arc<Mark>> {
+    pub(super) fn pending_mark(&self, clock: &ClockCell) -> Option<&Arc<Mark>> {
         match self.seq_or_mark() {
-            SeqOrMark::Mark(mark) if mark.outcome().is_none() => Some(mark),
+            SeqOrMark::Mark(mark) if mark.outcome(clock).is_none() => Some(mark),
             _ => None,
         }
     }
 
     /// Whether the version never gets a number: its mark was withdrawn, or the engine was closed.
     pub(super) fn is_without_number(&self) -> bool {
-        matches!(self.seq_or_mark(), SeqOrMark::Mark(mark) if mark.outcome() == Some(Err(WaitError)))
+        matches!(self.seq_or_mark().cell().get_final(), SeqState::Withdrawn(_))
     }
 
     #[expect(clippy::needless_pass_by_ref_mut, reason = "the only owner may write")]
@@ -174,7 +178,12 @@ impl<T> Snapshot<T> {
     /// Returns the sequence number of the state.
     #[inline]
     pub fn seq(&self) -> Seq {
-        self.version().seq_or_mark().seq().expect("a state without a number is not read")
+        self.version()
+            .seq_or_mark()
+            .cell()
+            .get_final()
+            .seq()
+            .expect("a state without a number is not read")
     }
 }
 

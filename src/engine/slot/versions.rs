@@ -8,9 +8,9 @@
 //!
 //! # Who writes what
 //!
-//! The writer is the holder of the list's lock. It writes the links, and runs no user code meanwhile. The engine
-//! assigns a version's sequence number: while the version is inserted, or later, by its mark. No reader accesses the
-//! state of a version that has no number yet.
+//! The writer is the holder of the list's lock. It writes the links, and runs no user code meanwhile. A version
+//! gets its sequence number after it is inserted: from its publisher, or by its mark. No reader accesses the state of a
+//! version that has no number yet.
 //!
 //! # Reading is wait-free
 //!
@@ -56,7 +56,7 @@ use std::ptr::{self, NonNull};
 
 use super::retired::{Garbage, Readers, Retired};
 use super::version::{SeqOrMark, Snapshot, Version, release};
-use crate::engine::clock::Seq;
+use crate::engine::clock::{ClockCell, Seq};
 use crate::engine::shared::Mark;
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
@@ -104,16 +104,20 @@ impl<T, W> VersionList<T, W> {
     }
 
     /// The newest version that has its number.
-    pub(crate) fn newest(&self) -> Option<Snapshot<T>> {
-        self.find(|seq| seq.is_some())
+    pub(crate) fn newest(&self, clock: &ClockCell) -> Option<Snapshot<T>> {
+        self.find(clock, |seq| seq.is_some())
     }
 
     /// The newest version with a number up to `at`. The caller holds a read point there, or has seen that number.
-    pub(super) fn at(&self, at: Seq) -> Option<Snapshot<T>> {
-        self.find(|seq| seq.is_some_and(|seq| seq <= at))
+    pub(super) fn at(&self, at: Seq, clock: &ClockCell) -> Option<Snapshot<T>> {
+        self.find(clock, |seq| seq.is_some_and(|seq| seq <= at))
     }
 
-    fn find(&self, is_wanted: impl Fn(Option<Seq>) -> bool) -> Option<Snapshot<T>> {
+    fn find(
+        &self,
+        clock: &ClockCell,
+        is_wanted: impl Fn(Option<Seq>) -> bool,
+    ) -> Option<Snapshot<T>> {
         let _guard = self.readers.enter();
         // Acquire: pairs with `insert`.
         let mut place = self.head.load(ord!("latest.head.read", Acquire));
@@ -121,12 +125,12 @@ impl<T, W> VersionList<T, W> {
             // SAFETY: a version that is reached by a link loaded under the guard is not freed before the guard is
             // dropped. See "Readers do not reach freed memory".
             let version = unsafe { place.as_ref() }?;
-            if is_wanted(version.seq_or_mark().seq()) {
+            if is_wanted(version.seq_or_mark().seq(clock)) {
                 break;
             }
             // Acquire: pairs with `insert`, and with `prune`: if older versions were removed, the number is seen below.
             let older = version.older.load(ord!("latest.before.read", Acquire));
-            if is_wanted(version.seq_or_mark().seq()) {
+            if is_wanted(version.seq_or_mark().seq(clock)) {
                 break;
             }
             place = older;
@@ -143,13 +147,13 @@ impl<T, W> VersionList<T, W> {
     }
 
     /// Whether the newest version waits for its number. The caller knows that no more versions will be inserted.
-    pub(super) fn has_pending(&self) -> bool {
+    pub(super) fn has_pending(&self, clock: &ClockCell) -> bool {
         let _guard = self.readers.enter();
         // Relaxed: the caller has synchronised with all publishers.
         let place = self.head.load(Relaxed);
         // SAFETY: as in `find`.
         let version = unsafe { place.as_ref() };
-        version.is_some_and(|version| version.pending_mark().is_some())
+        version.is_some_and(|version| version.pending_mark(clock).is_some())
     }
 }
 

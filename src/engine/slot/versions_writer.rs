@@ -5,7 +5,7 @@ use std::ptr::{self, NonNull};
 use super::retired::{Garbage, Retired};
 use super::version::{SeqOrMark, Snapshot, Version, release};
 use super::versions::{Pruning, Term, VersionList, WriteSide};
-use crate::engine::clock::Seq;
+use crate::engine::clock::{ClockCell, Seq, SeqCell};
 use crate::engine::shared::Mark;
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Guard, Ordering::Relaxed};
@@ -73,6 +73,19 @@ impl<T, W> VersionListGuard<'_, T, W> {
         place
     }
 
+    /// Inserts a version, and claims its number. None if the engine is closed: then the version never gets one.
+    #[inline(always)]
+    pub(super) fn insert_and_claim(
+        &mut self,
+        version: Box<Version<T>>,
+        clock: &ClockCell,
+    ) -> Option<Seq> {
+        let seat = clock.take_seat();
+        let place = self.insert(version, SeqOrMark::Seq(SeqCell::claiming(&seat)));
+        // SAFETY: the list owns the version. To remove it takes the lock, which is held here.
+        unsafe { place.as_ref() }.seq_or_mark().cell().claim_from(seat, clock)
+    }
+
     /// Inserts a version whose mark can be withdrawn. Then [`Withdrawable::take_back`] returns its state.
     pub(super) fn insert_withdrawable(&mut self, state: T, mark: Arc<Mark>) -> Withdrawable<T> {
         let version = self.new_version(|| state);
@@ -82,11 +95,11 @@ impl<T, W> VersionListGuard<'_, T, W> {
     }
 
     /// The mark of the newest version, if that waits for its number.
-    pub(super) fn pending_mark(&self) -> Option<&Arc<Mark>> {
+    pub(super) fn pending_mark(&self, clock: &ClockCell) -> Option<&Arc<Mark>> {
         // Relaxed: only the writer writes the head.
         let place = self.list.head.load(Relaxed);
         // SAFETY: versions are removed and freed only under the lock.
-        unsafe { place.as_ref() }?.pending_mark()
+        unsafe { place.as_ref() }?.pending_mark(clock)
     }
 
     /// The usual case of [`prune`](Self::prune): the clock has reached the head, and one version is behind the head.
@@ -136,7 +149,7 @@ impl<T, W> VersionListGuard<'_, T, W> {
     /// Adds the versions that have no owner any more to `garbage`.
     pub(super) fn prune(
         &mut self,
-        now: Seq,
+        (clock, now): (&ClockCell, Seq),
         garbage: &mut Garbage<T>,
         mut is_kept: impl FnMut(Seq, Seq) -> bool,
     ) {
@@ -148,7 +161,7 @@ impl<T, W> VersionListGuard<'_, T, W> {
         while let Some(place) = NonNull::new(link.load(Relaxed)) {
             // SAFETY: versions are removed and freed only under the lock.
             let version = unsafe { place.as_ref() };
-            let stays = match (version.seq_or_mark().seq(), successor) {
+            let stays = match (version.seq_or_mark().seq(clock), successor) {
                 (Some(seq), Some(next)) => {
                     successor = Some(seq);
                     is_kept(seq, next)

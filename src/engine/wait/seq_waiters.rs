@@ -11,16 +11,27 @@
 //! for something else: the end of the engine, or of a receiver. No thread has to advance for them. Waking removes a
 //! waiter from the list. It checks, and adds itself again if it has found nothing.
 //!
+//! **No thread waits for the lock**, since the list of the clock concerns all channels. A thread that finds it held:
+//!
+//! | wants to | does |
+//! |---|---|
+//! | wake waiters | leaves its number in `reached`, and a request with the holder |
+//! | remove a waiter | leaves the id in `left`, and a request with the holder |
+//! | add a waiter | wakes that waiter, which looks again and does not park |
+//!
 //! Waiters are woken after the lock is released, for a task's waker runs foreign code, which may come back here.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use slab::Slab;
+use smallvec::SmallVec;
 
+use super::combining_lock::{CombiningGuard, CombiningLock};
 use super::parker::Parker;
+use super::stack::{Node, Stack};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::{self, Arc, LIST_POLLS, Ordering::Relaxed};
 
 /// In `least`: there is no waiter.
 const NONE: u64 = u64::MAX;
@@ -34,7 +45,11 @@ pub(crate) const ALL_REACHED: u64 = NEVER - 1;
 /// See the module's documentation.
 pub(crate) struct SeqWaiters {
     least: AtomicU64,
-    list: Mutex<List>,
+    /// One more than the highest number for which the holder of the lock has to wake waiters; 0 if there is none.
+    reached: AtomicU64,
+    /// The waiters that the holder of the lock has to remove.
+    left: Stack<WaiterId>,
+    list: CombiningLock<List>,
 }
 
 struct List {
@@ -42,8 +57,6 @@ struct List {
     order: BinaryHeap<Reverse<(u64, u64, usize)>>,
     /// The next ticket: tells a waiter from a later one with the same key.
     next_ticket: u64,
-    /// Memory for the waiters that are being woken.
-    woken: Vec<Arc<Parker>>,
 }
 
 struct Waiter {
@@ -58,6 +71,11 @@ pub(crate) struct WaiterId {
     ticket: u64,
 }
 
+impl WaiterId {
+    /// Of a waiter that was woken in place of being added.
+    const ABSENT: Self = Self { key: usize::MAX, ticket: 0 };
+}
+
 impl Default for SeqWaiters {
     /// With memory for a few waiters, so that the first need not allocate.
     fn default() -> Self {
@@ -65,9 +83,13 @@ impl Default for SeqWaiters {
             waiters: Slab::with_capacity(8),
             order: BinaryHeap::with_capacity(16),
             next_ticket: 0,
-            woken: Vec::with_capacity(8),
         };
-        Self { least: AtomicU64::new(NONE), list: Mutex::new(list) }
+        Self {
+            least: AtomicU64::new(NONE),
+            reached: AtomicU64::new(0),
+            left: Stack::default(),
+            list: CombiningLock::new(list),
+        }
     }
 }
 
@@ -84,21 +106,37 @@ impl SeqWaiters {
     }
 
     fn insert(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
-        let mut list = self.list.lock();
+        let try_lock = |_| {
+            self.list.try_lock().or_else(|| {
+                sync::pause();
+                None
+            })
+        };
+        let Some(mut list) = (0..LIST_POLLS).find_map(try_lock) else {
+            sync::give_way();
+            parker.wake();
+            return WaiterId::ABSENT;
+        };
         let ticket = list.next_ticket;
         list.next_ticket += 1;
         let key = list.waiters.insert(Waiter { ticket, parker: parker.clone() });
         list.order.push(Reverse((seq, ticket, key)));
-        self.update_least(&mut list);
+        self.serve_and_release(list, None);
         WaiterId { key, ticket }
     }
 
-    /// Removes a waiter, if it is still there.
+    /// Removes a waiter, if it is still there. It may be woken once more.
     pub(crate) fn remove(&self, id: WaiterId) {
-        let mut list = self.list.lock();
+        if id.key == WaiterId::ABSENT.key {
+            return;
+        }
+        let Some(mut list) = self.list.try_lock() else {
+            self.left.push(Node::new(id));
+            self.serve_or_request();
+            return;
+        };
         let gone = list.remove(id.key, id.ticket);
-        self.update_least(&mut list);
-        drop(list);
+        self.serve_and_release(list, None);
         // Only now, outside the lock: it may be the last owner of a waker.
         drop(gone);
     }
@@ -110,22 +148,46 @@ impl SeqWaiters {
         self.least.load(Relaxed) < NEVER
     }
 
-    /// Wakes the waiters for numbers up to `now`. True if others are left, for higher numbers that will be reached.
+    /// Wakes the waiters for numbers up to `now`. True if others may be left, for higher numbers that will be reached.
     pub(crate) fn wake(&self, now: u64) -> bool {
-        let mut list = self.list.lock();
-        let mut woken = std::mem::take(&mut list.woken);
-        while let Some(&Reverse((seq, ticket, key))) = list.order.peek() {
-            if seq > now {
-                break;
-            }
-            list.order.pop();
-            woken.extend(list.remove(key, ticket));
+        if let Some(list) = self.list.try_lock() {
+            return self.serve_and_release(list, Some(now));
         }
-        let has_more = self.update_least(&mut list) < NEVER;
-        drop(list);
-        woken.drain(..).for_each(|parker| parker.wake());
-        self.list.lock().woken = woken;
-        has_more
+        // Release: pairs with `take_reached`. A holder can take the number before the request is there.
+        self.reached.fetch_max(now.saturating_add(1), ord!("waiters.reached.publish", Release));
+        self.serve_or_request()
+    }
+
+    fn serve_or_request(&self) -> bool {
+        self.list.lock_or_request().is_none_or(|list| self.serve_and_release(list, None))
+    }
+
+    /// Does what other threads have left to the holder, and wakes the waiters up to `now`. True if waiters are left
+    /// for numbers that will be reached.
+    fn serve_and_release<'a>(
+        &'a self,
+        mut list: CombiningGuard<'a, List>,
+        mut now: Option<u64>,
+    ) -> bool {
+        loop {
+            let gone: Vec<_> = self.left.take().map(|id| list.remove(id.key, id.ticket)).collect();
+            let woken = list.take_up_to(now.take().max(self.take_reached()));
+            let has_more = self.update_least(&mut list) < NEVER;
+            let is_requested = list.release();
+
+            drop(gone);
+            woken.iter().for_each(|parker| parker.wake());
+            match is_requested.then(|| self.list.lock_or_request()).flatten() {
+                Some(again) => list = again,
+                None => return has_more,
+            }
+        }
+    }
+
+    fn take_reached(&self) -> Option<u64> {
+        // Relaxed: the lock orders it after the requests. Acquire: pairs with `wake`, for the waiters that are woken.
+        let take = || self.reached.swap(0, ord!("waiters.reached.take", Acquire)) - 1;
+        (self.reached.load(Relaxed) != 0).then(take)
     }
 
     /// Publishes the lowest number. Under the lock.
@@ -142,6 +204,18 @@ impl List {
     fn remove(&mut self, key: usize, ticket: u64) -> Option<Arc<Parker>> {
         let is_there = self.waiters.get(key).is_some_and(|waiter| waiter.ticket == ticket);
         is_there.then(|| self.waiters.remove(key).parker)
+    }
+
+    /// Takes the waiters for numbers up to `now`.
+    fn take_up_to(&mut self, now: Option<u64>) -> SmallVec<[Arc<Parker>; 8]> {
+        let mut taken = SmallVec::new();
+        while let Some(&Reverse((seq, ticket, key))) = self.order.peek()
+            && Some(seq) <= now
+        {
+            self.order.pop();
+            taken.extend(self.remove(key, ticket));
+        }
+        taken
     }
 
     /// Drops the places of waiters that have left: those in front, and all when there are many.

@@ -94,6 +94,11 @@ impl World {
         self.marks.push(Noted { ticket, id, kind, is_settled: false });
     }
 
+    /// How many marks have got their numbers since the last look.
+    pub(crate) fn marks_with_new_numbers(&self) -> u64 {
+        self.marks.iter().filter(|it| !it.is_settled && it.ticket.seq().is_some()).count() as u64
+    }
+
     /// After a pass: the outcome of the marks.
     pub(crate) fn settle_marks(&mut self) {
         for nth in 0..self.marks.len() {

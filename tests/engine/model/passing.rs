@@ -58,7 +58,13 @@ impl World {
         let Some(engine) = &self.engine else { return };
         let passes = parts::passes(engine).expect("no other thread uses the engine");
         if passes == self.passes {
-            assert_eq!(self.now(), self.seen, "the clock moves in passes");
+            let claimed = if self.is_manual { 0 } else { self.marks_with_new_numbers() };
+            self.seen += claimed;
+            assert_eq!(self.now(), self.seen, "the clock moves in passes, and for marks");
+            if claimed > 0 {
+                self.settle_marks();
+                self.history.check_clock(self.seen);
+            }
             return;
         }
         let now = self.now();

@@ -19,6 +19,8 @@ pub(crate) struct World {
     pub(crate) history: History,
     /// Passes and the clock when the model last looked.
     pub(crate) passes: u64,
+    /// Whether only the schedule runs passes.
+    pub(crate) is_manual: bool,
     pub(crate) seen: u64,
     /// All ends that ever existed, by their own indices.
     pub(crate) receivers: Vec<Rx>,
@@ -139,6 +141,7 @@ impl World {
             ledger: Ledger::new(PARCELS),
             history,
             passes: 0,
+            is_manual: !setup.callers,
             seen: setup.start,
             receivers: Vec::new(),
             lanes: Vec::new(),

@@ -10,6 +10,7 @@ use futures_core::stream::FusedStream;
 use super::Merge;
 use super::input_set::NextEvent;
 use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
 use crate::engine::driver::{TaskWait, WaitFor};
 use crate::engine::error::{RecvError, RecvTimeoutError};
 use crate::engine::receive::Event;
@@ -66,7 +67,7 @@ impl<M: 'static> Merge<M> {
                 if let Err(error) = ready!(self.poll_ensure_message(&mut task_wait, cx)) {
                     return Poll::Ready(Err(error));
                 }
-                taken = self.take_batch(max, &mut f);
+                taken = self.take_batch(max, Caller::Task, &mut f);
             }
             Poll::Ready(Ok(taken))
         })

@@ -22,7 +22,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
     fn is_behind(&self) -> bool;
 
     /// The sequence number of the next message or notice that is there.
-    fn peek(&mut self) -> Option<u64>;
+    ///
+    /// Everything up to `watermark` is handed out. The number of a last message is at least that.
+    fn peek(&mut self, watermark: u64) -> Option<u64>;
 
     /// Whether the next message, which has this sequence number, may be returned.
     fn allows(&mut self, seq: u64) -> bool;
@@ -115,15 +117,17 @@ where
         self.receiver.events.is_behind()
     }
 
-    fn peek(&mut self) -> Option<u64> {
+    fn peek(&mut self, watermark: u64) -> Option<u64> {
+        self.receiver.events.runs.note_handed_out(watermark);
         if self.last.is_none() {
             return self.receiver.events.peek();
         }
-        // First the flag and the clock, then the look: see `event_reader.rs`.
+        // First the flag, then the look: see `event_reader.rs`.
         let is_closed = self.receiver.is_closed();
-        let clock = self.receiver.shared.clock().now();
         self.receiver.events.peek().or_else(|| {
-            let end = || clock.max(self.receiver.events.last_seq().get());
+            // No pass wakes the merge for this message, so the next watermark has to cover it.
+            let Receiver { shared, events, .. } = &self.receiver;
+            let end = || shared.keep_handed_out().max(watermark).max(events.last_seq().get());
             if is_closed { Some(*self.end.get_or_insert_with(end)) } else { None }
         })
     }

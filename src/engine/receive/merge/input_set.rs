@@ -8,8 +8,8 @@
 //! ```
 //!
 //! *Safety.* A message is next if its sequence number is the lowest of all that are there, and at most `watermark`. The
-//! clock is read first (Acquire), then every idle input is checked. The dispatcher hands out a message before the clock
-//! that covers it, so an input that has nothing then gets nothing up to `watermark`. An input whose run is consumed is
+//! clock is read first (Acquire), then every idle input is checked. All inputs have one shard, whose floor caps
+//! that clock, so an input that has nothing then gets nothing up to `watermark`. An input whose run is consumed is
 //! checked again before another input is selected; that check, too, comes after the clock was read. Reading the clock
 //! after the checks would skip messages that came between.
 //!
@@ -116,7 +116,7 @@ impl<M: 'static> InputSet<M> {
         loop {
             if let Some(index) = self.current {
                 let InputState { input, has_dependencies, .. } = &mut self.inputs[index];
-                match input.peek() {
+                match input.peek(self.watermark) {
                     Some(seq) if seq <= self.until => {
                         if !*has_dependencies || input.allows(seq) {
                             let has_notice = input.has_notice();
@@ -158,13 +158,13 @@ impl<M: 'static> InputSet<M> {
 
     /// Reads the clock, then checks all idle inputs.
     fn check_idle(&mut self, shared: &Shared) {
-        let now = shared.clock().now();
+        let now = self.watermark.max(shared.handed_out());
         let Self { inputs, heads, idle, .. } = self;
         idle.retain(|&index| {
             let state = &mut inputs[index];
             // The `closed` flag, too, before the look: then the look finds everything that was sent.
             let closed = state.input.is_closed();
-            if let Some(seq) = state.input.peek() {
+            if let Some(seq) = state.input.peek(now) {
                 heads.push(Reverse((seq, index)));
                 return false;
             }
@@ -259,7 +259,7 @@ impl<M: 'static> InputSet<M> {
     /// Up to where everything that was meant for one of the inputs was received. Does not count as asking for more.
     pub(super) fn received_up_to(&mut self, shared: &Shared) -> Seq {
         // The clock first: see the module's documentation.
-        let clock = Seq::new(shared.clock().now());
+        let clock = Seq::new(self.watermark.max(shared.handed_out()));
         let live = self.inputs.iter_mut().filter(|state| !state.is_finished);
         live.map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }

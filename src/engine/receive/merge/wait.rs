@@ -3,7 +3,7 @@
 use super::Merge;
 use super::input_set::{NextEvent, Selection};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Caller, Shared, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::{RecvTimeoutError, TryRecvError};
 use crate::engine::receive::Event;
 use crate::engine::wait::Deadline;
@@ -48,8 +48,16 @@ impl<M: 'static> Merge<M> {
         }
     }
 
+    /// Finds the next event, at the latest after a pass and a sweep.
+    pub(super) fn try_next_event(&mut self) -> Result<NextEvent, TryRecvError> {
+        self.try_with_pass(Self::try_event).or_else(|empty| {
+            self.shared.as_ref().ok_or(empty)?.sweep_for_waiter();
+            self.try_event().ok_or(empty)
+        })
+    }
+
     /// Tries `find`, and once more after a pass.
-    pub(super) fn try_with_pass(
+    fn try_with_pass(
         &mut self,
         find: fn(&mut Self) -> Option<NextEvent>,
     ) -> Result<NextEvent, TryRecvError> {
@@ -189,11 +197,16 @@ impl<M: 'static> Merge<M> {
     }
 
     /// Takes up to `max` messages: those at hand, and those that were sent before.
-    pub(super) fn take_batch(&mut self, max: usize, mut f: impl FnMut(Seq, M)) -> usize {
+    pub(super) fn take_batch(
+        &mut self,
+        max: usize,
+        caller: Caller,
+        mut f: impl FnMut(Seq, M),
+    ) -> usize {
         let taken = self.take_at_hand(max, &mut f);
         match &self.shared {
             Some(shared) if taken < max && !shared.is_manual() && self.inputs.need_pass() => {
-                shared.pass_for_try(|| true);
+                shared.pass_for(caller, || true);
                 taken + self.take_at_hand(max - taken, f)
             }
             _ => taken,

@@ -270,7 +270,7 @@ impl Dependencies {
         parker: &Arc<Parker>,
     ) {
         let Some(ahead) = &self.ahead else { return };
-        let waiters = &shared.board().clock_waiters;
+        let waiters = &shared.global.clock_waiters;
         if (step == WaitStep::BeforePark || found)
             && let Some((others, clock)) = self.waits.take()
         {
@@ -310,7 +310,7 @@ impl<T: Send + 'static> Receiver<T> {
         let last_seq = events.last_seq();
         let dependencies = events.dependencies.get_or_insert_default();
         dependencies.shared.get_or_insert_with(|| shared.clone());
-        dependencies.once_flags = shared.board().once_flags.clone();
+        dependencies.once_flags = shared.global.once_flags.clone();
         let cell = dependencies.progress.get_or_insert_with(|| {
             // The last event that was returned may not be handled yet.
             dependencies.published = last_seq.get().saturating_sub(1);
@@ -373,7 +373,7 @@ impl<T: Send + 'static> Receiver<T> {
         }
         if !others.is_empty() {
             dependencies.add(others);
-            dependencies.once_flags = shared.board().once_flags.clone();
+            dependencies.once_flags = shared.global.once_flags.clone();
             // The fast path must not assign sequence numbers while dependencies hold a message back.
             events.fast_path_uses = None;
         }

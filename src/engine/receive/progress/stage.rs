@@ -67,16 +67,16 @@ impl<T: Send + 'static> Receiver<T> {
         }
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.is_closed() || self.shared.is_poisoned());
-        let clock = self.shared.clock().now();
+        let clock = self.shared.handed_out();
         self.events.publish_handled();
         if let Some(dependencies) = &mut self.events.dependencies
             && (has_sources || self.endpoint.depth() > 0 || dependencies.has_undeclared())
         {
             dependencies.end_early(clock, self.endpoint.name.as_deref());
             // All receivers behind it wait for the clock. A receiver that adds itself to the list later finds the end.
-            let board = self.shared.board();
-            board.once_flags.note_ended_stage();
-            board.clock_waiters.wake(u64::MAX);
+            let global = &self.shared.global;
+            global.once_flags.note_ended_stage();
+            global.clock_waiters.wake(u64::MAX);
         }
     }
 }

@@ -9,7 +9,6 @@ use super::key_hash::hash;
 use super::target::GroupTarget;
 use crate::engine::error::{AddressError, Reason, SendError, TrySendError};
 use crate::engine::send::group::Group;
-use crate::sync::Arc;
 
 impl Outbox {
     /// Adds a group as a target, so that the outbox can send to its members.
@@ -21,6 +20,11 @@ impl Outbox {
     /// Each member counts as a target, of which an outbox has at most 65,535. If there are too many, this call
     /// succeeds, and the calls that send to the group return [`TooMany`](Reason::TooMany).
     ///
+    /// # Blocking
+    ///
+    /// Unites the [shards](crate::how_it_works#words) of the outbox and the group, for good.
+    /// Waits while another thread runs a pass of either.
+    ///
     /// # Errors
     ///
     /// [`Foreign`](AddressError::Foreign) if the group belongs to another engine.
@@ -28,9 +32,10 @@ impl Outbox {
         &mut self,
         group: &Group<T>,
     ) -> Result<GroupTarget<T>, AddressError> {
-        if !Arc::ptr_eq(&self.shared, group.shared()) {
+        if !self.shared.is_of_same_engine(group.shared()) {
             return Err(AddressError::Foreign);
         }
+        let _united = self.shared.unite(group.shared());
         if let Some(owner) = group.state.owner.get() {
             self.log.state().tally.get_or_init(|| owner.tally.clone());
         }
@@ -98,7 +103,7 @@ impl Outbox {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If either is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///
@@ -145,7 +150,7 @@ impl Outbox {
     /// # Blocking
     ///
     /// Does not wait for a member. If there is no free slot, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///
@@ -194,7 +199,7 @@ impl Outbox {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If either is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread is running a pass, the call may wait for the end of the next one.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
     ///

@@ -17,7 +17,7 @@ const SAMPLES_MAX: usize = 1024;
 
 /// See the module's documentation.
 #[derive(Debug)]
-pub(crate) struct SeqTimes {
+pub(super) struct SeqTimes {
     /// Sorted by `first` and by `at`. Several samples can have the same `at`.
     samples: Vec<Sample>,
 }
@@ -30,14 +30,23 @@ struct Sample {
 
 impl SeqTimes {
     /// Allocates the memory for all samples.
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self { samples: Vec::with_capacity(SAMPLES_MAX) }
     }
 
-    /// Replaces all samples by the samples of `other`, without an allocation.
-    pub(super) fn copy_from(&mut self, other: &Self) {
+    /// Adds the samples of another shard. Where the samples of both overlap, the earlier time counts.
+    pub(super) fn absorb(&mut self, other: &Self) {
+        let mut all = [&self.samples[..], &other.samples].concat();
+        all.sort_by_key(|sample| (sample.first, sample.at));
         self.samples.clear();
-        self.samples.extend_from_slice(&other.samples);
+        let mut earliest = u64::MAX;
+        for sample in all.iter_mut().rev() {
+            earliest = earliest.min(sample.at);
+            sample.at = earliest;
+        }
+        for Sample { first, at } in all {
+            self.add(first, at);
+        }
     }
 
     /// Adds a pass that began at `at` and assigned the numbers from `first` on.
@@ -73,7 +82,7 @@ impl SeqTimes {
     }
 
     /// When this sequence number was assigned, or somewhat earlier. None if that is not known.
-    pub(crate) fn assigned_at(&self, seq: u64) -> Option<u64> {
+    pub(super) fn assigned_at(&self, seq: u64) -> Option<u64> {
         let after = self.samples.partition_point(|sample| sample.first <= seq);
         self.samples[..after].last().map(|sample| sample.at)
     }

@@ -2,17 +2,22 @@
 //!
 //! A [`RunReader`] keeps the read ends of the lanes that have had a run. It fetches a lane from the [`Endpoint`]'s
 //! table at the lane's first run, and drops it after the last.
+//!
+//! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run.
+
+mod next_run;
+mod run_seqs;
 
 use std::collections::VecDeque;
 
 use super::endpoint::{Endpoint, IncomingLane};
-use super::run_seqs::RunSeqs;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shared;
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, MessageRef, NOTICE_KEY, Notice, NoticeKeys, PendingNotice, Run,
+    Consumer, Inbox, InboxReader, MessageRef, Notice, NoticeKeys, PendingNotice, Run,
 };
 use crate::sync::{Arc, Local, Mechanism};
+use run_seqs::RunSeqs;
 
 /// A run up to this length says that messages come one by one, so the receiver spins for the next.
 const ONE_BY_ONE_MAX: u64 = 8;
@@ -48,7 +53,9 @@ pub(super) struct RunReader<T> {
     other_lane_count: usize,
     /// Everything up to this sequence number was taken or skipped, as of the last run.
     consumed_up_to: u64,
-    /// The runs that were taken from the inbox's overflow queue and not read yet.
+    /// The highest number that the receiver has read as handed out.
+    handed_out: u64,
+    /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
     overflow: VecDeque<Run>,
     /// The notice that comes next, and its sequence number.
     notice: Option<(u64, Arc<PendingNotice>)>,
@@ -81,6 +88,7 @@ impl<T: Send + 'static> RunReader<T> {
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
+            handed_out: 0,
             overflow: VecDeque::new(),
             notice: None,
             lanes_to_rearm: Vec::new(),
@@ -244,59 +252,8 @@ impl<T: Send + 'static> RunReader<T> {
         self.endpoint.remove_lane(key);
     }
 
-    /// Begins the next run: of those that were taken from the overflow queue, else of the inbox, else of the inbox's
-    /// overflow queue. The dispatcher writes no entry to the inbox while its overflow queue has a run.
-    fn next_run(&mut self) -> bool {
-        if self.notice.is_some() {
-            return false;
-        }
-        if self.read_overflow() || self.read_entry() {
-            return true;
-        }
-        if !self.inbox.has_overflow() {
-            return false;
-        }
-        // An entry in the inbox is older than the overflow queue.
-        if self.read_entry() {
-            return true;
-        }
-        let (overflow, waited) = self.inbox.take_overflow();
-        self.overflow = overflow;
-        self.read_overflow();
-        // Last, because it can call a hook, which can panic.
-        if waited {
-            self.shared.request_pass();
-        }
-        true
-    }
-
-    /// Begins the oldest run that was taken from the overflow queue. False if there is none.
-    fn read_overflow(&mut self) -> bool {
-        let Some(run) = self.overflow.pop_front() else { return false };
-        if self.overflow.is_empty() {
-            // Frees the memory, which can be large.
-            self.overflow = VecDeque::new();
-        }
-        self.begin_run(run);
-        true
-    }
-
-    fn read_entry(&mut self) -> bool {
-        let Some((run, waited)) = self.inbox.next() else { return false };
-        self.begin_run(run);
-        // Last, because it can call a hook, which can panic.
-        if waited {
-            self.shared.request_pass();
-        }
-        true
-    }
-
-    /// Begins a run, which may be its lane's first, or finds a notice.
+    /// Begins a run, which may be its lane's first.
     fn begin_run(&mut self, Run { key, len, first_seq, mask, last }: Run) {
-        if key & NOTICE_KEY != 0 {
-            self.notice = Some((first_seq, self.endpoint.pending_notice(key)));
-            return;
-        }
         if self.current.as_ref().is_none_or(|current| current.key != key) {
             self.switch_lane(key);
         }
@@ -392,30 +349,39 @@ impl<T: Send + 'static> RunReader<T> {
         lane.has_fences() & is_one && self.lanes_to_rearm[0] == *key
     }
 
-    /// Whether something was handed out beyond the current run. Certain only if the caller holds the dispatcher, or has
+    /// Whether something was handed out beyond the current run. Certain only if the caller holds the shard, or has
     /// passed a barrier that pairs with the passes'.
     #[inline]
     pub(super) fn has_pending(&self) -> bool {
         !self.overflow.is_empty() | self.notice.is_some() | self.inbox.watch_next()()
     }
 
-    /// Locks the dispatcher, and assigns the sequence numbers of the current lane, whose run is consumed.
+    /// Locks the shard, and assigns the sequence numbers of the current lane, whose run is consumed. False if that
+    /// needs a pass.
     #[inline(always)]
-    pub(super) fn assign_own_lane(&mut self) {
-        let Some(CurrentLane { lane, .. }) = &self.current else { return };
+    pub(super) fn assign_own_lane(&mut self) -> bool {
+        let Some(CurrentLane { lane, .. }) = &self.current else { return false };
         debug_assert!(!lane.has_more(), "what is at hand comes first");
         // No load passes the locked instruction. So all that can be is looked up before it.
         let (state, inbox, has_next) = (lane.state(), &**self.inbox(), self.inbox.watch_next());
-        let is_first = self.overflow.is_empty() && self.notice.is_none();
-        let Some(id) = state.id().filter(|_| is_first) else { return };
+        if !self.overflow.is_empty() || self.notice.is_some() {
+            return false;
+        }
         lane.prefetch();
-        let (found, deferred) = self.shared.with_dispatcher(
-            #[inline(always)]
-            move |dispatcher, clock| {
-                if has_next() { None } else { dispatcher.assign_own_lane(id, state, inbox, clock) }
-            },
-        );
+        let (found, deferred) = self.shared.assign_own_lane(state, inbox, has_next);
+        // After the light barrier of the claim.
+        let (has_notice, has_waiter) = (inbox.notices.has_any(), state.parker().has_seq_waiter());
         match (found, &mut self.current) {
+            // The notice may have got a lower number just now.
+            (Some((len, first_seq)), Some(it)) if has_notice => {
+                self.overflow.push_back(Run {
+                    key: it.key,
+                    len: len as u32,
+                    first_seq,
+                    mask: 0,
+                    last: false,
+                });
+            }
             // Nothing but the run changes.
             (Some((1, seq)), Some(it))
                 if self.is_one_by_one && self.needs_rearm[it.key as usize] =>
@@ -426,7 +392,11 @@ impl<T: Send + 'static> RunReader<T> {
             (Some((len, first_seq)), _) => self.set_run(len, false, first_seq, 0),
             (None, _) => {}
         }
+        if has_waiter && let Some(current) = &self.current {
+            current.lane.state().parker().wake_rarely();
+        }
         self.shared.run_deferred(deferred);
+        found.is_some()
     }
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or

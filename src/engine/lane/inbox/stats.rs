@@ -1,6 +1,6 @@
 //! What reports say about an inbox, read from the words that the dispatcher and the receiver share anyway.
 
-use super::inbox::{Inbox, LAP, LEN_MASK, MASKED};
+use super::{Inbox, LAP, LEN_MASK, MASKED};
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {

@@ -20,7 +20,8 @@
 //! A request must write AGAIN even if the word is AGAIN already: a mere read would not be ordered before the release
 //! that clears the word. And the release has to be a swap: a plain store would not notice the request.
 //!
-//! **Panics.** A guard that is dropped by a panic poisons the lock: no thread can lock it again.
+//! **Ends.** A guard that is dropped by a panic *poisons* the lock. A holder that has moved the value's work elsewhere
+//! *retires* the lock. No thread can lock it again after either.
 //!
 //! Source: flat combining (Hendler, Incze, Shavit, Tzafrir 2010), without the publication list.
 
@@ -34,6 +35,7 @@ const FREE: u8 = 0;
 const HELD: u8 = 1;
 const AGAIN: u8 = 2;
 const POISONED: u8 = 3;
+const RETIRED: u8 = 4;
 
 /// See the module's documentation.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
@@ -78,7 +80,7 @@ impl<C> CombiningLock<C> {
         loop {
             let next = match seen {
                 FREE => HELD,
-                POISONED => return None,
+                POISONED | RETIRED => return None,
                 // AGAIN is written again, too: see the module's documentation.
                 _ => AGAIN,
             };
@@ -92,7 +94,14 @@ impl<C> CombiningLock<C> {
         }
     }
 
-    /// Whether the value can never be locked again. If so, the caller sees everything that its holders have written.
+    /// Whether the lock was retired. If so, the caller sees everything that its holders have written.
+    #[inline]
+    pub fn is_retired(&self) -> bool {
+        // Acquire: pairs with `retire`.
+        self.word.load(ord!("combine.retired.read", Acquire)) == RETIRED
+    }
+
+    /// Whether the lock was poisoned. If so, the caller sees everything that its holders have written.
     pub fn is_poisoned(&self) -> bool {
         // Acquire: pairs with `poison`. A message without a sequence number now never gets one, and its sender takes it
         // back for that reason.
@@ -120,6 +129,14 @@ impl<C> CombiningGuard<'_, C> {
         // Release: passes the value to the next holder. Acquire is not needed: the caller acquires what the requesters
         // had written when it calls `lock_or_request`, since this swap continues the release sequence of their writes.
         word.swap(FREE, ord!("combine.release", Release)) == AGAIN
+    }
+
+    /// Retires the lock. The caller has to do the work of a request that was left.
+    pub fn retire(self) {
+        let word = &self.lock.word;
+        std::mem::forget(self);
+        // Release: pairs with `is_retired`. Acquire: pairs with the requests.
+        word.swap(RETIRED, ord!("combine.retire", AcqRel));
     }
 
     /// Makes this guard the last one. It stays valid until it is dropped.

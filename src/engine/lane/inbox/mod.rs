@@ -6,6 +6,7 @@
 //!   head                 how many entries were read                                    receiver
 //!   capacity_requested   a lane waits for a free entry                                 both
 //!   overflow             a queue of runs that must not wait for a free entry           both
+//!   notices              a queue of its own                                            any thread
 //!   closed               no source is left: nothing will follow                        dispatcher, once
 //!   last_seq             the sequence number that was handed out last                  dispatcher
 //! ```
@@ -17,20 +18,25 @@
 //!
 //! *Orderings.* The dispatcher writes the first word of an entry last, with Release, and the receiver reads it first,
 //! with Acquire. An entry is there if its lap bit is the one of this turn of the ring. So the ring needs no tail, and
-//! the receiver polls the very word that will be written. Entries precede the clock that covers them: a receiver that
-//! reads the clock at t, and then finds nothing, has received everything up to t.
+//! the receiver polls the very word that will be written. A receiver that reads t as handed out
+//! (`shared/floor.rs`), and then finds nothing, has received everything up to t.
 //!
 //! *Overflow.* An ended lane must not wait: a receiver that does not read would delay the news of the end for every
 //! other component. So if the inbox is full, the pass appends the runs of ended lanes to a queue behind a lock.
-//! Notices, and the last runs of members that have left, go the same way. While the queue is not empty, the inbox
+//! The last runs of members that have left go the same way. While the queue is not empty, the inbox
 //! counts as full, so nothing passes a run that waits there. The receiver first reads what is left in the ring, which
 //! is older. Then it takes the whole queue, and reads that before it returns to the ring. The queue has at most a run
-//! for each message of the ended lanes, one for each end, and one for each notice.
+//! for each message of the ended lanes, and one for each end.
 //!
 //! *Free entries.* The receiver frees an entry as soon as it has read the entry, not at its next call: that can come
 //! late. If a lane has to wait, the dispatcher sets `capacity_requested`, passes a fence, and reads the head
 //! again. The receiver publishes its head, passes a fence, and reads `capacity_requested`. At least one of them sees
 //! what the other has written. A receiver that finds the request requests a pass.
+//!
+//! [`notices`] has the queue of notices, and [`stats`] what reports say.
+
+mod notices;
+mod stats;
 
 use std::collections::VecDeque;
 
@@ -39,21 +45,20 @@ use crossbeam_utils::CachePadded;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use notices::NoticeQueue;
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;
 
 /// The largest number of lanes that a receiver can have at once.
 pub(crate) const LANES_MAX: usize = 1 << 28;
-/// How many keys there are: of lanes, and of pending notices ([`notice`](super::notice)).
-const KEYS: u64 = 1 << 29;
 
-pub(super) const LAP: u64 = 1 << 63;
+const LAP: u64 = 1 << 63;
 const LAST: u64 = 1 << 62;
-pub(super) const MASKED: u64 = 1 << 61;
+const MASKED: u64 = 1 << 61;
 const KEY_SHIFT: u32 = 32;
-const KEY_MASK: u64 = (KEYS - 1) << KEY_SHIFT;
-pub(super) const LEN_MASK: u64 = u32::MAX as u64;
+const KEY_MASK: u64 = (LANES_MAX as u64 - 1) << KEY_SHIFT;
+const LEN_MASK: u64 = u32::MAX as u64;
 
 /// In `joined_at`: the dispatcher has not added the inbox yet.
 const NOT_JOINED: u64 = u64::MAX;
@@ -87,18 +92,19 @@ impl Run {
 
 /// What the dispatcher and one receiver share.
 pub(crate) struct Inbox {
-    pub(super) entries: Box<[Entry]>,
+    entries: Box<[Entry]>,
     /// The capacity that reports show. An inbox of capacity 1 has a second entry, which is reserved for broadcasts: see
     /// `dispatcher/destination.rs`.
-    pub(super) capacity: usize,
+    capacity: usize,
     /// How many entries the receiver has read.
-    pub(super) head: CachePadded<AtomicU64>,
+    head: CachePadded<AtomicU64>,
     /// Whether a lane waits for a free entry. The receiver reads it for each entry.
     capacity_requested: AtomicBool,
     /// Whether `overflow` has a run. Written under the lock.
     has_overflow: AtomicBool,
     /// The overflow queue, the oldest run first.
     overflow: Mutex<VecDeque<Run>>,
+    pub(crate) notices: NoticeQueue,
     closed: AtomicBool,
     /// How often the receiver has set `NEEDS_PASS` on its lanes. Written by the receiver.
     park_count: AtomicU32,
@@ -114,12 +120,12 @@ pub(crate) struct Inbox {
 }
 
 #[derive(Default)]
-pub(super) struct Entry {
+struct Entry {
     /// Everything but the sequence numbers.
-    pub(super) run: AtomicU64,
-    pub(super) first_seq: AtomicU64,
+    run: AtomicU64,
+    first_seq: AtomicU64,
     /// Written and read in masked runs only.
-    pub(super) mask: AtomicU64,
+    mask: AtomicU64,
 }
 
 impl Inbox {
@@ -134,6 +140,7 @@ impl Inbox {
             capacity_requested: AtomicBool::new(false),
             has_overflow: AtomicBool::new(false),
             overflow: Mutex::new(VecDeque::new()),
+            notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
             joined_at: AtomicU64::new(NOT_JOINED),
@@ -143,13 +150,18 @@ impl Inbox {
         })
     }
 
+    /// Returns a number that no other inbox has at the same time, and that is not 0.
+    pub(crate) fn id(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
     /// Returns where the receiver waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker
     }
 
     /// Returns the entry of a position, and its lap bit in that turn of the ring.
-    pub(super) fn entry(&self, position: u64) -> (&Entry, u64) {
+    fn entry(&self, position: u64) -> (&Entry, u64) {
         let capacity = self.entries.len() as u64;
         let lap = if position & capacity == 0 { LAP } else { 0 };
         (&self.entries[(position & (capacity - 1)) as usize], lap)
@@ -157,7 +169,8 @@ impl Inbox {
 
     /// Closes the inbox: no source is left, and nothing more will be handed out.
     pub(crate) fn close(&self) {
-        // Release: pairs with `is_closed`: all entries were written before.
+        self.notices.close();
+        // Release: pairs with `is_closed`: all entries and notices were written before.
         self.closed.store(true, ord!("inbox.close", Release));
     }
 
@@ -183,6 +196,12 @@ impl Inbox {
         self.joined_at.store(seq, Relaxed);
     }
 
+    /// Notes that the inbox has moved to another shard, where it has this index.
+    pub(crate) fn move_destination(&self, id: u32) {
+        // Relaxed: see `set_destination`.
+        self.destination_id.store(id, Relaxed);
+    }
+
     /// Notes that the dispatcher has forgotten the inbox.
     pub(crate) fn clear_destination(&self) {
         // Relaxed: see `set_destination`.
@@ -203,18 +222,18 @@ impl Inbox {
     }
 
     /// Notes that everything handed to the receiver has at most this sequence number. The dispatcher calls this before
-    /// it publishes the clock that covers it.
+    /// it lifts the shard's floor.
     #[inline]
     pub(crate) fn set_last_seq(&self, seq: u64) {
-        // Relaxed: released with the clock that covers it.
+        // Relaxed: released with the floor.
         self.last_seq.store(seq, Relaxed);
     }
 
-    /// Returns the last sequence number that was handed to the receiver. It covers everything up to a clock that the
-    /// caller has read before.
+    /// Returns the last sequence number that was handed to the receiver. It covers everything that the caller has
+    /// read as handed out.
     pub(crate) fn last_seq(&self) -> u64 {
-        // Relaxed: acquired with that clock.
-        self.last_seq.load(Relaxed)
+        // Relaxed: acquired with the floor.
+        self.last_seq.load(Relaxed).max(self.notices.last_seq())
     }
 }
 
@@ -327,13 +346,16 @@ impl InboxReader {
         &self.inbox
     }
 
-    /// Returns a check whether there is a run to read.
+    /// Returns a check whether there is a run or a notice to read.
     #[inline]
     pub(crate) fn watch_next(&self) -> impl Fn() -> bool {
-        let ((entry, lap), has_overflow) = (self.inbox.entry(self.head), &self.inbox.has_overflow);
-        // Relaxed, both: a caller that relies on "nothing" holds the dispatcher, under which both are written, or has
+        let (entry, lap) = self.inbox.entry(self.head);
+        let Inbox { has_overflow, notices, .. } = &*self.inbox;
+        // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
         // passed a barrier.
-        move || (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed)
+        move || {
+            (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed) | notices.has_any()
+        }
     }
 
     /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to

@@ -1,0 +1,273 @@
+//! A thread is suspended at each named site of each kind of operation, and the rest of the engine goes on.
+//!
+//! The suspended thread waits until the other work is done. So other work that waits for it is a deadlock.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::task::{Context, Poll, Wake, Waker};
+
+use loom::sync::Notify;
+use loom::sync::atomic::AtomicBool;
+use loom::thread;
+use mainspring::parts::at_each_site;
+use mainspring::{Engine, Event, Notice, Receiver, Sender, Seq, publish_all};
+
+use crate::harness::{models, must_reach, reach};
+
+models! {
+    a_suspended_sender_stops_no_other_channel, 1, 20;
+    a_suspended_receiver_stops_no_other_channel, 1, 20;
+    a_suspended_join_or_end_stops_no_other_channel, 1, 20;
+    a_suspended_broadcaster_stops_no_other_channel, 1, 20;
+    a_suspended_outbox_stops_no_other_channel, 1, 20;
+    a_suspended_marker_stops_no_other_channel, 1, 20;
+    a_suspended_publisher_stops_no_other_channel, 1, 20;
+    a_suspended_reply_stops_no_other_channel, 1, 20;
+    a_suspended_waiter_for_the_clock_stops_no_other_channel, 1, 20;
+}
+
+/// What the thread that is suspended shares with the one that goes on.
+#[derive(Default)]
+struct Suspension {
+    is_asked_for: AtomicBool,
+    is_over: AtomicBool,
+    has_stopped: AtomicBool,
+    /// The thread is suspended, or has ended.
+    stopped: Notify,
+    resumed: Notify,
+}
+
+loom::thread_local! {
+    static SUSPENSION: RefCell<Option<Arc<Suspension>>> = RefCell::new(None);
+}
+
+fn suspend_if_asked() {
+    let Ok(Some(suspension)) = SUSPENSION.try_with(|it| it.borrow().clone()) else { return };
+    if suspension.is_asked_for.swap(false, SeqCst) {
+        reach("suspended");
+        suspension.stop();
+        while !suspension.is_over.load(SeqCst) {
+            suspension.resumed.wait();
+        }
+    }
+}
+
+impl Suspension {
+    fn stop(&self) {
+        self.has_stopped.store(true, SeqCst);
+        self.stopped.notify();
+    }
+}
+
+/// Runs the work that `prepare` returns on a thread, and suspends that at one site. Loom tries every site.
+fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
+    must_reach(&["suspended"]);
+    at_each_site(suspend_if_asked);
+    let engine = Engine::builder().capacity(2).inbox(2).build().unwrap();
+    let (work, mut others) = (prepare(&engine), Others::new(&engine));
+
+    let suspension = Arc::new(Suspension::default());
+    let worker = thread::spawn({
+        let suspension = suspension.clone();
+        move || {
+            SUSPENSION.with(|it| it.replace(Some(suspension.clone())));
+            work();
+            SUSPENSION.with(RefCell::take);
+            suspension.stop();
+        }
+    });
+    suspension.is_asked_for.swap(true, SeqCst);
+    while !suspension.has_stopped.load(SeqCst) {
+        suspension.stopped.wait();
+    }
+
+    others.go_on(&engine);
+    suspension.is_over.store(true, SeqCst);
+    suspension.resumed.notify();
+    worker.join().unwrap();
+}
+
+/// Counts how often a task is woken.
+#[derive(Default)]
+struct WakeUps(AtomicUsize);
+
+impl Wake for WakeUps {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+/// A channel that has nothing to do with the suspended thread.
+struct Others {
+    tx: Sender<u64>,
+    rx: Receiver<u64>,
+}
+
+impl Others {
+    fn new(engine: &Engine) -> Self {
+        let (mut tx, mut rx) = engine.channel();
+        tx.send(0).unwrap();
+        rx.recv().unwrap();
+        Self { tx, rx }
+    }
+
+    fn go_on(&mut self, engine: &Engine) {
+        self.wake_a_parked_task();
+
+        let mut clone = self.tx.clone();
+        let sent = clone.send_stamped(2).unwrap();
+        drop(clone);
+        assert_eq!(self.rx.try_recv(), Ok((sent, 2)));
+
+        let (reply, mut answer) = engine.reply();
+        reply.send(3).unwrap();
+        assert!(answer.try_take().unwrap().0 > sent);
+
+        let slot = engine.slot();
+        let published = slot.publisher().publish(4).unwrap().seq();
+        assert_eq!(slot.latest().get().map(|state| state.seq()), published);
+
+        let mark = engine.marker().mark().unwrap();
+        assert!(engine.clock().read().seq >= mark);
+        assert!(matches!(self.rx.try_recv_event(), Ok(Event::Clock(clock)) if clock >= mark));
+        assert!(engine.stats().clock >= mark);
+    }
+
+    fn wake_a_parked_task(&mut self) {
+        let wake_ups = Arc::new(WakeUps::default());
+        let waker = Waker::from(wake_ups.clone());
+        let mut cx = Context::from_waker(&waker);
+        let mut receiving = std::pin::pin!(self.rx.recv_async());
+        assert!(receiving.as_mut().poll(&mut cx).is_pending());
+        assert_eq!(wake_ups.0.load(SeqCst), 0);
+        self.tx.send(1).unwrap();
+        assert_eq!(wake_ups.0.load(SeqCst), 1);
+        assert!(matches!(receiving.poll(&mut cx), Poll::Ready(Ok((_, 1)))));
+    }
+}
+
+/// Polls a future once, so that it parks, and drops it.
+fn park_once(future: impl Future) {
+    assert!(std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+}
+
+fn a_suspended_sender_stops_no_other_channel() {
+    beside(|engine| {
+        let (mut tx, rx) = engine.channel();
+        move || {
+            tx.send(1).unwrap();
+            tx.send_stamped(2).unwrap();
+            assert!(tx.try_send(3).is_err());
+            park_once(tx.send_async(3));
+            drop(rx);
+        }
+    });
+}
+
+fn a_suspended_receiver_stops_no_other_channel() {
+    beside(|engine| {
+        let (mut tx, mut rx) = engine.channel();
+        let progress = rx.progress();
+        move || {
+            for number in 0..3 {
+                tx.send(number).unwrap();
+                rx.recv().unwrap();
+            }
+            assert!(rx.try_recv().is_err());
+            park_once(rx.recv_async());
+            assert!(progress.now() > Seq::ZERO);
+        }
+    });
+}
+
+fn a_suspended_join_or_end_stops_no_other_channel() {
+    beside(|engine| {
+        let engine = engine.clone();
+        move || {
+            let (tx, mut rx) = engine.channel();
+            tx.clone().send(1).unwrap();
+            drop(tx);
+            assert_eq!(rx.messages().count(), 1);
+        }
+    });
+}
+
+fn a_suspended_broadcaster_stops_no_other_channel() {
+    beside(|engine| {
+        let (group, mut joining) = (engine.group(), engine.receiver());
+        move || {
+            let (mut member, mut all) = (group.subscribe(), group.broadcaster());
+            group.join(&joining.address()).unwrap();
+            all.send(1).unwrap();
+            assert_eq!(member.recv().unwrap(), joining.recv().unwrap());
+            assert!(group.remove(&member.address()));
+        }
+    });
+}
+
+fn a_suspended_outbox_stops_no_other_channel() {
+    beside(|engine| {
+        let (mut out, receivers) = (engine.outbox(), [engine.receiver(), engine.receiver()]);
+        move || {
+            for receiver in &receivers {
+                let target = out.add(&receiver.address()).unwrap();
+                out.send(target, 1).unwrap();
+            }
+            out.submit().wait().unwrap();
+            let mut merged = mainspring::Merge::new(receivers).unwrap();
+            merged.recv().unwrap();
+        }
+    });
+}
+
+fn a_suspended_marker_stops_no_other_channel() {
+    beside(|engine| {
+        let (marker, (tx, rx), (other, _rx)) =
+            (engine.marker(), engine.channel::<u8>(), engine.channel::<u8>());
+        move || {
+            marker.mark().unwrap();
+            marker.submit_then(|_| ()).wait().unwrap();
+            marker.notify(&rx.address(), Notice::new(1)).unwrap().wait().unwrap();
+            marker.fence(&[tx.source(), other.source()]).unwrap().wait().unwrap();
+        }
+    });
+}
+
+fn a_suspended_publisher_stops_no_other_channel() {
+    beside(|engine| {
+        let (engine, left, right) = (engine.clone(), engine.slot(), engine.slot());
+        move || {
+            let (mut a, mut b) = (left.publisher(), right.publisher());
+            a.publish(1).unwrap();
+            let cut = engine.cut().unwrap();
+            publish_all(&mut [a.stage(2), b.stage(2)]).unwrap();
+            assert_eq!(cut.read(&left.latest()).unwrap().as_deref(), Some(&1));
+            drop(left.publisher());
+        }
+    });
+}
+
+fn a_suspended_reply_stops_no_other_channel() {
+    beside(|engine| {
+        let (reply, mut answer) = engine.reply();
+        move || {
+            park_once(&mut answer);
+            reply.send(1).unwrap();
+            answer.wait().unwrap();
+        }
+    });
+}
+
+/// The waiter sweeps, and holds the list of the clock's waiters.
+fn a_suspended_waiter_for_the_clock_stops_no_other_channel() {
+    beside(|engine| {
+        let (clock, (mut tx, rx)) = (engine.clock(), engine.channel());
+        move || {
+            tx.send(1).unwrap();
+            tx.send(2).unwrap();
+            park_once(clock.reached(Seq::new(1_000)));
+            drop(rx);
+        }
+    });
+}

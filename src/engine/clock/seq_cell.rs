@@ -1,0 +1,285 @@
+//! The sequence number of a mark or a state. A reader of the clock finds it, also if its claimer is suspended.
+//!
+//! ```text
+//!   claimer                                    cell          seat            clock's word
+//!     takes a free seat                        PENDING       TAKEN
+//!     names the seat in the cell               CLAIMING(s)
+//!     confirms the seat that the tag names
+//!     proposes the next count, n                             proposes n
+//!     compare and exchange, or proposes again                                [ s | n ]
+//!     writes the number                        the number
+//!     frees the seat                                         FREE
+//! ```
+//!
+//! The exchange is the claim. A claimer that is suspended just after it has not written its number yet. So a reader
+//! that finds CLAIMING looks the number up, and writes it for the claimer. The proposal of a seat has won if:
+//!
+//! - **the tag names the seat.** A claimer never takes the seat that the tag names. So only its own exchange can have
+//!   written that tag. Runs leave the tag as it is.
+//! - **or the proposal is confirmed.** A thread confirms the proposal of the last seat before it replaces the tag.
+//!
+//! Otherwise there was no claim when the reader loaded the word, and the number will be above each clock that the
+//! reader has seen. The seat may belong to a later claim by then. But the cell has its number before the seat is free,
+//! so the reader looks into the cell once more.
+//!
+//! Reading is wait-free. A claim is lock-free while a seat is free: a suspended claimer keeps only its own.
+//!
+//! Source: a restricted double-compare single-swap (Harris, Fraser, Pratt 2002), whose descriptors are a fixed table.
+
+use super::{CLOSED, COUNT, ClockCell, Seq, TAG_SHIFT, tag};
+use crate::sync::atomic::AtomicU64;
+use crate::sync::{CLOCK_SEATS, Ordering::Relaxed, back_off};
+
+/// In a seat: no claimer has it.
+pub(super) const FREE: u64 = 0;
+/// In a seat: a claimer has it, and has proposed nothing yet. Higher values are proposed counts, times two.
+const TAKEN: u64 = 1;
+/// In a seat, beside a proposal: it has won.
+const CONFIRMED: u64 = 1;
+
+/// In a cell: it has no number yet.
+const PENDING: u64 = 0;
+/// In a cell, plus the index of a seat: a thread is claiming its number. Lower values are numbers.
+const CLAIMING: u64 = u64::MAX - 31;
+const FENCED: u64 = u64::MAX - 2;
+const CONFLATED: u64 = u64::MAX - 1;
+const REFUSED: u64 = u64::MAX;
+
+/// Why an event never gets a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Withdrawal {
+    /// A newer state has replaced it.
+    Conflated,
+    /// Its publisher was fenced.
+    Fenced,
+    /// The engine was closed, or the event's receiver or sender has gone.
+    Refused,
+}
+
+/// What a [`SeqCell`] says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeqState {
+    /// A number that it gets will be above each clock that the caller has seen.
+    Pending,
+    /// It has this number.
+    Assigned(Seq),
+    /// It never gets a number.
+    Withdrawn(Withdrawal),
+}
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct SeqCell(AtomicU64);
+
+/// A seat that a claimer has taken.
+#[must_use = "a seat is free again only after `claim_from`"]
+pub(crate) struct Seat(usize);
+
+impl SeqState {
+    /// Returns the number, if there is one.
+    #[inline]
+    pub fn seq(self) -> Option<Seq> {
+        if let Self::Assigned(seq) = self { Some(seq) } else { None }
+    }
+
+    #[inline]
+    fn of(value: u64) -> Self {
+        match value {
+            1..CLAIMING => Self::Assigned(Seq::new(value)),
+            FENCED => Self::Withdrawn(Withdrawal::Fenced),
+            CONFLATED => Self::Withdrawn(Withdrawal::Conflated),
+            REFUSED => Self::Withdrawn(Withdrawal::Refused),
+            _ => Self::Pending,
+        }
+    }
+}
+
+impl SeqCell {
+    /// Makes a cell that has its number.
+    pub(crate) fn assigned(seq: Seq) -> Self {
+        Self(AtomicU64::new(seq.get()))
+    }
+
+    /// Makes a cell whose number will be claimed from this seat. The caller shares the cell with Release.
+    #[inline]
+    pub(crate) fn claiming(seat: &Seat) -> Self {
+        Self(AtomicU64::new(CLAIMING + seat.0 as u64))
+    }
+
+    /// Returns the state. Wait-free.
+    #[inline]
+    pub fn get(&self, clock: &ClockCell) -> SeqState {
+        match self.load() {
+            value @ CLAIMING..FENCED => SeqState::of(self.look_up(value, clock)),
+            value => SeqState::of(value),
+        }
+    }
+
+    /// Returns the state of a cell for which [`get`](Self::get) has returned a number before, or that is withdrawn.
+    #[inline]
+    pub(crate) fn get_final(&self) -> SeqState {
+        SeqState::of(self.load())
+    }
+
+    #[inline]
+    fn load(&self) -> u64 {
+        // Acquire: pairs with each write of the cell. With a number, the caller's next clock covers it. With a seat,
+        // the caller's next load of the word is no older than the claimer's check of the tag.
+        self.0.load(ord!("mark.number.read", Acquire))
+    }
+
+    /// Finds out whether the claim has happened. Returns the cell's value after that.
+    #[cold]
+    fn look_up(&self, claiming: u64, clock: &ClockCell) -> u64 {
+        let seat = claiming - CLAIMING;
+        let is_tagged = tag(clock.load_word()) == seat;
+        let proposal = clock.load_seat(seat);
+        if proposal <= TAKEN || !(is_tagged || proposal & CONFIRMED != 0) {
+            return self.load();
+        }
+
+        // Release: pairs with `load`. Relaxed on failure: the cell is loaded again.
+        let seq = clock.start + proposal / 2;
+        self.0.compare_exchange(claiming, seq, ord!("mark.number.help", Release), Relaxed).ok();
+        self.load()
+    }
+
+    /// Claims the next number, unless the cell was withdrawn or the engine is closed. Lock-free.
+    pub fn claim(&self, clock: &ClockCell) -> Option<Seq> {
+        let seat = clock.take_seat();
+        // Release: pairs with `load`. Relaxed on failure: a withdrawal publishes nothing.
+        let (claiming, begin) = (CLAIMING + seat.0 as u64, ord!("mark.number.begin", Release));
+        if self.0.compare_exchange(PENDING, claiming, begin, Relaxed).is_err() {
+            clock.free_seat(seat);
+            return None;
+        }
+        self.claim_from(seat, clock)
+    }
+
+    /// Claims the next number for a cell that names this seat. None if the engine is closed.
+    #[inline]
+    pub(crate) fn claim_from(&self, seat: Seat, clock: &ClockCell) -> Option<Seq> {
+        let seq = clock.exchange_from(&seat);
+        // Release: pairs with `load`. A reader may have written the same number.
+        self.0.store(seq.unwrap_or(REFUSED), ord!("mark.number.publish", Release));
+        clock.free_seat(seat);
+        seq.map(Seq::new)
+    }
+
+    /// Withdraws the cell, so that it uses no number up. False if its claim has begun, or it was withdrawn before.
+    pub(crate) fn withdraw(&self, why: Withdrawal) -> bool {
+        let why = match why {
+            Withdrawal::Conflated => CONFLATED,
+            Withdrawal::Fenced => FENCED,
+            Withdrawal::Refused => REFUSED,
+        };
+        // Relaxed, both: this publishes nothing. Either this exchange or that of `claim` is first.
+        self.0.compare_exchange(PENDING, why, Relaxed, Relaxed).is_ok()
+    }
+}
+
+impl ClockCell {
+    /// Takes a seat that the tag does not name. Waits while there is none.
+    #[inline]
+    pub(crate) fn take_seat(&self) -> Seat {
+        let mut attempt = 0_u32;
+        loop {
+            if let Some(seat) = (0..CLOCK_SEATS).find_map(|index| self.try_take_seat(index)) {
+                return seat;
+            }
+            back_off(attempt);
+            attempt = attempt.saturating_add(1);
+        }
+    }
+
+    #[inline]
+    fn try_take_seat(&self, index: usize) -> Option<Seat> {
+        // Relaxed: the first check is a guess. The second follows the seat's last claim, by the Acquire below.
+        let is_tagged = || tag(self.word.load(Relaxed)) == index as u64;
+        if is_tagged() {
+            return None;
+        }
+        // Acquire: pairs with `free_seat`. Relaxed on failure: nothing is read.
+        let take = ord!("clock.seat.take", Acquire);
+        self.seats[index].compare_exchange(FREE, TAKEN, take, Relaxed).ok()?;
+        if is_tagged() {
+            self.free_seat(Seat(index));
+            return None;
+        }
+        Some(Seat(index))
+    }
+
+    #[inline]
+    #[expect(clippy::needless_pass_by_value, reason = "the caller gives the seat up")]
+    fn free_seat(&self, seat: Seat) {
+        // Release: pairs with `try_take_seat`, and with `load_seat`: that reader finds the number in the cell.
+        self.seats[seat.0].store(FREE, ord!("clock.seat.free", Release));
+    }
+
+    /// Claims one number, and writes the seat into the tag. None if the engine is closed.
+    #[inline]
+    fn exchange_from(&self, &Seat(index): &Seat) -> Option<u64> {
+        loop {
+            let word = self.load_confirmed()?;
+            let count = (word & COUNT) + 1;
+            // Release: pairs with `load_seat`. That thread sees that the seat's earlier claim is over.
+            self.seats[index].store(2 * count, ord!("clock.seat.propose", Release));
+            if self.try_replace(word, (index as u64) << TAG_SHIFT | count) {
+                return Some(self.start + count);
+            }
+        }
+    }
+
+    /// Closes the clock: no mark or state gets a number after this. A follower has neither.
+    pub fn close(&self) {
+        while self.count_bits == COUNT
+            && let Some(word) = self.load_confirmed()
+            && !self.try_replace(word, word | CLOSED << TAG_SHIFT)
+        {}
+    }
+
+    #[inline]
+    fn try_replace(&self, word: u64, next: u64) -> bool {
+        // Release: pairs with `now` and `load_word`, which see the proposal and the confirmation. Relaxed on failure:
+        // the caller loads the word again. No Acquire: `load_word` has read this very value.
+        self.word.compare_exchange(word, next, ord!("clock.seat.claim", Release), Relaxed).is_ok()
+    }
+
+    /// Loads the word, and confirms the proposal of the seat that its tag names. None if the engine is closed.
+    #[inline]
+    fn load_confirmed(&self) -> Option<u64> {
+        let word = self.load_word();
+        let seat = tag(word);
+        if seat < CLOCK_SEATS as u64 {
+            let proposal = self.load_seat(seat);
+            if proposal != FREE && proposal & CONFIRMED == 0 {
+                self.confirm(seat, proposal);
+            }
+        }
+        (seat != CLOSED).then_some(word)
+    }
+
+    /// Confirms a proposal, if the tag still names its seat. Otherwise it may belong to a later claim.
+    #[cold]
+    fn confirm(&self, seat: u64, proposal: u64) {
+        if tag(self.load_word()) == seat {
+            // Release: pairs with `load_seat`, whose next clock covers the number. Relaxed on failure: the proposal is
+            // confirmed already, or its claim is over.
+            let confirm = ord!("clock.seat.confirm", Release);
+            let seat = &self.seats[seat as usize];
+            seat.compare_exchange(proposal, proposal | CONFIRMED, confirm, Relaxed).ok();
+        }
+    }
+
+    #[inline]
+    fn load_word(&self) -> u64 {
+        // Acquire: pairs with `try_replace`. The seat that is loaded next is no older than this word.
+        self.word.load(ord!("clock.word.read", Acquire))
+    }
+
+    #[inline]
+    fn load_seat(&self, seat: u64) -> u64 {
+        // Acquire: pairs with each write of the seat. The word or the cell that is loaded next is no older.
+        self.seats[seat as usize].load(ord!("clock.seat.read", Acquire))
+    }
+}

@@ -1,0 +1,94 @@
+//! One shard takes over the sources and receivers of another, when a group, an outbox or a merge connects them.
+//!
+//! Both are between two passes. Sources, destinations and gates get new ids, and everything that names one is
+//! rewritten. A source that waits for a free entry keeps its place in the queue. The cost depends only on the absorbed
+//! shard.
+
+use super::Dispatcher;
+use super::source::{Broadcast, Phase, Route, SourceKind, SourceState, TopologyCheck};
+use crate::engine::shared::TopologyGuard;
+
+/// The new id of each entry of a table, by its old id.
+#[derive(Default)]
+pub(super) struct NewIds(Vec<Option<usize>>);
+
+impl NewIds {
+    pub(super) fn set(&mut self, old: usize, new: usize) {
+        if self.0.len() <= old {
+            self.0.resize(old + 1, None);
+        }
+        self.0[old] = Some(new);
+    }
+
+    /// None if the entry was removed. Some lists keep such ids.
+    pub(super) fn find(&self, old: usize) -> Option<usize> {
+        *self.0.get(old)?
+    }
+
+    /// Rewrites the id of an entry that is still there.
+    fn rewrite(&self, id: &mut usize) {
+        *id = self.find(*id).expect("an entry stays while a source names it");
+    }
+}
+
+impl FromIterator<(usize, usize)> for NewIds {
+    fn from_iter<I: IntoIterator<Item = (usize, usize)>>(pairs: I) -> Self {
+        let mut ids = Self::default();
+        pairs.into_iter().for_each(|(old, new)| ids.set(old, new));
+        ids
+    }
+}
+
+impl Dispatcher {
+    /// The heavier of two shards absorbs the other. First counts how many shards it was made of, which never falls.
+    pub(crate) fn weight(&self) -> (u64, usize) {
+        (self.parts, self.sources.len() + self.destinations.len())
+    }
+
+    /// Takes over everything of another shard, but for its pending marks. A pass has to follow.
+    ///
+    /// `lists` are the locked lists of changes of this shard and of the other.
+    pub(crate) fn absorb(&mut self, other: &mut Self, lists: [&mut TopologyGuard<'_>; 2]) {
+        let [list, other_list] = lists;
+        list.absorb(other.changes.taken(), other_list);
+        self.parts += other.parts;
+        self.sequencer.absorb(&other.sequencer);
+
+        let destinations = self.destinations.absorb(&mut other.destinations);
+        let (sources, tickets) =
+            self.sources.absorb(&mut other.sources, &destinations, &self.board.ready);
+        for &id in destinations.0.iter().flatten() {
+            self.destinations[id].renumber(id, &sources, tickets);
+        }
+    }
+}
+
+impl SourceState {
+    /// Rewrites what the source names, for the shard that absorbs it. `tickets` were drawn there before.
+    pub(super) fn renumber(&mut self, destinations: &NewIds, gates: &NewIds, tickets: u64) {
+        // The generations of two shards cannot be compared.
+        self.checked = TopologyCheck::default();
+        self.ticket = self.ticket.map(|ticket| ticket + tickets);
+        self.gates.iter_mut().for_each(|gate| gates.rewrite(gate));
+        if let Phase::Blocked { ticket, destination } = &mut self.phase {
+            *ticket += tickets;
+            destinations.rewrite(destination);
+        }
+
+        let rewrite = |route: &mut Route| destinations.rewrite(&mut route.destination);
+        let rewrite_members = |broadcast: &mut Broadcast| {
+            broadcast.members.iter_mut().for_each(|member| rewrite(&mut member.route));
+        };
+        match &mut self.kind {
+            SourceKind::Lane { route, .. } => rewrite(route),
+            SourceKind::Broadcast(broadcast) => rewrite_members(broadcast),
+            SourceKind::Outbox(outbox) => {
+                for target in outbox.targets.iter_mut().flatten() {
+                    target.route.iter_mut().for_each(rewrite);
+                    target.broadcast.as_deref_mut().into_iter().for_each(rewrite_members);
+                }
+            }
+            SourceKind::Forwarder(_) => unreachable!("a follower has one shard"),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The sequencer: claims a shard's sequence numbers from the clock, and tells when their runs are handed out.
+//!
+//! With timestamps, [`seq_times`] keeps when they were claimed.
+
+mod seq_times;
+
+use crate::engine::shared::{Board, Global, Mark};
+use crate::sync::Arc;
+use seq_times::SeqTimes;
+
+/// See the module's documentation.
+pub(super) struct Sequencer {
+    /// The last number that the shard has claimed. Everything up to it is handed out between two passes.
+    last: u64,
+    /// The first number that was claimed and is not [published](Self::publish), or a lower one. None if there is none.
+    unpublished: Option<u64>,
+    board: Arc<Board>,
+    global: Arc<Global>,
+    /// When sequence numbers were assigned, if the engine keeps timestamps.
+    times: Option<SeqTimes>,
+}
+
+impl Sequencer {
+    pub(super) fn new(board: Arc<Board>, global: Arc<Global>, timestamps: bool) -> Self {
+        let (last, times) = (global.clock.now(), timestamps.then(SeqTimes::new));
+        Self { last, unpublished: None, board, global, times }
+    }
+
+    /// The last number that the shard has claimed, or a later one of the clock.
+    #[inline]
+    pub(super) fn last(&self) -> u64 {
+        self.last
+    }
+
+    /// A number above the shard's earlier ones, and not above its next one. For a run without messages.
+    #[inline]
+    pub(super) fn next(&self) -> u64 {
+        self.last + 1
+    }
+
+    /// The last number that any thread has claimed.
+    pub(super) fn now(&self) -> u64 {
+        self.global.clock.now()
+    }
+
+    /// Claims `len` sequence numbers. Returns the first.
+    #[inline]
+    pub(super) fn assign(&mut self, len: u64) -> u64 {
+        if len == 0 {
+            return self.next();
+        }
+        self.begin_claims();
+        let first = self.global.clock.claim_run(len);
+        self.last = first + (len - 1);
+        first
+    }
+
+    /// Claims a sequence number for a mark, unless the mark was withdrawn or the engine is closed.
+    pub(super) fn assign_mark(&mut self, mark: &Arc<Mark>) -> Option<u64> {
+        if mark.withdrawal().is_some() {
+            return None;
+        }
+        self.begin_claims();
+        self.last = self.global.assign(mark)?.get();
+        Some(self.last)
+    }
+
+    /// Puts the floor at the clock, before the first claim of a pass. A lower floor would keep earlier numbers from a
+    /// receiver that the claim does not concern, and that is not woken after it.
+    #[inline]
+    fn begin_claims(&mut self) {
+        if self.unpublished.is_none() {
+            self.last = self.now();
+            self.unpublished = Some(self.next());
+            self.board.floor.begin_claims(self.last);
+        }
+    }
+
+    /// Claims `len` numbers without a pass, and calls `hand_out` with the last. Returns the first.
+    ///
+    /// If the caller is the shard's only receiver, an old number does as the floor. That saves a read of the clock's
+    /// cache line.
+    #[inline(always)]
+    pub(super) fn assign_at_once(
+        &mut self,
+        len: u64,
+        is_alone: bool,
+        hand_out: impl FnOnce(u64),
+    ) -> u64 {
+        let (floor, clock) = (&self.board.floor, &self.global.clock);
+        floor.begin_claims(if is_alone { self.last } else { clock.now() });
+        let first = clock.claim_run(len);
+        self.last = first + (len - 1);
+        hand_out(self.last);
+        floor.end_claims();
+        first
+    }
+
+    /// In a follower: moves the clock, since everything up to `seq` was handed out.
+    pub(super) fn advance_to(&mut self, seq: u64) {
+        if seq > self.last {
+            self.unpublished = Some(self.next());
+            self.last = seq;
+            self.global.clock.advance_to(seq);
+        }
+    }
+
+    /// Tells the shard's receivers that all claimed numbers are handed out. False if there are none.
+    ///
+    /// `now` is the time of the pass, or 0 without timestamps.
+    #[inline]
+    pub(super) fn publish(&mut self, now: u64) -> bool {
+        let Some(first) = self.unpublished.take() else { return false };
+        self.board.floor.end_claims();
+        if now > 0
+            && let Some(times) = &mut self.times
+        {
+            times.add(first, now);
+            self.global.record.publish(self.last, now);
+        }
+        true
+    }
+
+    /// Takes over the numbers of another shard, between two passes of both.
+    pub(super) fn absorb(&mut self, other: &Self) {
+        self.last = self.last.max(other.last);
+        if let (Some(times), Some(other)) = (&mut self.times, &other.times) {
+            times.absorb(other);
+        }
+    }
+
+    /// When the shard claimed a number, or somewhat earlier. None if that is not known.
+    pub(super) fn assigned_at(&self, seq: u64) -> Option<u64> {
+        self.times.as_ref()?.assigned_at(seq)
+    }
+}

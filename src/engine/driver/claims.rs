@@ -1,0 +1,95 @@
+//! Claims without a pass: a receiver on the fast path, a plain mark, a state.
+//!
+//! The claiming thread may hold a lock of its own, such as that of a slot. Wakers run user code. So each claim returns
+//! what has to follow as [`Deferred`], and the thread does that when it has released its locks.
+
+use super::Shared;
+use super::shards::Locked;
+use crate::engine::clock::Seq;
+use crate::engine::lane::{Inbox, LaneState};
+
+/// What a thread has to do after a claim, once it has released all its locks.
+#[derive(Clone, Copy, Default)]
+#[must_use = "other threads rely on it"]
+pub(crate) struct Deferred {
+    /// Another thread has requested a pass meanwhile.
+    needs_pass: bool,
+    /// Threads or tasks wait for the clock.
+    wakes_clock_waiters: bool,
+}
+
+impl Shared {
+    /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and `has_run` finds no run in
+    /// the inbox. Returns how many, and the first. The caller wakes the sender if that waits for a number.
+    #[inline(always)]
+    pub(crate) fn assign_own_lane(
+        &self,
+        lane: &LaneState,
+        inbox: &Inbox,
+        has_run: impl FnOnce() -> bool,
+    ) -> (Option<(u64, u64)>, Deferred) {
+        let shard = self.live();
+        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else {
+            return Default::default();
+        };
+        let mut held = Locked { shard, dispatcher };
+        let run = held.poison_on_panic(
+            #[inline(always)]
+            |dispatcher| if has_run() { None } else { dispatcher.assign_own_lane(lane, inbox) },
+        );
+        let mut deferred = if run.is_some() { self.find_waiters() } else { Deferred::default() };
+        deferred.needs_pass = held.dispatcher.release();
+        (run, deferred)
+    }
+
+    /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.
+    ///
+    /// In an engine with one shard, a mark does not overtake those that wait for a pass.
+    #[inline]
+    pub(crate) fn claims_at_once(&self) -> bool {
+        self.is_sharded() || !(self.is_manual() || self.board.marks.has_pending())
+    }
+
+    /// Claims the next number for an event that no other thread knows of. None if a mark has to be submitted.
+    #[inline]
+    pub(crate) fn try_claim_one(&self) -> (Option<Seq>, Deferred) {
+        let seq = if self.claims_at_once() { self.clock().claim_one().map(Seq::new) } else { None };
+        (seq, self.finish_claim(seq))
+    }
+
+    /// Follows the claim of a mark or a state. If there is a number, the call passes a light barrier.
+    #[inline]
+    pub(crate) fn finish_claim(&self, seq: Option<Seq>) -> Deferred {
+        let Some(seq) = seq else { return Deferred::default() };
+        if self.time_origin().is_some() {
+            self.global.record.publish(seq.get(), self.timestamp());
+        }
+        self.find_waiters()
+    }
+
+    #[inline(always)]
+    fn find_waiters(&self) -> Deferred {
+        // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
+        light!("short.light");
+        Deferred { needs_pass: false, wakes_clock_waiters: self.global.clock_waiters.has_waiters() }
+    }
+
+    /// Does what a claim has left to do.
+    #[inline]
+    pub(crate) fn run_deferred(&self, deferred: Deferred) {
+        if deferred.needs_pass | deferred.wakes_clock_waiters {
+            self.run_deferred_rarely(deferred);
+        }
+    }
+
+    #[cold]
+    fn run_deferred_rarely(&self, Deferred { needs_pass, wakes_clock_waiters }: Deferred) {
+        if needs_pass {
+            self.request_pass();
+        }
+        // A claim clears no wake-up flag, so the waiters that remain need nothing.
+        if wakes_clock_waiters {
+            self.global.clock_waiters.wake(self.clock().now());
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! The sweeper: has numbers assigned to messages whose receivers are not reading.
+//!
+//! A pass serves one shard. But a caller that waits for the clock has to learn of all messages, and a busy receiver
+//! moves the clock over them now and then. So the sweeper keeps a list of the sources whose wake-up flag may be clear.
+//! Each other source requests a pass itself, after its next message.
+//!
+//! ```text
+//!   pass ──has served a source──▶ list ──sweep: a message without a number?──▶ a pass of that source's shard
+//!                                   └──silent for long: sets the flag, and forgets the source
+//! ```
+//!
+//! A sweep only reads the lanes. It locks another shard only for a message that has no number. One thread sweeps at a
+//! time, and no thread waits for it.
+//!
+//! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier, and
+//! then reads the tails. A pass that clears a flag later sees the waiter: see `dispatcher/active_set.rs`. A thread that
+//! lists a source passes a fence, and sweeps if there is a waiter.
+//!
+//! **No source is forgotten with a clear flag.** The sweeper notes that the source is not listed, sets the flag, passes
+//! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a light barrier, and lists
+//! the source if it is not. One of them sees what the other has written.
+
+use std::sync::Weak;
+
+use smallvec::SmallVec;
+
+use super::Shared;
+use crate::engine::dispatcher::ActivityLimits;
+use crate::engine::shared::Origin;
+use crate::engine::wait::{CombiningLock, Node, Stack};
+use crate::sync::{self, Count};
+
+/// A sweep follows so many new sources, so that those that have ended do not pile up.
+const LISTINGS_MAX: u64 = 16;
+
+/// See the module's documentation.
+pub(super) struct Sweeper {
+    /// The sources that the next sweep adds to the list.
+    added: Stack<Listed>,
+    listings: Count,
+    list: CombiningLock<List>,
+}
+
+/// Why a thread sweeps. A later occasion includes the earlier one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Occasion {
+    /// It is busy with its own shard: only the messages of receivers that are not reading count.
+    Busy,
+    /// A thread or task waits for the clock: each message counts.
+    Waiting,
+}
+
+struct List {
+    sources: Vec<Listed>,
+    sweeps: u64,
+    limits: ActivityLimits,
+}
+
+struct Listed {
+    origin: Origin,
+    shard: Weak<Shared>,
+    /// How many messages had their numbers after the last sweep.
+    assigned: u64,
+    /// Whether the last sweep has left a message without a number.
+    was_behind: bool,
+    /// The last sweep that found the source in use.
+    active_sweep: u64,
+    /// Whether this sweep tries to forget the source.
+    is_leaving: bool,
+}
+
+/// The sources whose shards have to run a pass.
+type Due = SmallVec<[(Origin, Weak<Shared>); 8]>;
+
+impl Sweeper {
+    /// With memory for a few sources, so that the first need not allocate.
+    pub(super) fn new(limits: ActivityLimits) -> Self {
+        let list = List { sources: Vec::with_capacity(LISTINGS_MAX as usize), sweeps: 0, limits };
+        Self { added: Stack::default(), listings: Count::default(), list: CombiningLock::new(list) }
+    }
+}
+
+impl Shared {
+    /// Lists sources of this shard, whose wake-up flags a pass may have cleared. Returns the sweep that has to follow.
+    #[cold]
+    pub(super) fn list_sources(&self, origins: Vec<Origin>) -> Option<Occasion> {
+        let sweeper = &self.engine.sweeper;
+        let mut is_due = false;
+        for origin in origins {
+            sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
+            is_due |= sweeper.listings.add(1).is_multiple_of(LISTINGS_MAX);
+        }
+        // Pairs with the heavy barrier of a waiter: its sweep finds these sources, or this thread finds the waiter.
+        fence_after_write!("sweep.list.fence");
+        if self.global.clock_waiters.has_waiters() {
+            Some(Occasion::Waiting)
+        } else {
+            is_due.then_some(Occasion::Busy)
+        }
+    }
+
+    /// Has numbers assigned to all messages of the engine that were sent before. Never waits.
+    pub(crate) fn sweep_for_waiter(&self) {
+        self.sweep(Occasion::Waiting);
+    }
+
+    /// Has numbers assigned to messages whose receivers have not read since the last sweep. Never waits.
+    pub(crate) fn sweep_while_busy(&self) {
+        self.sweep(Occasion::Busy);
+    }
+
+    /// True if a pass did something.
+    #[cold]
+    pub(super) fn sweep(&self, mut occasion: Occasion) -> bool {
+        let mut did_something = false;
+        let sweeper = &self.engine.sweeper;
+        let lock = |occasion| match occasion {
+            _ if !self.is_sharded() => None,
+            Occasion::Busy => sweeper.list.try_lock(),
+            Occasion::Waiting => sweeper.list.lock_or_request(),
+        };
+        while let Some(mut list) = lock(occasion) {
+            list.add(sweeper.added.take());
+            list.set_flags(
+                occasion == Occasion::Waiting && self.global.clock_waiters.has_waiters(),
+            );
+            let (due, forgotten) = list.check(occasion);
+            let mut is_requested = list.release();
+
+            // Outside the lock: a lane may be the last owner of a waker, and a pass runs wakers and callbacks.
+            drop(forgotten);
+            for (origin, shard) in due {
+                let Some(shard) = shard.upgrade().filter(|_| is_behind(&origin)) else { continue };
+                // Such a pass does not sweep itself: the calls would nest once for each shard.
+                if let Some(outcome) = shard.lock_or_request().map(|it| shard.run_without_sweep(it))
+                {
+                    did_something |= outcome.did_something;
+                    is_requested |= outcome.sweep == Some(Occasion::Waiting);
+                }
+            }
+
+            if !is_requested {
+                break;
+            }
+            // Threads that keep requesting sweeps find the lock free meanwhile.
+            sync::give_way();
+            occasion = Occasion::Waiting;
+        }
+        did_something
+    }
+}
+
+/// Whether a source has a message that a pass can assign a number to.
+fn is_behind(origin: &Origin) -> bool {
+    let state = origin.state();
+    // A source that waits for a free entry gets its pass from the receiver.
+    state.published().0 > state.assigned() && state.stalls.read().1.is_none()
+}
+
+impl List {
+    fn add(&mut self, sources: impl Iterator<Item = Listed>) {
+        self.sweeps += 1;
+        let active_sweep = self.sweeps;
+        self.sources.extend(sources.map(|source| Listed { active_sweep, ..source }));
+    }
+
+    /// Sets the wake-up flags of the sources that were silent for long; with `of_all`, of all.
+    fn set_flags(&mut self, of_all: bool) {
+        let ActivityLimits { active_min, silent_passes, probation_passes, .. } = self.limits;
+        // One barrier serves many sources.
+        let forgets =
+            self.sources.len() > active_min && self.sweeps.is_multiple_of(probation_passes + 1);
+        if !(forgets || of_all) {
+            return;
+        }
+
+        let mut needs_barrier = false;
+        for source in &mut self.sources {
+            let state = source.origin.state();
+            source.is_leaving = forgets && self.sweeps - source.active_sweep >= silent_passes;
+            if source.is_leaving {
+                state.clear_listed();
+                needs_barrier = true;
+            }
+            if source.is_leaving || of_all {
+                needs_barrier |= state.set_needs_pass();
+            }
+        }
+        if needs_barrier {
+            // Pairs with the light barriers of writers and passes: see the module's documentation.
+            heavy!("sweep.heavy");
+        }
+    }
+
+    /// Reads the lanes. Returns the sources that need a pass, and those that the list has no more.
+    fn check(&mut self, occasion: Occasion) -> (Due, Vec<Listed>) {
+        let (mut due, sweep) = (Due::new(), self.sweeps);
+        let forgotten = self.sources.extract_if(.., |source| {
+            if source.check(occasion, sweep) {
+                due.push((source.origin.clone(), source.shard.clone()));
+            }
+            source.is_forgotten()
+        });
+        let forgotten = forgotten.collect();
+        (due, forgotten)
+    }
+}
+
+impl Listed {
+    fn new(origin: Origin, shard: Weak<Shared>) -> Self {
+        let assigned = origin.state().assigned();
+        Self { origin, shard, assigned, was_behind: false, active_sweep: 0, is_leaving: false }
+    }
+
+    /// Whether the source's shard has to run a pass.
+    fn check(&mut self, occasion: Occasion, sweep: u64) -> bool {
+        let state = self.origin.state();
+        let (assigned, is_behind) = (state.assigned(), is_behind(&self.origin));
+        let has_moved = assigned > self.assigned;
+        if has_moved || is_behind {
+            self.active_sweep = sweep;
+        }
+
+        // A sender that finds its flag is about to run the pass itself.
+        let is_unread = !has_moved && (self.was_behind || !state.needs_pass());
+        let is_due = is_behind && (occasion == Occasion::Waiting || is_unread);
+        self.was_behind = is_behind && !is_due;
+        self.assigned = if is_due { state.published().0 } else { assigned };
+        is_due
+    }
+
+    fn is_forgotten(&mut self) -> bool {
+        let state = self.origin.state();
+        if state.is_released() || self.shard.strong_count() == 0 {
+            return true;
+        }
+        if !std::mem::take(&mut self.is_leaving) {
+            return false;
+        }
+        // The flag last: a pass clears it before it publishes how far it has assigned numbers.
+        let is_silent = state.published().0 <= state.assigned() && state.needs_pass();
+        // If a pass has listed the source again, the next sweep adds it.
+        is_silent || !state.set_listed()
+    }
+}

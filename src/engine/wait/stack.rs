@@ -1,0 +1,147 @@
+//! A list to which any thread can add without waiting, and which is taken as a whole.
+//!
+//! ```text
+//!   top ──▶ newest ──▶ … ──▶ oldest
+//! ```
+//!
+//! No thread reads a node that is in the list. So a node can be freed as soon as it is taken, without epochs.
+//!
+//! Source: Treiber's stack (1986), with a swap in place of its pop.
+
+use std::marker::PhantomData;
+use std::ptr::{self, NonNull};
+
+use crate::sync::atomic::AtomicPtr;
+use crate::sync::{Ordering::Relaxed, UnsafeCell};
+
+/// See the module's documentation.
+pub(crate) struct Stack<T> {
+    top: AtomicPtr<Node<T>>,
+    nodes: PhantomData<Box<Node<T>>>,
+}
+
+/// A value with its link. A thread that must not allocate when it pushes makes the node before.
+pub(crate) struct Node<T> {
+    pub(crate) value: T,
+    next: UnsafeCell<*mut Self>,
+}
+
+// SAFETY: the link means something only while the node is in a stack or in a `Taken`, which owns all linked nodes.
+unsafe impl<T: Send> Send for Node<T> {}
+// SAFETY: a shared stack only moves values from one thread to another.
+unsafe impl<T: Send> Sync for Stack<T> {}
+
+/// The values that were taken from a stack, the oldest first.
+pub(crate) struct Taken<T> {
+    /// Owns its node, which owns the next.
+    first: *mut Node<T>,
+}
+
+impl<T> Node<T> {
+    pub(crate) fn new(value: T) -> Box<Self> {
+        Box::new(Self { value, next: UnsafeCell::new(ptr::null_mut()) })
+    }
+
+    /// Sets the link, and returns the one before.
+    ///
+    /// # Safety
+    ///
+    /// The caller owns the node.
+    unsafe fn replace_next(node: NonNull<Self>, next: *mut Self) -> *mut Self {
+        // SAFETY: the caller owns the node.
+        let node = unsafe { node.as_ref() };
+        // SAFETY: as above, so no other thread accesses the link.
+        node.next.with_mut(|place| unsafe { place.replace(next) })
+    }
+}
+
+impl<T> Default for Stack<T> {
+    fn default() -> Self {
+        Self { top: AtomicPtr::new(ptr::null_mut()), nodes: PhantomData }
+    }
+}
+
+impl<T> Stack<T> {
+    /// Adds a node. Lock-free.
+    pub(crate) fn push(&self, node: Box<Node<T>>) {
+        let node = NonNull::from(Box::leak(node));
+        // Relaxed: only a guess for the exchange.
+        let mut top = self.top.load(Relaxed);
+        loop {
+            // SAFETY: this thread owns the node until the exchange succeeds.
+            unsafe { Node::replace_next(node, top) };
+            // Release: pairs with `take`. Relaxed on failure: the pointer is only stored.
+            match self.top.compare_exchange(
+                top,
+                node.as_ptr(),
+                ord!("stack.push", Release),
+                Relaxed,
+            ) {
+                Ok(_) => return,
+                Err(now) => top = now,
+            }
+        }
+    }
+
+    /// Takes all values that were pushed before something that the caller has seen, and perhaps more.
+    pub(crate) fn take(&self) -> Taken<T> {
+        let mut taken = Taken { first: ptr::null_mut() };
+        // Relaxed: the caller has synchronised with the pushes that it relies on.
+        if self.top.load(Relaxed).is_null() {
+            return taken;
+        }
+
+        // Acquire: pairs with every `push`, since each continues the release sequence of the one before.
+        let mut rest = self.top.swap(ptr::null_mut(), ord!("stack.take", Acquire));
+        while let Some(node) = NonNull::new(rest) {
+            // SAFETY: the swap has given all linked nodes to this thread.
+            rest = unsafe { Node::replace_next(node, taken.first) };
+            taken.first = node.as_ptr();
+        }
+        taken
+    }
+}
+
+impl<T> Drop for Stack<T> {
+    fn drop(&mut self) {
+        drop(self.take());
+    }
+}
+
+impl<T> Iterator for Taken<T> {
+    type Item = T;
+
+    fn next(&mut self) -> Option<T> {
+        let node = NonNull::new(self.first)?;
+        // SAFETY: this owns its first node.
+        self.first = unsafe { Node::replace_next(node, ptr::null_mut()) };
+        // SAFETY: the pointer came from a box in `push`, and no link leads to the node any more.
+        Some(unsafe { Box::from_raw(node.as_ptr()) }.value)
+    }
+}
+
+impl<T> Drop for Taken<T> {
+    fn drop(&mut self) {
+        self.for_each(drop);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::{Node, Stack};
+
+    #[test]
+    fn values_come_in_the_order_pushed_and_are_dropped_once() {
+        let (stack, owners) = (Stack::default(), Arc::new(()));
+        (0..4).for_each(|number| stack.push(Node::new((number, owners.clone()))));
+        let first: Vec<_> = stack.take().take(2).map(|(number, _)| number).collect();
+        assert_eq!(first, [0, 1]);
+        assert_eq!(Arc::strong_count(&owners), 1);
+
+        stack.push(Node::new((4, owners.clone())));
+        drop(stack);
+        assert_eq!(Arc::strong_count(&owners), 1);
+    }
+}
