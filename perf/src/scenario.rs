@@ -8,6 +8,7 @@
 //! | `orders` | throughput with sequence numbers: total orders, marks and states |
 //! | `trips`, `wakeups`, `under_load` | latencies |
 //! | `disturbed`, `background` | a stream beside a disturbance, and the threads that disturb |
+//! | `suspended` | a latency beside a thread that is suspended; Linux only |
 //! | `tasks` | throughput and round trips between tasks |
 //!
 //! To add a scenario, write its function and add it to the table.
@@ -18,6 +19,9 @@ mod flow;
 mod groups;
 mod orders;
 mod streams;
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "a signal whose handler sleeps")]
+mod suspended;
 mod table;
 mod tasks;
 mod trips;

@@ -34,6 +34,8 @@ fn rows(scenario: &str) -> usize {
         "ping-pong-parked" => 2 * 10,
         "idle-wakeup" => 3 * 10,
         "latency-under-load" => 3 * 6 * 12,
+        "own-channels" => 2,
+        "suspended-neighbour" => 3 * 2 * 2,
         "marks" => 2 * 3,
         "publishes" => 3 * (4 + 2 * 2),
         "parked-neighbours" => 2 * (2 * 3),
@@ -58,7 +60,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 38, "{list}");
+    assert_eq!(names.len(), 39 + usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();

@@ -109,29 +109,34 @@ pub(super) fn merged<C: Merge, T: Message>(load: &Load) -> Figures {
     flow::join(threads, expected.count, load)
 }
 
-/// One thread sends `burst` messages or one batch, then receives them.
+/// Each of `count` threads sends `burst` messages or one batch on a channel of its own, then
+/// receives them.
 ///
-/// This measures the work of both ends alone: no cache line moves, and no thread waits.
-pub(super) fn same_thread<C: Pair, T: Message>(load: &Load, burst: usize) -> Figures {
+/// With one thread, this measures the work of both ends alone: no cache line moves, and no thread
+/// waits. With more, it adds what the channels of one contender share.
+pub(super) fn same_thread<C: Pair, T: Message>(load: &Load, count: usize, burst: usize) -> Figures {
     let (contender, burst) = (C::open(load)?, burst.max(load.batch));
-    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
-    let values = values(0, load.messages_each(1));
-    let expected = Expected::of::<T>([values.clone()]);
-    let batch = load.batch;
+    let (each, batch) = (load.messages_each(count), load.batch);
+    let spin_up = if count == 1 { Duration::ZERO } else { load.spin_up };
 
-    let mut threads = ThreadGroup::new(1, Duration::ZERO);
-    threads.spawn("both", move |barrier| {
-        sender.send(T::of(flow::WARM_UP))?;
-        receiver.recv()?;
-        barrier.measure(|| {
-            let mut sum = 0_u64;
-            for values in flow::batches(values, burst) {
-                sum = sum.wrapping_add(turn(&mut sender, &mut receiver, values, batch)?);
-            }
-            expected.check(sum)
-        })
-    })?;
-    flow::join(threads, expected.count, load)
+    let mut threads = ThreadGroup::new(count, spin_up);
+    for index in 0..count {
+        let (mut sender, mut receiver) = contender.pair::<T>(load)?;
+        let values = values(index, each);
+        let expected = Expected::of::<T>([values.clone()]);
+        threads.spawn("both", move |barrier| {
+            sender.send(T::of(flow::WARM_UP))?;
+            receiver.recv()?;
+            barrier.measure(|| {
+                let mut sum = 0_u64;
+                for values in flow::batches(values, burst) {
+                    sum = sum.wrapping_add(turn(&mut sender, &mut receiver, values, batch)?);
+                }
+                expected.check(sum)
+            })
+        })?;
+    }
+    flow::join(threads, each * count as u64, load)
 }
 
 #[inline]

@@ -8,6 +8,8 @@ use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, staged};
 use super::orders::{log_pipeline, marks, publishes, total_order};
 use super::streams::{many_to_one, merged, pairs, random, same_thread};
+#[cfg(target_os = "linux")]
+use super::suspended::suspended_neighbour;
 use super::tasks::{ask, request_reply, task_stream};
 use super::trips::{ping_pong, ping_pong_events};
 use super::under_load::under_load;
@@ -89,9 +91,11 @@ pub(crate) static ALL: &[Scenario] = &[
         "one sender, each message to one of four receivers in turn, those with free slots first",
         runs!(chosen(ByTurn), word: Crossbeam RIVALS)),
     batched("same-thread", 2_000_000, "one thread sends and receives in turn",
-        runs!(same_thread(1), any: Rtrb Disruptor CHANNELS)),
+        runs!(same_thread(1, 1), any: Rtrb Disruptor CHANNELS)),
     batched("same-thread-burst", 2_000_000, "one thread sends 64 messages, then receives them",
-        runs!(same_thread(64), any: Rtrb Disruptor CHANNELS)),
+        runs!(same_thread(1, 64), any: Rtrb Disruptor CHANNELS)),
+    single("own-channels", 2_000_000, "two threads, each sends and receives in turn on a channel of its own",
+        runs!(same_thread(2, 1), word: Crossbeam)),
     batched("total-order", 1_000_000,
         "four senders, one receiver; the messages have consecutive sequence numbers",
         runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
@@ -124,6 +128,11 @@ pub(crate) static ALL: &[Scenario] = &[
     batched("thousand-lanes", 4_000_000, "eight to one, beside 9,992 idle lanes of 1,000 receivers",
         runs!(thousand_lanes(), word: Crossbeam))
         .with_settings(&[ALONE, "beside 9992"]),
+    #[cfg(target_os = "linux")]
+    single("suspended-neighbour", 2_000,
+        "one way to a sleeping receiver, while another channel's busy thread is suspended for 5 ms every 50 ms",
+        runs!(suspended_neighbour(), word: Crossbeam))
+        .with_settings(&[ALONE, "beside suspended"]),
     single("marks", 1_000_000,
         "a sequence number without a message: mark(), compared with a counter behind a mutex",
         runs!(marks(), word: Thread MutexCrossbeam))

@@ -12,7 +12,7 @@ use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
 
 /// Long enough for a waiting receiver to fall asleep.
-const PARKED: Duration = Duration::from_micros(300);
+pub(super) const PARKED: Duration = Duration::from_micros(300);
 /// Long enough for the core of a sleeping receiver to become idle, too.
 const IDLE: Duration = Duration::from_millis(5);
 /// The work of a busy receiver for each message.
@@ -22,7 +22,7 @@ const WAYS: Quantiles = &[("way p50", 0.5), ("way p99", 0.99)];
 
 /// The times just before and just after each send of a thread, and just after each receive.
 #[derive(Default)]
-struct Log {
+pub(super) struct Log {
     sent: Vec<(Instant, Instant)>,
     received: Vec<Instant>,
 }
@@ -49,10 +49,16 @@ impl Log {
 }
 
 /// What a thread does for the nth message.
-type Turn = Box<dyn FnMut(&mut Log, u64) -> Result<()> + Send>;
+pub(super) type Turn = Box<dyn FnMut(&mut Log, u64) -> Result<()> + Send>;
 
 /// Runs two threads. Returns the times of the ways between them, and these quantiles of the sends.
-fn ways(both: [Turn; 2], warm_ups: u64, turns: u64, sends: Quantiles, load: &Load) -> Figures {
+pub(super) fn ways(
+    both: [Turn; 2],
+    warm_ups: u64,
+    turns: u64,
+    sends: Quantiles,
+    load: &Load,
+) -> Figures {
     let mut threads = ThreadGroup::new(2, load.spin_up);
     for mut turn in both {
         let mut run = move |turns| {
@@ -92,7 +98,11 @@ pub(super) fn ping_pong_parked<C: Pair, T: Message>(load: &Load) -> Figures {
 }
 
 /// A sender that pauses before each message, and its receiver.
-fn one_way<T: Message>(contender: &impl Pair, pause: Duration, load: &Load) -> Result<[Turn; 2]> {
+pub(super) fn one_way<T: Message>(
+    contender: &impl Pair,
+    pause: Duration,
+    load: &Load,
+) -> Result<[Turn; 2]> {
     let (mut sender, mut receiver) = contender.pair::<T>(load)?;
     Ok([
         Box::new(move |log, nth| log.send(&mut sender, nth, pause)),
