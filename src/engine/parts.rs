@@ -29,6 +29,11 @@ pub fn passes(engine: &Engine) -> Option<u64> {
     Some(passes)
 }
 
+/// Returns how many passes the shard of a receiver has run.
+pub fn shard_passes<T>(receiver: &crate::Address<T>) -> u64 {
+    receiver.shared.own_passes()
+}
+
 /// Runs a pass of each shard, also of those without work. True if a pass did something.
 pub fn pass_each_shard(engine: &Engine) -> bool {
     engine

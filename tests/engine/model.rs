@@ -103,3 +103,26 @@ fn the_rest_of_an_outbox_skips_what_is_for_receivers_that_have_gone() {
     ];
     replay(setup, &ops);
 }
+
+/// Goal: a message that a pass of another shard leaves has its number after `Engine::pass`. Method: by hand, a sender
+/// sends to an empty receiver, and then the first message of another channel requests a pass.
+#[test]
+fn a_pass_of_the_engine_numbers_what_another_shard_has_left() {
+    let setup = Setup { capacity: 1, inbox: 1, callers: true, start: 0, settle: false, ending: 0 };
+    let receiver = Op::Receiver { boxed: false, capacity: 1, inbox: 1 };
+    let ops = [
+        receiver,
+        receiver,
+        Op::Sender { rx: 0 },
+        Op::Sender { rx: 1 },
+        Op::Send { tx: 1 },
+        Op::TryRecv { rx: 1 },
+        Op::CaughtUpTo { rx: 1 },
+        Op::Send { tx: 1 },
+        Op::Send { tx: 0 },
+        Op::CaughtUpTo { rx: 1 },
+        Op::Pass,
+        Op::CaughtUpTo { rx: 1 },
+    ];
+    replay(setup, &ops);
+}

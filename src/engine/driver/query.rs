@@ -44,6 +44,11 @@ impl Shared {
         std::array::from_fn(|index| reported[index].raise(sums[index]))
     }
 
+    /// How many passes the shard has run that does this one's work now.
+    pub(crate) fn own_passes(&self) -> u64 {
+        self.live().board.counts.passes.get()
+    }
+
     /// How many changes of the topology no pass has applied yet, in all shards.
     pub(crate) fn pending_changes(&self) -> usize {
         self.shards().iter().map(|shard| shard.board.topology.pending()).sum()

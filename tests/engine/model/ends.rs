@@ -107,6 +107,14 @@ pub(crate) fn receiver(
 }
 
 impl Place {
+    /// How many passes the receiver's shard has run.
+    pub(crate) fn passes(&self) -> u64 {
+        match self {
+            Self::Plain(address) => mainspring::parts::shard_passes(address),
+            Self::Boxed(address) => mainspring::parts::shard_passes(address),
+        }
+    }
+
     pub(crate) fn sender(&self, engine: &Engine) -> Result<Box<dyn SenderEnd>, AddressError> {
         Ok(match self {
             Self::Plain(address) => Box::new(engine.sender(address)?),

@@ -6,19 +6,28 @@ use mainspring::parts;
 
 use super::world::World;
 
+/// Which shards a step has to serve.
+#[derive(Clone, Copy, PartialEq)]
+enum Passed {
+    /// Those that count a pass.
+    SomeShards,
+    AllShards,
+}
+
 impl World {
-    pub(crate) fn pass(&self) {
+    pub(crate) fn pass(&mut self) {
         if let Some(engine) = &self.engine {
             let before = self.now();
             let did = engine.pass();
             assert!(did || self.now() == before, "a pass has numbered something and denies it");
+            self.sync_after(Passed::AllShards);
         }
     }
 
     pub(crate) fn run_until_idle(&mut self) {
         if let Some(engine) = &self.engine {
             engine.run_until_idle();
-            self.sync();
+            self.sync_after(Passed::AllShards);
             let before = self.now();
             // Whatever still waits, waits for a free place.
             assert!(!self.engine.as_ref().unwrap().pass(), "idle, and it is not");
@@ -55,6 +64,10 @@ impl World {
 
     /// Notes the passes since the last look.
     pub(crate) fn sync(&mut self) {
+        self.sync_after(Passed::SomeShards);
+    }
+
+    fn sync_after(&mut self, passed: Passed) {
         let Some(engine) = &self.engine else { return };
         let passes = parts::passes(engine).expect("no other thread uses the engine");
         if passes == self.passes {
@@ -65,6 +78,7 @@ impl World {
                 self.settle_marks();
                 self.history.check_clock(self.seen);
             }
+            self.expect_messages(passed);
             return;
         }
         let now = self.now();
@@ -75,16 +89,20 @@ impl World {
             receiver.joined_at.get_or_insert(before);
         }
         self.settle_marks();
-        self.expect_messages();
+        self.expect_messages(passed);
         self.stamp_words();
         self.finish_lanes();
         self.history.check_clock(self.seen);
     }
 
     /// A receiver that had taken everything, and none of whose lanes has just ended, has a free entry. If one of its
-    /// senders has a message, a pass hands it out.
-    fn expect_messages(&mut self) {
+    /// senders has a message, a pass of its shard hands it out.
+    fn expect_messages(&mut self, passed: Passed) {
         for (rx, receiver) in self.receivers.iter_mut().enumerate() {
+            let before = std::mem::replace(&mut receiver.passes, receiver.place.passes());
+            if before == receiver.passes && passed == Passed::SomeShards {
+                continue;
+            }
             let mut lanes = self.lanes.iter().filter(|lane| lane.rx == rx);
             let sent = lanes.clone().any(|lane| !lane.of_outbox && !lane.unread.is_empty());
             let ending = lanes.any(|lane| lane.ended && !lane.finished);

@@ -51,7 +51,9 @@ pub(crate) struct Rx {
     pub(crate) above: u64,
     /// The next message has this number.
     pub(crate) next: Option<u64>,
-    /// It was empty, and no pass has been since.
+    /// The passes of its shard when the model last looked.
+    pub(crate) passes: u64,
+    /// It was empty, and its shard has run no pass since.
     pub(crate) drained: bool,
     /// A pass has found a free entry and a message, so a message must be there.
     pub(crate) must: bool,
@@ -207,6 +209,7 @@ impl World {
             over: false,
             above: 0,
             next: None,
+            passes: 0,
             drained: false,
             must: false,
             notices: VecDeque::new(),
