@@ -70,6 +70,17 @@ impl Written {
         Some(self.label.as_ref().map(|label| label.0.office()).unwrap_or_default())
     }
 
+    /// Whether a write has the state of an earlier one again, with another freshness or from another home.
+    #[inline]
+    pub(super) fn repeats(written: &Snapshot<Self>, before: &Snapshot<Self>) -> bool {
+        let Some(label) = &written.label else { return false };
+        let (new, old) = (label.0, before.label.as_ref().map(|it| it.0).unwrap_or_default());
+        if new.office() != old.office() {
+            return written.data == before.data && written.format == before.format;
+        }
+        new.number == if old.number == Seq::ZERO { before.seq() } else { old.number }
+    }
+
     #[inline]
     fn numbered(&self, seq: Seq) -> Option<ObjectState> {
         let mut state =
@@ -258,12 +269,23 @@ impl CellGuard<'_> {
         state: ObjectState,
         now: Instant,
     ) -> Result<(), SinkError> {
-        let version = DataVersion { term: office.term, home: office.home, number: Seq::ZERO };
+        let version = office.version();
         let written = Written::new(ObjectState { version, freshness: Freshness::Live, ..state });
         let writer = self.versions.term();
         (writer.exposer, writer.label) = (lease.serial, written.label.clone());
         writer.written_at = Uptime::at(now);
         self.write(written).map_err(refusal)
+    }
+
+    /// Writes the state again, with a new version under this office.
+    pub(super) fn restate(mut self, office: Office) {
+        let Some(state) = self.last() else { return };
+        let is_live = state.freshness.is_live();
+        let written = Written::new(ObjectState { version: office.version(), ..state });
+        if is_live {
+            self.versions.term().label.clone_from(&written.label);
+        }
+        self.replace(written);
     }
 
     /// Writes a state that has its version from another node, unless the cell has a higher one.

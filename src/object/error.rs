@@ -1,10 +1,10 @@
-//! The errors of descriptors, contracts and sinks, and the limits that they name.
+//! The errors of descriptors, contracts, reads and sinks, and the limits that they name.
 
 use std::convert::Infallible;
 use std::error::Error;
 use std::fmt;
 
-use super::state::{FORMAT_MAX, ObjectState};
+use super::state::{FORMAT_MAX, ObjectState, StaleReason};
 
 /// The most bytes of a descriptor as canonical JSON, with its tags.
 pub(super) const DESCRIPTOR_MAX: usize = 4096;
@@ -77,6 +77,36 @@ impl fmt::Display for ContractError {
 
 impl Error for ContractError {}
 
+/// Why [`Exchange::read`](super::Exchange::read) has returned no state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReadError {
+    /// The object cannot be observed.
+    Contract(ContractError),
+    /// No live state has come in time.
+    Timeout {
+        /// The last state that is known.
+        stale: Option<ObjectState>,
+    },
+    /// The engine is closed, or the node has left.
+    Closed,
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Contract(error) => error.fmt(f),
+            Self::Timeout { stale } => match stale.as_ref().and_then(|it| it.freshness.reason()) {
+                Some(reason) => write!(f, "the state of the object is stale: {reason}"),
+                None => f.write_str("no exposer has sent a state in time"),
+            },
+            Self::Closed => f.write_str("the engine is closed, or the node has left"),
+        }
+    }
+}
+
+impl Error for ReadError {}
+
 /// A state that a sink has refused, and the reason.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SinkError {
@@ -101,6 +131,8 @@ pub enum SinkReason {
     },
     /// The names of the format have more than 1,024 bytes. The sink stays open.
     FormatTooLong,
+    /// The cluster has a quorum, and this node cannot reach a majority of the voters. The sink has ended.
+    NoQuorum,
 }
 
 impl SinkReason {
@@ -118,6 +150,7 @@ impl fmt::Display for SinkError {
                 write!(f, "the state has {} bytes, and may have {max}", self.state.data.len())
             }
             SinkReason::FormatTooLong => write!(f, "the format has more than {FORMAT_MAX} bytes"),
+            SinkReason::NoQuorum => StaleReason::NoQuorum.fmt(f),
         }
     }
 }

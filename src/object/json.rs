@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::state::{DataFormat, JSON, ObjectState};
 
@@ -83,6 +83,29 @@ impl JsonDeserializeState for ObjectState {
         }
         let data = serde_json::from_slice(&self.data).map_err(JsonDeserializeError::Json)?;
         Ok(self.with_data(data))
+    }
+}
+
+impl ObjectState {
+    /// Decodes the data from JSON, and leaves the state as it is. The value may borrow from the state.
+    ///
+    /// ```
+    /// use mainspring::object::{JsonSerializeState, ObjectState};
+    ///
+    /// let state = ObjectState::new("ready").json_serialize();
+    /// assert!(state.json::<u32>().is_err());
+    /// assert_eq!(state.json::<&str>()?, "ready");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// If the last name of the format is not `"JSON"`, or the data is no `T`.
+    pub fn json<'a, T: Deserialize<'a>>(&'a self) -> Result<T, JsonDeserializeError> {
+        if self.format.last().is_none_or(|name| name != JSON) {
+            return Err(JsonDeserializeError::WrongFormat(self.format.clone()));
+        }
+        serde_json::from_slice(&self.data).map_err(JsonDeserializeError::Json)
     }
 }
 

@@ -20,6 +20,11 @@ pub(super) struct ContractId {
     pub(super) key: Key,
 }
 
+impl ContractId {
+    pub(super) const MIN: Self = Self { serial: 0, key: 0 };
+    pub(super) const MAX: Self = Self { serial: u32::MAX, key: Key::MAX };
+}
+
 pub(super) struct Lease {
     /// Names the lease in its exchange. Never 0.
     pub(super) serial: u64,

@@ -6,10 +6,11 @@
 //! |---|---|
 //! | `state`, `json`, `error`, `descriptor` | the values that programs pass |
 //! | `time` | the clocks |
+//! | `permit` | the time for which a node may have sinks, with a quorum |
 //! | `lease` | the right of a contract to read or write an object |
 //! | `cell`, `registry` | the state of one object; all cells by descriptor |
 //! | `table` | contracts, lifetimes and elections |
-//! | `arrival` | a state that another node has to confirm |
+//! | `arrival` | the states that have to reach an observer |
 //! | `shared` | the table's lock, and its timers |
 //! | `handle` | contracts, streams and sinks |
 //! | `cluster` | the home, and the way of states between nodes |
@@ -30,6 +31,7 @@ mod exchange;
 mod handle;
 mod json;
 mod lease;
+mod permit;
 #[expect(unsafe_code, reason = "readers search the registry while it changes")]
 mod registry;
 mod shared;
@@ -43,7 +45,7 @@ pub use cluster::HomeOffer;
 #[doc(hidden)] // for tests
 pub use cluster::{Site, Transmit, Violation};
 pub use descriptor::{ObjectDescriptor, TagDescriptor};
-pub use error::{ContractError, DescriptorError, SinkError, SinkReason};
+pub use error::{ContractError, DescriptorError, ReadError, SinkError, SinkReason};
 pub use exchange::{Exchange, ExchangeBuilder};
 pub use handle::contract::{
     ContractBuilder, ObjectExposeContract, ObjectObserveContract, TagExposeContract,

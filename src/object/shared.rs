@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "net")]
-use super::arrival::Arrival;
+use super::arrival::{Arrivals, Receipt};
+use super::permit::{NodePermit, Quorum};
 use super::registry::Registry;
 use super::table::Table;
 use super::time::{self, Uptime};
@@ -30,7 +31,12 @@ pub(super) struct Shared {
     pub(super) registry: Arc<Registry>,
     pub(super) limits: Limits,
     #[cfg(feature = "net")]
-    pub(super) arrival: Arrival,
+    pub(super) arrivals: Arc<Arrivals>,
+    /// The state that has to arrive before this node leaves.
+    #[cfg(feature = "net")]
+    pub(super) required: Mutex<Option<Receipt>>,
+    /// Only in a cluster with a quorum.
+    pub(super) permit: Option<Box<NodePermit>>,
     /// The time of a simulation, which handles the timers itself.
     pub(super) simulated: Option<Mutex<Instant>>,
     /// Each exchange has its own: handling the timers of a large table takes long, and waits for its lock.
@@ -52,16 +58,21 @@ impl Shared {
         engine: &Engine,
         limits: Limits,
         linger: Duration,
+        quorum: Option<Quorum>,
         simulated: Option<Instant>,
     ) -> Arc<Self> {
         let registry = Arc::new(Registry::new());
-        let table = Table::new(engine.clone(), registry.clone(), linger, time::now());
+        let mut table = Table::new(engine.clone(), registry.clone(), linger, time::now());
+        table.set_quorum(quorum.is_none());
         Arc::new(Self {
             engine: engine.clone(),
             registry,
             limits,
             #[cfg(feature = "net")]
-            arrival: Arrival::default(),
+            arrivals: Arc::default(),
+            #[cfg(feature = "net")]
+            required: Mutex::default(),
+            permit: quorum.map(|quorum| Box::new(NodePermit { quorum, until: Mutex::default() })),
             simulated: simulated.map(Mutex::new),
             timer: TimerThread::new("mainspring-objects"),
             inner: Mutex::new(Inner { table, alarm_at: None }),
@@ -76,6 +87,34 @@ impl Shared {
     #[inline]
     pub(super) fn rough_now(&self) -> Uptime {
         if self.simulated.is_some() { Uptime::at(self.now()) } else { Uptime::rough() }
+    }
+
+    /// The time for permits.
+    pub(super) fn since_boot(&self) -> Duration {
+        if self.simulated.is_some() { time::since_origin(self.now()) } else { time::since_boot() }
+    }
+
+    /// How long the permit lasts from now. None without a quorum.
+    pub(super) fn permit_left(&self) -> Option<Duration> {
+        let until = *self.permit.as_ref()?.until.lock();
+        Some(until.saturating_sub(self.since_boot()))
+    }
+
+    /// Returns whether this node may have sinks, and ends them if it may not. After a pause, no timer has done that.
+    pub(super) fn check_permit(self: &Arc<Self>) -> bool {
+        self.permit_left() != Some(Duration::ZERO) || self.set_permit(|until| until)
+    }
+
+    /// Changes the end of the permit. Returns whether the permit holds.
+    pub(super) fn set_permit(self: &Arc<Self>, change: impl FnOnce(Duration) -> Duration) -> bool {
+        let Some(permit) = &self.permit else { return true };
+        self.with(|table| {
+            let until = change(*permit.until.lock());
+            *permit.until.lock() = until;
+            let holds = self.since_boot() < until;
+            table.set_quorum(holds);
+            holds
+        })
     }
 
     /// Works on the table, and then wakes the tasks that the work concerns.

@@ -80,6 +80,13 @@ pub(super) struct Office {
     pub(super) home: u64,
 }
 
+impl Office {
+    /// The version of a state that has yet to get its number.
+    pub(super) fn version(self) -> DataVersion {
+        DataVersion { term: self.term, home: self.home, number: Seq::ZERO }
+    }
+}
+
 impl DataVersion {
     pub(super) fn office(self) -> Office {
         Office { term: self.term, home: self.home }
@@ -147,6 +154,8 @@ pub enum StaleReason {
     ExposerLost,
     /// This node cannot reach the home of the cluster, or the home changes.
     HomeLost,
+    /// The cluster has a quorum, and this node or its home cannot reach a majority of the voters.
+    NoQuorum,
 }
 
 impl fmt::Display for StaleReason {
@@ -154,6 +163,7 @@ impl fmt::Display for StaleReason {
         f.write_str(match self {
             Self::ExposerLost => "its exposer has stopped",
             Self::HomeLost => "the home cannot be reached",
+            Self::NoQuorum => "a majority of the voters cannot be reached",
         })
     }
 }

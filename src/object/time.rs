@@ -1,4 +1,4 @@
-//! The time: exact for timers, and rough for the age of a state.
+//! The time: exact for timers, rough for the age of a state, and with the sleep of the machine for permits.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -27,6 +27,22 @@ fn coarse_ns() -> Option<u64> {
     None
 }
 
+/// The time since the machine has started, which goes on while it is suspended.
+#[cfg(target_os = "linux")]
+pub(super) fn since_boot() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn since_boot() -> Duration {
+    since_origin(now())
+}
+
+pub(super) fn since_origin(instant: Instant) -> Duration {
+    instant.saturating_duration_since(*ORIGIN)
+}
+
 impl Uptime {
     /// The time within some milliseconds. The exact time would cost a third of a write.
     #[inline]
@@ -35,7 +51,7 @@ impl Uptime {
     }
 
     pub(super) fn at(instant: Instant) -> Self {
-        Self(instant.saturating_duration_since(*ORIGIN).as_nanos() as u64)
+        Self(since_origin(instant).as_nanos() as u64)
     }
 
     pub(super) fn instant(self) -> Instant {

@@ -1,75 +1,103 @@
-//! A state whose arrival is required counts as delivered only if another node has it, whichever node is the home.
+//! A state whose arrival is required counts as delivered only if an observer's node has it, whichever node is the home.
 
-use std::task::Waker;
-use std::time::{Duration, Instant};
+use mainspring::object::*;
 
-use mainspring::object::{Exchange, HomeOffer, ObjectState, Site, Transmit};
+use super::sites::Sites;
+use super::support::*;
 
-use super::support::{OBJECT, observe, ready, state};
+/// The places of the exposer and of the observer. Node 0 is the home.
+const PLACES: [(usize, usize); 3] = [(0, 1), (1, 0), (1, 2)];
 
-/// The key of the only peer.
-const PEER: u64 = 0;
-
-/// Carries what one site has for the other. Returns false if there is nothing.
-fn carry(from: &mut Site, to: &mut Site) -> bool {
-    let Some(Transmit { stream, large }) = from.transmit(PEER) else { return false };
-    to.handle_stream(PEER, &stream).unwrap();
-    if let Some((frame, data)) = large {
-        to.handle_large(PEER, &[&frame[..], &data].concat()).unwrap();
-    }
-    true
+/// What the observer does about the time of the last state.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Observer {
+    Stays,
+    GoesWithTheState,
+    /// The home knows, and lets the exposer linger.
+    HasGone,
+    /// The home hears of it after the last state.
+    IsGoing,
+    /// Its node is still a member when the last state comes.
+    IsDead,
 }
 
-fn converse(one: &mut Site, other: &mut Site) {
-    // A poll that yields leaves one round without bytes.
-    for _ in 0..2 {
-        while carry(one, other) | carry(other, one) {}
-    }
-}
-
-/// The observer's node leaves in order: after it has the last state, or while that is published.
-fn is_delivered(offer: HomeOffer, last: &ObjectState, has_time: bool) -> bool {
-    let now = Instant::now();
-    let (exposer, mut here) = Exchange::builder().home(offer).simulated(2, "exposer", now);
-    let (observer, mut there) = Exchange::builder().simulated(1, "observer", now);
-    here.connect(PEER, 1, "observer", Waker::noop());
-    there.connect(PEER, 2, "exposer", Waker::noop());
-    for seconds in [1, 5] {
-        converse(&mut here, &mut there);
-        here.handle_time(now + Duration::from_secs(seconds));
-        there.handle_time(now + Duration::from_secs(seconds));
-    }
-    let (_observing, stream) = observe(&observer);
-    let mut exposing = exposer.object_expose_contract(OBJECT).build();
-    converse(&mut here, &mut there);
-    assert_eq!(exposer.snapshot().is_home, offer == HomeOffer::Always);
-
-    let sink = ready(&mut exposing).unwrap();
-    for (state, is_carried) in [(state(1), true), (last.clone(), has_time)] {
-        exposer.require_arrival(&state);
+fn is_delivered(
+    mut sites: Sites,
+    (from, to): (usize, usize),
+    last: &ObjectState,
+    fate: Observer,
+) -> bool {
+    let mut observer = Some(observe(&sites.nodes[to]));
+    let (exposer, sink) = sites.expose(from, OBJECT);
+    let exchange = sites.nodes[from].clone();
+    let publish = |state: ObjectState| {
+        exchange.require_arrival(&state);
         sink.publish(state).unwrap();
-        if is_carried {
-            converse(&mut here, &mut there);
-        }
-    }
-    assert_eq!(stream.current().unwrap().data == last.data, has_time);
-    there.leave();
-    while carry(&mut there, &mut here) {}
-    assert!(!here.is_connected(PEER) && exposer.snapshot().is_home);
+    };
+    publish(state(1));
+    sites.settle();
 
-    here.leave();
-    here.has_delivered()
+    match fate {
+        Observer::HasGone | Observer::IsGoing => observer = None,
+        Observer::IsDead => sites.stopped.extend([to]),
+        Observer::Stays | Observer::GoesWithTheState => {}
+    }
+    if fate == Observer::HasGone {
+        sites.settle();
+    }
+    publish(last.clone());
+    sites.carry(from, 0);
+    sites.carry(0, to);
+    sites.settle();
+    observer.take_if(|_| fate == Observer::GoesWithTheState);
+
+    drop(exposer);
+    sites.sites[from].leave();
+    sites.run(1000);
+    if fate == Observer::IsDead {
+        sites.split(&[to]);
+        sites.run(1000);
+    }
+    sites.sites[from].has_delivered()
 }
 
 #[test]
-fn a_state_that_meets_the_goodbye_of_its_observer_has_not_arrived() {
-    let large = ObjectState::new(vec![7; 100 << 10].into());
-    for offer in [HomeOffer::Always, HomeOffer::IfAlone] {
-        for last in [&state(2), &large] {
-            for has_time in [false, true] {
+fn a_last_state_has_arrived_only_if_an_observer_has_it() {
+    use Observer::*;
+    for last in [state(2), ObjectState::new(vec![7; 100 << 10].into())] {
+        for places in PLACES {
+            for fate in [Stays, GoesWithTheState, HasGone, IsGoing, IsDead] {
+                let found = is_delivered(Sites::new(3), places, &last, fate);
                 let len = last.data.len();
-                assert_eq!(is_delivered(offer, last, has_time), has_time, "{offer:?}, {len} bytes");
+                assert_eq!(
+                    found,
+                    matches!(fate, Stays | GoesWithTheState),
+                    "{places:?}, {fate:?}, {len} bytes"
+                );
             }
         }
     }
+}
+
+#[test]
+fn a_home_of_the_first_release_confirms_a_state_by_accepting_it() {
+    for places in PLACES {
+        let sites = Sites::of(vec![Exchange::builder(); 3], true);
+        assert!(is_delivered(sites, places, &state(2), Observer::Stays), "{places:?}");
+    }
+}
+
+#[test]
+fn a_state_that_meets_the_goodbye_of_its_home_has_not_arrived() {
+    let mut sites = Sites::new(2);
+    let _observer = observe(&sites.nodes[0]);
+    let (_exposer, sink) = sites.expose(1, OBJECT);
+    let last = state(1);
+    sites.nodes[1].require_arrival(&last);
+    sink.publish(last).unwrap();
+    sites.sites[0].leave();
+    sites.settle();
+    assert!(sites.nodes[1].snapshot().is_home);
+    sites.sites[1].leave();
+    assert!(!sites.sites[1].has_delivered());
 }

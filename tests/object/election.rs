@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use futures_util::StreamExt;
 use mainspring::object::*;
 
 use super::support::*;
@@ -71,14 +72,63 @@ fn publish_from_a_fenced_sink() {
 }
 
 #[test]
-fn a_successor_without_a_state_loses_its_turn() {
+fn a_successor_without_a_state_loses_its_turn_to_another_one() {
     let (exchange, mut pass) = with_time();
     let (_observer, (_first, old)) = (observe(&exchange), expose(&exchange));
-    let mut second = exchange.object_expose_contract(OBJECT).with_capacity(2).build();
+    let larger = || exchange.object_expose_contract(OBJECT).with_capacity(2).build();
+    let (mut second, mut third) = (larger(), larger());
     let late = ready(&mut second).unwrap();
-    pass(5000);
-    pass(5000);
+    pass(4999);
+    assert!(!late.has_ended());
+    pass(1);
     assert!(late.has_ended() && old.publish(state(1)).is_ok() && ready(&mut second).is_none());
+
+    // No further contract can take its place, so it keeps its sink until it gives up its capacity.
+    let slow = ready(&mut third).unwrap();
+    pass(3_600_000);
+    assert!(!slow.has_ended());
+    third.set_capacity(0);
+    assert!(slow.has_ended() && !old.has_ended());
+}
+
+#[test]
+fn a_successor_that_needs_a_minute_takes_over() {
+    for (successors, seconds_max) in [(1, 60), (2, 135), (7, 135)] {
+        let (exchange, mut pass) = with_time();
+        let (_observer, (leaving, old)) = (observe(&exchange), expose(&exchange));
+        let slow = (0..successors).map(|_| exchange.tag_expose_contract("tag").build());
+        let (mut slow, mut working): (Vec<_>, Vec<_>) = (slow.collect(), Vec::new());
+        leaving.set_capacity(0);
+        for second in 0..=seconds_max {
+            working.extend(slow.iter_mut().filter_map(ready).map(|sink| (sink, second + 60)));
+            let done = working.iter().filter(|(sink, end)| *end == second && !sink.has_ended());
+            done.for_each(|(sink, _)| sink.publish(state(1)).unwrap());
+            pass(1000);
+        }
+        assert!(old.has_ended(), "with {successors} successors");
+    }
+}
+
+/// Each exposer is elected in its turn. It goes, or it resigns and stays.
+#[test]
+fn twenty_thousand_exposers_of_one_object_are_elected_in_the_order_of_their_capacities() {
+    const EXPOSERS: u32 = 20_000;
+    for (is_for_tag, resigns) in [(false, false), (false, true), (true, false)] {
+        let exchange = with_time().0;
+        let expose = |capacity| match is_for_tag {
+            true => exchange.tag_expose_contract("tag").with_capacity(capacity).build().boxed(),
+            false => {
+                exchange.object_expose_contract(OBJECT).with_capacity(capacity).build().boxed()
+            }
+        };
+        let _observer = observe(&exchange);
+        let exposers: Vec<_> = (1..=EXPOSERS).rev().map(expose).collect();
+        let mut resigned = Vec::new();
+        for mut exposer in exposers {
+            ready(&mut exposer).unwrap().publish(state(1)).unwrap();
+            resigned.extend(resigns.then_some(exposer));
+        }
+    }
 }
 
 /// Each exposer writes the number of its round until it is refused, on a thread beside its successor.
@@ -142,6 +192,32 @@ fn objects_are_shared_by_capacity() {
     pass(100);
     exchange.rebalance();
     assert_eq!(take_over(&mut small).len(), 7);
+}
+
+/// More objects than one slice of a round.
+#[test]
+fn load_evens_out_without_a_call() {
+    let (exchange, mut pass) = with_time();
+    let mut exposers = [(); 2].map(|()| exchange.tag_expose_contract("tag").build());
+    let mut observers: Vec<_> = observe_many(&exchange, 5000).into_iter().map(Some).collect();
+    let [first, mut second] = exposers.each_mut().map(take_over);
+    for _ in 0..50 {
+        pass(100);
+    }
+    for sink in &first {
+        observers[sink.descriptor().json().as_u64().unwrap() as usize] = None;
+    }
+    for _ in 0..15 {
+        pass(100);
+    }
+    let moved = take_over(&mut exposers[0]);
+    second.retain(|sink| !sink.has_ended());
+    assert_eq!((moved.len(), second.len()), (1250, 1250));
+
+    for _ in 0..50 {
+        pass(100);
+    }
+    assert!(exposers.iter_mut().all(|exposer| ready(exposer).is_none()));
 }
 
 #[test]

@@ -1,11 +1,16 @@
 //! Shared objects, in one process and over real nodes. `tests/simulator` has the clusters that fail.
 
 mod arrival;
+mod backlog;
 mod contracts;
 mod election;
+mod homes;
 mod model;
 mod nodes;
+mod quorum;
 mod registry;
+mod sites;
 mod states;
 mod support;
+mod threads;
 mod values;

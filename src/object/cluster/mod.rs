@@ -14,6 +14,7 @@
 //! | `delta` | a state as its difference from the one before |
 //! | `agenda` | what a link has to send, in turn |
 //! | `transfer` | states over a link: whole or as differences, large ones apart |
+//! | `hold` | an object that stays while the home changes |
 //! | `session` | the home's side of a link |
 //! | `uplink` | a member's side |
 //! | `site` | one node: its links, and the choice of the home |
@@ -21,6 +22,7 @@
 
 mod agenda;
 mod delta;
+mod hold;
 mod network;
 mod session;
 mod site;

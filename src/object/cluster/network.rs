@@ -130,8 +130,10 @@ impl Network {
         timeout(STATUS_TIMEOUT, all_heard).await.ok();
         let mut deadline = self.deadline.subscribe();
         while let Ok(Some(at)) = deadline.wait_for(Option::is_some).await.map(|it| *it) {
-            sleep_until(at.into()).await;
-            self.with(|site| site.handle_time(at));
+            tokio::select! {
+                () = sleep_until(at.into()) => self.with(|site| site.handle_time(at)),
+                _ = deadline.changed() => {}
+            }
         }
     }
 
@@ -186,9 +188,11 @@ impl Network {
                 };
                 if let Some(violation) = violation {
                     // A newcomer is refused by a cluster that works, and not by another newcomer.
-                    let has_asked =
-                        matches!(violation, Violation::OtherLimit { has_home: true, .. })
-                            && self.core.id.life() > peer.id.life();
+                    let has_asked = matches!(
+                        violation,
+                        Violation::OtherLimit { has_home: true, .. }
+                            | Violation::OtherQuorum { has_home: true }
+                    ) && self.core.id.life() > peer.id.life();
                     let reason = Refusal::Objects(violation.to_string());
                     return self.core.tell(&Event::Refused {
                         address: peer.address,

@@ -28,6 +28,8 @@ pub(super) struct Transfer {
     /// The channels whose large updates may start, the oldest first.
     queued: VecDeque<Channel>,
     in_flight: BTreeSet<Channel>,
+    /// The channels that send nothing until the peer has confirmed an update. They come on the agenda after that.
+    resting: BTreeSet<Channel>,
 }
 
 /// What is left of one batch of states.
@@ -45,20 +47,18 @@ struct Flow {
     /// The peer has confirmed everything that was sent.
     is_confirmed: bool,
     large: Option<Box<(Update, DataBytes)>>,
-    /// The channel rests until the peer has confirmed `sent`, which is the awaited [arrival](crate::object::arrival).
-    is_awaited: bool,
 }
 
 impl Transfer {
     pub(super) fn new(shared: &Arc<Shared>, attachment: u64, link: &Waker) -> Self {
-        let (flows, queued, in_flight) = Default::default();
         Self {
             shared: shared.clone(),
             attachment,
             agenda: Agenda::new(link),
-            flows,
-            queued,
-            in_flight,
+            flows: HashMap::new(),
+            queued: VecDeque::new(),
+            in_flight: BTreeSet::new(),
+            resting: BTreeSet::new(),
         }
     }
 
@@ -73,6 +73,7 @@ impl Transfer {
             self.queued.retain(|queued| *queued != channel);
         }
         self.in_flight.remove(&channel);
+        self.resting.remove(&channel);
         self.agenda.remove(channel);
     }
 
@@ -90,21 +91,35 @@ impl Transfer {
         loop {
             round.turns = round.turns.checked_sub(1).filter(|_| out.len() < round.full)?;
             let channel = self.agenda.take()?;
-            if !self.is_resting(channel) {
+            if !self.resting.contains(&channel) {
                 return Some(channel);
             }
         }
     }
 
-    /// Whether a channel rests until an update is confirmed. It comes on the agenda again after that.
-    fn is_resting(&self, channel: Channel) -> bool {
-        self.in_flight.contains(&channel)
-            || self.flows.get(&channel).is_some_and(|it| it.large.is_some() || it.is_awaited)
+    /// The channels that rest, each with the length of its last state.
+    pub(super) fn resting(&self) -> impl Iterator<Item = (Channel, usize)> {
+        let len = |channel| self.flows[channel].sent.as_ref().map_or(0, |data| data.len());
+        self.resting.iter().map(move |channel| (*channel, len(channel)))
+    }
+
+    /// Returns the data that a channel has sent last, if the peer has confirmed it.
+    pub(super) fn confirmed(&self, channel: Channel) -> Option<&DataBytes> {
+        let flow = self.flows.get(&channel)?;
+        flow.sent.as_ref().filter(|_| flow.is_confirmed && !self.resting.contains(&channel))
     }
 
     /// Whether nothing waits to be sent or confirmed.
     pub(super) fn is_idle(&self) -> bool {
-        self.agenda.len() == 0 && !self.flows.keys().any(|channel| self.is_resting(*channel))
+        self.agenda.len() == 0 && self.resting.is_empty()
+    }
+
+    /// Sends a frame that the next update of a channel must not overtake.
+    pub(super) fn send_ahead(&mut self, channel: Channel, frame: &Frame, out: &mut Vec<u8>) {
+        if let Some(flow) = self.flows.get_mut(&channel) {
+            flow.is_confirmed = false;
+            frame.write(out);
+        }
     }
 
     /// Sends a state. If the peer `has_data` already, only the freshness travels.
@@ -136,6 +151,7 @@ impl Transfer {
             return Frame::Update(update).write_with(&data, out);
         }
         flow.large = Some(Box::new((update, data)));
+        self.resting.insert(channel);
         if flow.is_confirmed {
             self.queued.push_back(channel);
         } else {
@@ -143,13 +159,13 @@ impl Transfer {
         }
     }
 
-    /// Has the peer confirm the state that was sent last.
-    pub(super) fn await_arrival(&mut self, channel: Channel, out: &mut Vec<u8>) {
-        let Some(flow) = self.flows.get_mut(&channel) else { return };
-        flow.is_awaited = true;
-        if flow.large.is_none() {
+    /// Lets a channel rest until the peer has confirmed its last state. Returns false if there is nothing to confirm.
+    pub(super) fn await_confirmation(&mut self, channel: Channel, out: &mut Vec<u8>) -> bool {
+        let is_open = |flow: &Flow| flow.sent.is_some() && !flow.is_confirmed;
+        if self.flows.get(&channel).is_some_and(is_open) && self.resting.insert(channel) {
             Frame::Sync(channel).write(out);
         }
+        self.resting.contains(&channel)
     }
 
     /// Returns a large update that may start: its frame, and its data.
@@ -190,14 +206,9 @@ impl Transfer {
             if !std::mem::replace(&mut flow.is_confirmed, true) {
                 self.queued.push_back(channel);
             }
-            return;
-        }
-
-        let was_awaited = std::mem::take(&mut flow.is_awaited);
-        if was_awaited && let Some(data) = &flow.sent {
-            self.shared.arrival.note(data);
-        }
-        if self.in_flight.remove(&channel) || was_awaited {
+        } else if self.resting.remove(&channel) {
+            flow.is_confirmed = true;
+            self.in_flight.remove(&channel);
             self.agenda.add(channel);
         }
     }

@@ -3,47 +3,30 @@
 //! The uplink declares the contracts of this node, opens the sinks that the home grants, and writes the home's states
 //! into the cells. A sink's last state is sent before its end, and its end before that of its contract. If the
 //! home has not answered that end, the next attachment claims the sink again, and sends the state.
+//!
+//! A sink whose last state has to [arrive](crate::object::arrival) resigns only after that. If the object loses its
+//! observers first, the home ends the sink.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
+use super::hold::Hold;
 use super::transfer::Transfer;
-use super::wire::{BATCH, Channel, Frame, Violation};
-use crate::object::cell::Cell;
+use super::wire::{BATCH, Channel, Frame, NO_STATE, Violation};
 use crate::object::descriptor::ObjectDescriptor;
-use crate::object::handle::contract::Contract;
 use crate::object::lease::{ContractId, Lease};
 use crate::object::shared::Shared;
-use crate::object::state::{DataVersion, StaleReason};
-use crate::object::table::{LOCAL, Table, Target, Terms};
+use crate::object::state::{DataVersion, ObjectState, StaleReason};
+use crate::object::table::{Table, Terms};
 use crate::sync::WakeUps;
-
-/// Keeps an object and its state alive on this node.
-pub(super) struct Hold {
-    cell: Arc<Cell>,
-    _contract: Contract,
-}
-
-impl Hold {
-    fn new(shared: &Arc<Shared>, object: &ObjectDescriptor) -> Self {
-        let _contract = Contract::new(shared, LOCAL, Target::Object(object.clone()), Terms::Hold);
-        Self {
-            cell: shared.registry.get(object).expect("the contract keeps the object"),
-            _contract,
-        }
-    }
-
-    pub(super) fn all(shared: &Arc<Shared>) -> Vec<Self> {
-        let objects = shared.with(|table| table.descriptors());
-        objects.iter().map(|object| Self::new(shared, object)).collect()
-    }
-}
 
 pub(super) struct Uplink {
     shared: Arc<Shared>,
+    /// The home's status has an extension.
+    has_extension: bool,
     /// The home has answered this attachment. Frames before that belong to an earlier one.
-    is_attached: bool,
+    pub(super) is_attached: bool,
     /// The home has named all objects and sinks that go on.
     pub(super) is_ready: bool,
     /// The last ping that was sent, and the last that is answered.
@@ -82,12 +65,14 @@ impl Uplink {
     pub(super) fn new(
         shared: &Arc<Shared>,
         attachment: u64,
+        has_extension: bool,
         held: &[Hold],
         link: &Waker,
         out: &mut Vec<u8>,
     ) -> Self {
         let mut uplink = Self {
             shared: shared.clone(),
+            has_extension,
             is_attached: false,
             is_ready: false,
             pinged: 0,
@@ -116,13 +101,14 @@ impl Uplink {
             sinks
         });
         for (object, lease) in sinks {
-            Frame::Claim(lease.contract, object.clone()).write(out);
+            let data = if lease.posted().is_some() { &[][..] } else { &NO_STATE };
+            Frame::Claim(lease.contract, object.clone()).write_with(data, out);
             uplink.claimants.insert(lease.contract);
             if let Some(earlier) = uplink.claimed.insert((lease.contract, object), lease) {
                 shared.with(|table| table.revoke(&earlier));
             }
         }
-        for Hold { cell, .. } in held {
+        for cell in held.iter().map(|hold| &hold.cell) {
             if let Some(state) = cell.last() {
                 Frame::Have(cell.descriptor.clone(), state.version).write(out);
             }
@@ -181,10 +167,18 @@ impl Uplink {
                 }
             }
             Frame::Accepted(channel, accepted) => {
-                let open = self.outlets.get(&channel).map(|outlet| &outlet.lease);
-                if let Some(lease) = open.or_else(|| self.resigned.get(&channel)) {
+                if let Some(lease) = self.sink_of(channel) {
                     self.confirm(lease, accepted);
                 }
+            }
+            Frame::Arrived(channel, version) => {
+                if let Some(lease) = self.sink_of(channel) {
+                    self.note_arrival(lease, version);
+                    self.transfer.agenda.add(channel);
+                }
+            }
+            Frame::Missed { contract, session, total } => {
+                self.shared.with(|table| table.note_missed(contract, session, total));
             }
             Frame::Unknown => {
                 let ended = self.claimed.extract_if(.., |_, lease| lease.is_over());
@@ -211,10 +205,22 @@ impl Uplink {
         Ok(())
     }
 
+    fn sink_of(&self, channel: Channel) -> Option<&Arc<Lease>> {
+        let open = self.outlets.get(&channel).map(|outlet| &outlet.lease);
+        open.or_else(|| self.resigned.get(&channel))
+    }
+
     fn confirm(&self, lease: &Lease, accepted: Option<DataVersion>) {
         lease.confirm(accepted);
-        if let Some(state) = lease.posted().filter(|state| Some(state.version) == accepted) {
-            self.shared.arrival.note(&state.data);
+        // A home of the first release tells no more than this.
+        if let Some(version) = accepted.filter(|_| !self.has_extension) {
+            self.note_arrival(lease, version);
+        }
+    }
+
+    fn note_arrival(&self, lease: &Lease, version: DataVersion) {
+        if let Some(state) = lease.posted().filter(|state| state.version == version) {
+            self.shared.arrivals.note(&state.data);
         }
     }
 
@@ -223,17 +229,26 @@ impl Uplink {
     /// Writes the next batch.
     pub(super) fn write(&mut self, ping: u64, out: &mut Vec<u8>) {
         let full = out.len() + BATCH;
-        self.shared.clone().with(|table| self.write_contracts(table, full, out));
+        self.write_changes(full, out);
         if out.len() < full && std::mem::replace(&mut self.pinged, ping) < ping {
             Frame::Ping(ping).write(out);
         }
         let mut round = self.transfer.round(out);
         while let Some(channel) = self.transfer.next_due(&mut round, out) {
             if let Some(Outlet { lease, sent, waker }) = self.outlets.get_mut(&channel) {
+                let is_awaited =
+                    |it: &ObjectState| self.has_extension && self.shared.arrivals.awaits(&it.data);
                 match lease.poll_posted(*sent, waker) {
                     Poll::Ready(Some(state)) => {
                         *sent = Some(state.version);
+                        if is_awaited(&state) {
+                            self.transfer.send_ahead(channel, &Frame::Await(channel), out);
+                        }
                         self.transfer.send(channel, state, false, out);
+                    }
+                    // The home may have got an observer of its own since it has the state.
+                    Poll::Ready(None) if lease.posted().as_ref().is_some_and(is_awaited) => {
+                        Frame::Await(channel).write(out);
                     }
                     Poll::Ready(None) => {
                         Frame::Resign(channel).write(out);
@@ -251,9 +266,17 @@ impl Uplink {
         }
     }
 
-    /// Whether the home was sent all states, and has answered the last ones.
+    /// Whether all sinks have ended, and the home has answered their last states.
     pub(super) fn is_idle(&self) -> bool {
-        self.claimed.is_empty() && self.resigned.is_empty() && self.transfer.is_idle()
+        self.claimed.is_empty()
+            && self.outlets.is_empty()
+            && self.resigned.is_empty()
+            && self.transfer.is_idle()
+    }
+
+    /// Tells the home of changed contracts, until the output has so many bytes.
+    pub(super) fn write_changes(&mut self, full: usize, out: &mut Vec<u8>) {
+        self.shared.clone().with(|table| self.write_contracts(table, full, out));
     }
 
     fn write_contracts(&mut self, table: &mut Table, full: usize, out: &mut Vec<u8>) {

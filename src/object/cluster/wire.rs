@@ -7,9 +7,12 @@
 //!   both      Update, Sync, Confirm, Ping
 //! ```
 //!
+//! The frames from `Side` on go only to a node whose status has an [`Extension`].
+//!
 //! A frame is its length in two bytes, the lower one first, a [`Frame`] in the format of postcard, and the data of an
 //! update. On a stream of its own, a large update has its data behind the frame.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -29,6 +32,7 @@ pub(super) const BATCH: usize = 16 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Frame {
+    /// The data is an [`Extension`], except from a node of the first release.
     Status(Status),
     /// The node leaves, and has sent its last states.
     Bye,
@@ -38,7 +42,8 @@ pub(super) enum Frame {
     /// A contract is new, or has new terms.
     Declare(ContractId, Target, Terms),
     Withdraw(ContractId),
-    /// A contract has a sink from before: an open one, or one whose last state is not confirmed.
+    /// A contract has a sink from before: an open one, or one whose last state is not confirmed. The data is
+    /// [`NO_STATE`], or empty.
     Claim(ContractId, ObjectDescriptor),
     /// The member has a state from before.
     Have(ObjectDescriptor, DataVersion),
@@ -81,6 +86,60 @@ pub(super) enum Frame {
     Unknown,
     /// The home leaves, and this is the last state of a sink that it has. The sink goes on at the next home.
     Accepted(Channel, Option<DataVersion>),
+    /// From a home to another one, which has a lower office.
+    Side(Side),
+    /// In all, a session of the home has dropped so many ended objects that waited for a contract.
+    Missed {
+        contract: ContractId,
+        session: u64,
+        total: u64,
+    },
+    /// Asks for `Arrived`, for the last state of this channel and the later ones.
+    Await(Channel),
+    /// A node with an observer has this state.
+    Arrived(Channel, DataVersion),
+    /// The home asks a voter, at this time of the home's clock.
+    AskVote(Duration),
+    /// The answer, with the time of the question.
+    Vote(Duration),
+    /// A member asks its home, at this time of the member's clock.
+    AskPermit(Duration),
+    /// The answer. The member has heard of the ends of its sinks before.
+    Permit {
+        asked: Duration,
+        time: Duration,
+    },
+}
+
+/// Behind a claim: the sink has sent no state.
+pub(super) const NO_STATE: [u8; 1] = [1];
+
+/// A home with its members.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Side {
+    pub(super) office: Office,
+    pub(super) has_quorum: bool,
+    /// Their ids, with that of the home.
+    pub(super) nodes: BTreeSet<u64>,
+}
+
+impl Side {
+    /// So many ids fit into a frame.
+    pub(super) const NODES_MAX: usize = 6000;
+}
+
+/// What follows a status. Bytes behind it are for later versions.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Extension {
+    /// The digest of the node's quorum.
+    pub(super) quorum: Option<u64>,
+}
+
+impl Extension {
+    pub(super) fn read(data: &[u8]) -> Result<Option<Self>, Violation> {
+        let read = (!data.is_empty()).then(|| postcard::from_bytes(data));
+        read.transpose().map_err(|_| Violation::Malformed)
+    }
 }
 
 /// What a node says of itself.
@@ -95,6 +154,16 @@ pub(super) struct Status {
 }
 
 impl Status {
+    /// Whether the node with this id, whose status this is, is a home.
+    pub(super) fn is_of_home(self, id: u64) -> bool {
+        self.has_home && self.office.home == id
+    }
+
+    pub(super) fn write(self, extension: Extension, out: &mut Vec<u8>) {
+        let data = postcard::to_stdvec(&extension).expect("an extension can be serialized");
+        Frame::Status(self).write_with(&data, out);
+    }
+
     pub(super) fn check(&self, own: Limits) -> Result<(), Violation> {
         for (name, values) in [
             ("state_max", [own.state_max, self.limits.state_max]),
@@ -186,6 +255,11 @@ pub enum Violation {
         /// Whether the peer belongs to a cluster that works.
         has_home: bool,
     },
+    /// The nodes have different voters or leases, or only one of them has a quorum.
+    OtherQuorum {
+        /// Whether the peer belongs to a cluster that works.
+        has_home: bool,
+    },
 }
 
 impl fmt::Display for Violation {
@@ -196,6 +270,7 @@ impl fmt::Display for Violation {
             Self::TooLarge => "a state is beyond the limit",
             Self::TooManyContracts => "the other node has too many contracts",
             Self::Unread => "the other node does not read",
+            Self::OtherQuorum { .. } => "the voters or the lease of the quorum differ",
             Self::OtherLimit { name, values: [here, there], .. } => {
                 return write!(f, "{name} is {here} here, and {there} at the other node");
             }

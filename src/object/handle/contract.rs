@@ -1,19 +1,24 @@
 //! The four contracts, and their builder.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_core::Stream;
 
 use super::leased::Leased;
 use super::sink::ObjectStateSink;
 use super::stream::ObjectStateStream;
+use super::wait;
+use crate::RecvTimeoutError;
 use crate::object::error::{ContractError, DescriptorError};
 use crate::object::lease::{ContractId, Key};
 use crate::object::shared::Shared;
-use crate::object::table::{LOCAL, Target, Terms};
+use crate::object::table::{LOCAL, Losses, Target, Terms};
+use crate::sync::block_on;
 
 /// A contract of any kind. It stands in the table until this is dropped.
 pub(in crate::object) struct Contract {
@@ -35,6 +40,10 @@ impl Contract {
         let mut waker = Some(cx.waker().clone());
         let offer = ready!(self.shared.with(|table| table.poll_offer(self.id, &mut waker)));
         Poll::Ready(offer.map(|(lease, cell)| Leased { shared: self.shared.clone(), cell, lease }))
+    }
+
+    pub(in crate::object) fn losses(&self) -> Losses {
+        self.shared.with(|table| table.losses(self.id))
     }
 
     /// Changes the capacity or the limit.
@@ -122,6 +131,29 @@ macro_rules! contract {
             ) -> ContractBuilder<Self> {
                 ContractBuilder { shared: shared.clone(), target, terms: $terms, wrap: Self }
             }
+
+            /// Waits for what the contract yields next. Returns none when the contract has ended.
+            ///
+            /// # Blocking
+            ///
+            /// Blocks the thread until the contract yields or ends. In a task, use the `Stream`.
+            pub fn recv(&mut self) -> Option<$item> {
+                block_on(poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)))
+            }
+
+            /// Waits for what the contract yields next, but no longer than `timeout`.
+            ///
+            /// # Blocking
+            ///
+            /// Blocks the thread until the contract yields or ends, or the time is up.
+            ///
+            /// # Errors
+            ///
+            /// [`Timeout`](RecvTimeoutError::Timeout), or [`Closed`](RecvTimeoutError::Closed) when the contract has
+            /// ended.
+            pub fn recv_timeout(&mut self, timeout: Duration) -> Result<$item, RecvTimeoutError> {
+                wait::recv_timeout(timeout, |cx| Pin::new(&mut *self).poll_next(cx))
+            }
         }
 
         impl Stream for $name {
@@ -150,6 +182,8 @@ contract! {
 contract! {
     /// Observes all objects with a tag, and keeps none of them alive. Yields a stream for each, and another one when
     /// that is dropped.
+    ///
+    /// An object that ends before its stream is yielded is not lost: the stream comes later, and has the last state.
     TagObserveContract: Terms::Observe => ObjectStateStream
 }
 
@@ -179,6 +213,24 @@ contract! {
     /// Offers to expose all objects with a tag, and keeps none of them alive. Yields a sink each time that it is
     /// elected for one.
     TagExposeContract: EXPOSE => ObjectStateSink
+}
+
+impl TagObserveContract {
+    /// Returns how many objects have ended, and were dropped before the contract could yield their streams.
+    ///
+    /// The last states of 10,000 objects wait for a contract, and at most 64 MiB. Beyond that, the oldest ones are
+    /// dropped. The contract's task is woken when the count grows.
+    pub fn missed(&self) -> u64 {
+        self.0.losses().missed
+    }
+
+    /// Returns how often the node has lost its home, other than by a short break or by an orderly change.
+    ///
+    /// Objects that came and went in such a gap are unknown, and [`missed`](Self::missed) does not count them. The
+    /// contract's task is woken when the count grows.
+    pub fn gaps(&self) -> u64 {
+        self.0.losses().gaps
+    }
 }
 
 impl ContractBuilder<ObjectExposeContract> {

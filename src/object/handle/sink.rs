@@ -1,8 +1,10 @@
 //! `ObjectStateSink`: writes the states of one object.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures_core::Stream;
 use futures_sink::Sink;
@@ -12,7 +14,7 @@ use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::state::{DataBytes, DataFormat, ObjectState};
 use crate::object::table::Table;
-use crate::sync::WakeUps;
+use crate::sync::{WakeUps, block_on, block_on_timeout};
 
 /// Takes the states of an object from its elected exposer.
 ///
@@ -40,7 +42,7 @@ use crate::sync::WakeUps;
 /// ```
 #[must_use = "dropping a sink resigns"]
 pub struct ObjectStateSink {
-    leased: Leased,
+    pub(in crate::object) leased: Leased,
 }
 
 /// Tells an exposer to begin. An [`ObjectStateSink`] yields it once.
@@ -60,7 +62,26 @@ impl ObjectStateSink {
 
     /// Returns whether the exposer is to stop. True is final.
     pub fn has_ended(&self) -> bool {
-        self.leased.lease.is_over()
+        let Leased { shared, lease, .. } = &self.leased;
+        lease.is_over() || !shared.check_permit()
+    }
+
+    /// Waits until the exposer is to stop.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the sink has ended. In a task, wait for the end of the `Stream`.
+    pub fn wait_ended(&mut self) {
+        block_on(poll_fn(|cx| self.poll_ended(cx)));
+    }
+
+    /// Waits until the exposer is to stop, but no longer than `timeout`. Returns whether the sink has ended.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the sink has ended, or the time is up.
+    pub fn wait_ended_timeout(&mut self, timeout: Duration) -> bool {
+        block_on_timeout(timeout, poll_fn(|cx| self.poll_ended(cx))).is_some()
     }
 
     /// Makes a state the newest one of the object. It never waits for readers, nor for the network.
@@ -102,7 +123,7 @@ impl ObjectStateSink {
         format: DataFormat,
     ) -> Result<(), (DataBytes, DataFormat)> {
         let Leased { shared, cell, lease } = &self.leased;
-        if self.exceeded(&data, &format).is_some() {
+        if self.exceeded(&data, &format).is_some() || shared.permit.is_some() {
             return Err((data, format));
         }
         let now = shared.rough_now();
@@ -118,12 +139,18 @@ impl ObjectStateSink {
         format.is_too_long().then_some(SinkReason::FormatTooLong)
     }
 
-    /// Refuses the state, posts it for a home on another node, or lets the table decide.
+    /// Refuses the state, writes it under a permit, posts it for a home on another node, or lets the table decide.
     #[inline(never)]
-    fn publish_elsewhere(&self, state: ObjectState) -> Result<(), SinkError> {
-        let Leased { shared, lease, .. } = &self.leased;
+    fn publish_elsewhere(&self, mut state: ObjectState) -> Result<(), SinkError> {
+        let Leased { shared, cell, lease } = &self.leased;
         if let Some(reason) = self.exceeded(&state.data, &state.format) {
             return Err(reason.with(state));
+        }
+        if shared.permit.is_some() && shared.check_permit() {
+            match cell.publish(lease, (state.data, state.format), shared.rough_now()) {
+                Ok(()) => return Ok(()),
+                Err(parts) => (state.data, state.format) = parts,
+            }
         }
         if shared.engine.is_closed() {
             shared.with(Table::close);

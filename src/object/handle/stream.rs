@@ -1,17 +1,20 @@
 //! `ObjectStateStream`: reads the states of one object.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_core::Stream;
 
 use super::leased::Leased;
-use crate::Snapshot;
+use super::wait;
 use crate::object::cell::{Numbering, Written};
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::state::ObjectState;
-use crate::sync::give_way;
+use crate::sync::{block_on, give_way};
+use crate::{RecvTimeoutError, Snapshot};
 
 /// After so many states in a row, the stream lets the executor run its other tasks.
 const BUDGET: u8 = 128;
@@ -60,6 +63,7 @@ pub struct ObjectStateStream {
     awaited: Option<Box<Awaited>>,
     skipped: u64,
     has_new_home: bool,
+    is_repeat: bool,
     budget: u8,
     yields: u8,
 }
@@ -74,8 +78,38 @@ struct Awaited {
 
 impl ObjectStateStream {
     pub(in crate::object) fn new(leased: Leased) -> Self {
-        let (written, awaited, skipped, has_new_home) = Default::default();
-        Self { leased, written, awaited, skipped, has_new_home, budget: BUDGET, yields: 0 }
+        Self {
+            leased,
+            written: None,
+            awaited: None,
+            skipped: 0,
+            has_new_home: false,
+            is_repeat: false,
+            budget: BUDGET,
+            yields: 0,
+        }
+    }
+
+    /// Waits for the next state. Returns none when the stream has ended.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the state or its freshness has changed. In a task, use the `Stream`.
+    pub fn recv(&mut self) -> Option<ObjectState> {
+        block_on(poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)))
+    }
+
+    /// Waits for the next state, but no longer than `timeout`.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the state or its freshness has changed, or the time is up.
+    ///
+    /// # Errors
+    ///
+    /// [`Timeout`](RecvTimeoutError::Timeout), or [`Closed`](RecvTimeoutError::Closed) when the stream has ended.
+    pub fn recv_timeout(&mut self, timeout: Duration) -> Result<ObjectState, RecvTimeoutError> {
+        wait::recv_timeout(timeout, |cx| self.poll_state(cx))
     }
 
     /// Returns the name of the object.
@@ -116,6 +150,18 @@ impl ObjectStateStream {
         self.has_new_home
     }
 
+    /// Returns whether the last state is the one before it again: only its freshness or its home has changed.
+    ///
+    /// A reader that acts once on each value passes over such a state. A value that the exposer sends twice to one home
+    /// is no repeat.
+    pub fn is_repeat(&self) -> bool {
+        self.is_repeat
+    }
+
+    pub(in crate::object) fn has_ended(&self) -> bool {
+        self.leased.lease.is_over()
+    }
+
     pub(in crate::object) fn has_read_all(&self) -> bool {
         self.seen() >= self.leased.cell.count()
     }
@@ -135,6 +181,7 @@ impl ObjectStateStream {
             && let Some((old, new)) = before.office().zip(written.office())
         {
             (self.skipped, self.has_new_home) = (written.count - before.count - 1, old != new);
+            self.is_repeat = Written::repeats(&written, before);
         }
         Written::state(self.written.insert(written))
     }

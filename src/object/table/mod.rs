@@ -11,16 +11,27 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `ranking` | contracts in an order that changes |
 //! | `object` | the contracts and leases of one object |
-//! | `election` | which contract gets the sink of an object, and when |
+//! | `backlog` | the offers of objects that have ended |
+//! | `candidates` | which contract is the best one for an object |
+//! | `election` | when a contract gets the sink of an object |
+//! | `balance` | when elections are repeated |
 //! | `role` | what changes in a cluster |
+//! | `permits` | what changes with a quorum |
 //! | `snapshot` | the table as plain data |
 
+mod backlog;
+mod balance;
+mod candidates;
 mod election;
 mod object;
+mod permits;
+mod ranking;
 mod role;
 mod snapshot;
 
+pub(super) use backlog::Losses;
 pub use snapshot::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -40,7 +51,12 @@ use super::state::Office;
 use crate::Engine;
 use crate::base::Deadlines;
 use crate::sync::WakeUps;
+use backlog::Backlog;
+use balance::Balance;
+use candidates::Rank;
 use object::Object;
+use permits::Reservation;
+use ranking::Ranking;
 use role::{Changes, LastState};
 
 /// The key of this process among the nodes.
@@ -99,34 +115,35 @@ pub(super) struct Table {
     nodes: Slab<Party>,
     /// The leases that their contracts have yet to yield, by contract and age.
     offers: BTreeMap<(Key, u64), Arc<Lease>>,
+    backlogs: BTreeMap<Key, Backlog>,
     /// The tasks that wait for an offer, by contract.
     wakers: HashMap<Key, Waker>,
     /// When objects need a review.
     timers: Deadlines<Instant, Key>,
+    balance: Balance,
     /// Contracts that were at their limits, and can take another object.
     freed: Vec<ContractId>,
     /// What the home has yet to learn, if this node is attached to one.
     changes: Option<Changes>,
     /// The sinks that have ended, and wait for the answer of a home, by serial.
     last_states: BTreeMap<u64, LastState>,
+    /// The claims of sinks without a state. They count when the gathering ends.
+    idle_claims: BTreeSet<(ContractId, ObjectDescriptor)>,
+    /// False while this node needs a permit, and has none.
+    has_quorum: bool,
+    reservations: BTreeMap<ObjectDescriptor, Reservation>,
     serial: u64,
 }
 
 #[derive(Default)]
 struct Tag {
     observers: BTreeSet<ContractId>,
-    exposers: BTreeSet<ContractId>,
+    exposers: Ranking<Rank>,
     objects: BTreeSet<Key>,
     /// The objects that are observed and need an exposer.
     unserved: BTreeSet<Key>,
     /// The one of them that had the last turn.
     served: Key,
-}
-
-impl Tag {
-    fn contracts_with(&mut self, terms: Terms) -> &mut BTreeSet<ContractId> {
-        if terms.exposes() { &mut self.exposers } else { &mut self.observers }
-    }
 }
 
 /// A contract.
@@ -148,6 +165,10 @@ struct Party {
     contracts: usize,
     /// The common load of the node's contracts for single objects.
     load: u32,
+    /// With a quorum: until when the node may have sinks. None for this node.
+    permit: Option<Instant>,
+    /// The node has had a permit since its sinks were last ended for the lack of one.
+    may_have_sinks: bool,
 }
 
 impl Table {
@@ -170,11 +191,16 @@ impl Table {
             contracts: Slab::new(),
             nodes: Slab::from_iter([(LOCAL as usize, local)]),
             offers: BTreeMap::new(),
+            backlogs: BTreeMap::new(),
             wakers: HashMap::new(),
             timers: Deadlines::new(),
+            balance: Balance::default(),
             freed: Vec::new(),
             changes: None,
             last_states: BTreeMap::new(),
+            idle_claims: BTreeSet::new(),
+            has_quorum: true,
+            reservations: BTreeMap::new(),
             serial: 0,
         }
     }
@@ -185,20 +211,17 @@ impl Table {
         let key = self.contracts.vacant_key() as Key;
         let id = ContractId { serial: self.next_serial() as u32, key };
         let target = match target {
-            Target::Object(descriptor) => {
-                let object = self.find_or_create(descriptor);
-                match terms {
-                    Terms::Expose { .. } => self.object_mut(object).add_exposer(key),
-                    Terms::Observe | Terms::Hold => self.object_mut(object).keepers += 1,
-                }
-                Target::Object(object)
-            }
-            Target::Tag(tag) => {
-                self.tags.entry(tag.clone()).or_default().contracts_with(terms).insert(id);
-                Target::Tag(tag)
-            }
+            Target::Object(descriptor) => Target::Object(self.find_or_create(descriptor)),
+            Target::Tag(tag) => Target::Tag(tag),
         };
-        self.contracts.insert(Record { id, node, target, terms, sinks: 0, load: 0 });
+        let record = Record { id, node, target, terms, sinks: 0, load: 0 };
+        match (&record.target, terms.exposes()) {
+            (Target::Object(object), true) => self.object_mut(*object).add_exposer(record.place()),
+            (Target::Object(object), false) => self.object_mut(*object).keepers += 1,
+            (Target::Tag(tag), true) => self.tag_mut(tag).exposers.set(id, record.rank()),
+            (Target::Tag(tag), false) => _ = self.tag_mut(tag).observers.insert(id),
+        }
+        self.contracts.insert(record);
         self.nodes[node as usize].contracts += usize::from(terms != Terms::Hold);
         self.note(id, Changes::add);
         for object in self.objects_of(key) {
@@ -213,11 +236,18 @@ impl Table {
     pub(super) fn remove(&mut self, id: ContractId) {
         let (objects, terms) = (self.objects_of(id.key), self.contract(id.key).terms);
         match self.contract(id.key).target.clone() {
-            Target::Object(key) if terms.exposes() => self.object_mut(key).remove_exposer(id.key),
+            Target::Object(key) if terms.exposes() => {
+                let place = self.contract(id.key).place();
+                self.object_mut(key).remove_exposer(place);
+            }
             Target::Object(key) => self.object_mut(key).keepers -= 1,
-            Target::Tag(tag) => self.leave_tag(&tag, |it| _ = it.contracts_with(terms).remove(&id)),
+            Target::Tag(tag) => self.leave_tag(&tag, |tag| {
+                tag.exposers.remove(id);
+                tag.observers.remove(&id);
+            }),
         }
         for object in objects {
+            self.object_mut(object).forget_resignation(id);
             self.end_streams(object, Some(id.key));
             let was_elected = self.object(object).sinks().any(|lease| lease.contract == id);
             // The end of a standby, or of one observer among others, changes no election.
@@ -229,16 +259,24 @@ impl Table {
         self.note(id, Changes::remove);
         let record = self.contracts.remove(id.key as usize);
         self.nodes[record.node as usize].contracts -= usize::from(record.terms != Terms::Hold);
+        self.backlogs.remove(&id.key);
         self.wake_ups.add(self.wakers.remove(&id.key));
     }
 
     /// Changes the capacity or the limit of an expose contract.
     pub(super) fn amend(&mut self, id: ContractId, change: impl FnOnce(&mut u32, &mut u32)) {
-        if let Terms::Expose { capacity, limit } = &mut self.contracts[id.key as usize].terms {
-            change(capacity, limit);
-            self.note(id, Changes::amend);
-            self.objects_of(id.key).into_iter().for_each(|object| self.review(object));
+        let record = &mut self.contracts[id.key as usize];
+        let before = record.place();
+        let Terms::Expose { capacity, limit } = &mut record.terms else { return };
+        change(capacity, limit);
+
+        if let Target::Object(object) = record.target {
+            self.objects[object as usize].remove_exposer(before);
+            self.objects[object as usize].add_exposer(record.place());
         }
+        self.update_rank(id.key);
+        self.note(id, Changes::amend);
+        self.objects_of(id.key).into_iter().for_each(|object| self.review(object));
     }
 
     /// Yields the oldest offer of a contract. If there is none, `waker` changes places with the contract's.
@@ -247,10 +285,17 @@ impl Table {
         id: ContractId,
         waker: &mut Option<Waker>,
     ) -> Poll<Option<(Arc<Lease>, Arc<Cell>)>> {
-        if self.role == Role::Closed {
+        let (offers, is_closed) = ((id.key, 0)..(id.key + 1, 0), self.role == Role::Closed);
+        if let Some(backlog) = self.backlogs.get_mut(&id.key) {
+            let oldest = self.offers.range(offers.clone()).next().filter(|_| !is_closed);
+            if let Some(ended) = backlog.pop_before(oldest.map_or(u64::MAX, |it| it.1.serial)) {
+                return Poll::Ready(Some(ended));
+            }
+        }
+        if is_closed {
             return Poll::Ready(None);
         }
-        let oldest = self.offers.extract_if((id.key, 0)..(id.key + 1, 0), |_, _| true).next();
+        let oldest = self.offers.extract_if(offers, |_, _| true).next();
         let Some((_, lease)) = oldest else {
             *waker = waker.take().and_then(|waker| self.wakers.insert(id.key, waker));
             return Poll::Pending;
@@ -282,8 +327,12 @@ impl Table {
 
     /// The expose contracts for an object and for its tags.
     fn exposers_of(&self, object: Key) -> impl Iterator<Item = &Record> {
-        let of_tags = self.tags_of(object).flat_map(|tag| &tag.exposers).map(|id| id.key);
+        let of_tags = self.tags_of(object).flat_map(|tag| tag.exposers.iter()).map(|it| it.1.key);
         self.object(object).exposers().chain(of_tags).map(|key| self.contract(key))
+    }
+
+    fn tag_mut(&mut self, name: &TagDescriptor) -> &mut Tag {
+        self.tags.entry(name.clone()).or_default()
     }
 
     fn tags_of(&self, object: Key) -> impl Iterator<Item = &Tag> {
@@ -344,8 +393,12 @@ impl Table {
     }
 
     fn remove_object(&mut self, key: Key) {
+        if self.role != Role::Closed {
+            self.keep_offers(key);
+        }
         self.end_streams(key, None);
         self.take_waits(key);
+        self.balance.set_contested(key, false);
         let cell = self.objects.remove(key as usize).cell;
         self.registry.remove(&cell);
         for tag in cell.descriptor.tags() {

@@ -2,10 +2,12 @@
 //!
 //! Most objects have at most one expose contract, one stream and one sink, and no timer. Anything beyond that is boxed.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::ranking::Ranking;
 use crate::object::cell::Cell;
 use crate::object::lease::{ContractId, Key, Lease};
 
@@ -25,11 +27,32 @@ pub(super) struct Object {
 
 #[derive(Default)]
 struct More {
-    exposers: BTreeSet<Key>,
+    exposers: BTreeSet<Place>,
     /// By contract.
     streams: BTreeMap<Key, Arc<Lease>>,
     sinks: Vec<Arc<Lease>>,
     waits: Option<Box<Waits>>,
+    /// The contracts that have resigned, by the ends of their pauses. Never empty.
+    resigned: Option<Box<Ranking<Instant>>>,
+}
+
+/// Sorts the expose contracts that name an object. Those of one node have one load, so the first of them is their best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    has_resigned: bool,
+    node: Key,
+    capacity: Reverse<u32>,
+    id: ContractId,
+}
+
+impl Place {
+    pub(super) fn new(id: ContractId, node: Key, capacity: u32) -> Self {
+        Self { has_resigned: false, node, capacity: Reverse(capacity), id }
+    }
+
+    fn first_of(node: Key) -> Self {
+        Self::new(ContractId::MIN, node, u32::MAX)
+    }
 }
 
 /// The times of one object.
@@ -37,10 +60,10 @@ struct More {
 pub(super) struct Waits {
     /// When the exposer of an object without observers stops.
     pub(super) linger: Option<Instant>,
-    /// When the successor's time is up.
+    /// From when another contract may take the successor's place.
     pub(super) warm_up: Option<Instant>,
-    /// The contracts that have resigned, and the ends of their pauses.
-    pub(super) resigned: Vec<(ContractId, Instant)>,
+    /// How many successors in a row were too late.
+    pub(super) late_successors: u32,
 }
 
 impl Object {
@@ -59,23 +82,67 @@ impl Object {
 
     /// The expose contracts that name this object.
     pub(super) fn exposers(&self) -> impl Iterator<Item = Key> {
-        let first = (self.exposer != NONE).then_some(self.exposer);
-        first.into_iter().chain(self.more.iter().flat_map(|more| &more.exposers).copied())
+        let others = self.more.iter().flat_map(|more| &more.exposers).map(|place| place.id.key);
+        self.first_exposer().into_iter().chain(others)
     }
 
-    pub(super) fn add_exposer(&mut self, contract: Key) {
+    fn first_exposer(&self) -> Option<Key> {
+        (self.exposer != NONE).then_some(self.exposer)
+    }
+
+    /// Some expose contracts that `may` be elected, with the best of each node among them. `may` has to refuse the
+    /// contracts that have resigned.
+    pub(super) fn best_exposers(&self, may: impl Fn(Key) -> bool) -> impl Iterator<Item = Key> {
+        let first = self.first_exposer().filter(|key| may(*key));
+        let mut from = Place::first_of(0);
+        first.into_iter().chain(std::iter::from_fn(move || {
+            let rest = self.more.as_ref()?.exposers.range(from..);
+            let best = rest.take_while(|it| !it.has_resigned).find(|it| may(it.id.key))?;
+            from = Place::first_of(best.node + 1);
+            Some(best.id.key)
+        }))
+    }
+
+    pub(super) fn add_exposer(&mut self, place: Place) {
+        let place = Place { has_resigned: self.has_resigned(place.id), ..place };
         match self.exposer {
-            NONE => self.exposer = contract,
-            _ => _ = self.more.get_or_insert_default().exposers.insert(contract),
+            NONE => self.exposer = place.id.key,
+            _ => _ = self.more.get_or_insert_default().exposers.insert(place),
         }
     }
 
-    pub(super) fn remove_exposer(&mut self, contract: Key) {
-        if self.exposer == contract {
-            self.exposer = self.take_more(|more| more.exposers.pop_first()).unwrap_or(NONE);
+    pub(super) fn remove_exposer(&mut self, place: Place) {
+        let place = Place { has_resigned: self.has_resigned(place.id), ..place };
+        if self.exposer == place.id.key {
+            let next = self.take_more(|more| more.exposers.pop_first());
+            self.exposer = next.map_or(NONE, |next| next.id.key);
         } else {
-            self.take_more(|more| more.exposers.take(&contract));
+            self.take_more(|more| more.exposers.take(&place));
         }
+    }
+
+    pub(super) fn resigned(&self) -> Option<&Ranking<Instant>> {
+        self.more.as_ref()?.resigned.as_deref()
+    }
+
+    pub(super) fn has_resigned(&self, contract: ContractId) -> bool {
+        self.resigned().is_some_and(|resigned| resigned.contains(contract))
+    }
+
+    /// Puts a contract, for the object or for a tag, behind all others.
+    pub(super) fn resign(&mut self, place: Place, pause_end: Instant) {
+        let more = self.more.get_or_insert_default();
+        more.resigned.get_or_insert_default().set(place.id, pause_end);
+        if more.exposers.remove(&place) {
+            more.exposers.insert(Place { has_resigned: true, ..place });
+        }
+    }
+
+    pub(super) fn forget_resignation(&mut self, contract: ContractId) {
+        self.take_more(|more| {
+            more.resigned.as_mut()?.remove(contract);
+            more.resigned.take_if(|resigned| resigned.is_empty())
+        });
     }
 
     /// A lease for each observe contract.
@@ -140,7 +207,9 @@ impl Object {
     fn take_more<R>(&mut self, take: impl FnOnce(&mut More) -> Option<R>) -> Option<R> {
         let taken = take(self.more.as_mut()?);
         self.more.take_if(|more| {
-            more.exposers.len() + more.streams.len() + more.sinks.len() == 0 && more.waits.is_none()
+            more.exposers.len() + more.streams.len() + more.sinks.len() == 0
+                && more.waits.is_none()
+                && more.resigned.is_none()
         });
         taken
     }

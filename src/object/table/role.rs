@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::balance::Balance;
 use super::{LOCAL, Party, Record, Role, Table, Target, Terms};
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::lease::{ContractId, Key, Lease};
@@ -77,14 +78,15 @@ impl Table {
         if !self.change_role(Role::Leaving) {
             return;
         }
-        for key in self.all_objects() {
-            let object = &self.objects[key as usize];
-            let is_local = |lease: &Arc<Lease>| self.contract(lease.contract.key).node == LOCAL;
-            // The exposers of other nodes keep their sinks for the next home.
-            let local: Vec<_> =
-                object.sinks().filter(|it| is_local(it)).map(|it| it.serial).collect();
-            self.end_sinks(key, |lease| local.contains(&lease.serial));
-        }
+        // The exposers of other nodes keep their sinks for the next home.
+        self.all_objects().into_iter().for_each(|key| self.end_sinks_of(key, |node| node == LOCAL));
+    }
+
+    /// Ends the sinks that some nodes have for an object.
+    pub(super) fn end_sinks_of(&mut self, key: Key, ends: impl Fn(Key) -> bool) {
+        let sinks = self.object(key).sinks().filter(|it| ends(self.contract(it.contract.key).node));
+        let serials: Vec<_> = sinks.map(|lease| lease.serial).collect();
+        self.end_sinks(key, |lease| serials.contains(&lease.serial));
     }
 
     fn change_role(&mut self, role: Role) -> bool {
@@ -102,7 +104,10 @@ impl Table {
         if !self.change_role(Role::Gathering(office)) {
             return;
         }
-        for LastState { object, lease, .. } in std::mem::take(&mut self.last_states).values() {
+        // Without a permit, this node writes nothing.
+        let last_states = std::mem::take(&mut self.last_states);
+        let has_quorum = self.has_quorum;
+        for LastState { object, lease, .. } in last_states.values().filter(|_| has_quorum) {
             let Some((cell, state)) = self.registry.get(object).zip(lease.unconfirmed()) else {
                 continue;
             };
@@ -128,26 +133,82 @@ impl Table {
         self.last_states.clear(); // of the sinks that were deposed above
     }
 
-    /// Lets a contract keep the sink that it had from the home before, if no other one has claimed it.
-    pub(in crate::object) fn claim(&mut self, id: ContractId, descriptor: ObjectDescriptor) {
-        if matches!(self.role, Role::Gathering(_)) && self.may_expose(id, &descriptor) {
-            let object = self.find_or_create(descriptor);
-            if self.object(object).sink().is_none() {
-                self.open_sink(id.key, object);
+    /// Goes on as the home in a higher term. The live states get versions of that term.
+    pub(in crate::object) fn renew(&mut self, office: Office) {
+        let (Role::Home(own) | Role::Gathering(own)) = &mut self.role else { return };
+        *own = office;
+        for (_, object) in &self.objects {
+            if let Some(mut cell) = object.cell.lock(&mut self.wake_ups)
+                && cell.last().is_some_and(|state| state.freshness.is_live())
+            {
+                cell.restate(office);
             }
         }
     }
 
-    /// Begins to elect.
+    /// Lets a contract keep the sink that it had from the home before, if no other one has claimed it. Returns whether
+    /// the contract has the sink now.
+    ///
+    /// A sink without a state may be a successor's. It yields to a sink that has one.
+    pub(in crate::object) fn claim(
+        &mut self,
+        id: ContractId,
+        descriptor: ObjectDescriptor,
+        has_state: bool,
+    ) -> bool {
+        if !matches!(self.role, Role::Gathering(_)) || !self.may_expose(id, &descriptor) {
+            return false;
+        }
+        if !has_state {
+            self.idle_claims.insert((id, descriptor));
+            return false;
+        }
+        let key = self.find_or_create(descriptor);
+        let object = &self.objects[key as usize];
+        if let Some(own) = object.sink().filter(|it| self.contract(it.contract.key).node == LOCAL)
+            && !object.cell.lock(&mut self.wake_ups).is_some_and(|mut it| it.is_written_by(own))
+        {
+            self.end_sinks(key, |_| true);
+        }
+        self.open_if_vacant(id, key)
+    }
+
+    fn open_if_vacant(&mut self, id: ContractId, object: Key) -> bool {
+        let is_vacant = self.object(object).sink().is_none();
+        if is_vacant {
+            self.open_sink(id.key, object);
+        }
+        is_vacant
+    }
+
+    /// Ends the gathering.
     pub(in crate::object) fn preside(&mut self) {
         let Role::Gathering(office) = self.role else { return };
+        for (id, descriptor) in std::mem::take(&mut self.idle_claims) {
+            if self.may_expose(id, &descriptor) {
+                let object = self.find_or_create(descriptor);
+                self.open_if_vacant(id, object);
+            }
+        }
         self.role = Role::Home(office);
+        self.begin_elections();
+    }
+
+    pub(super) fn begin_elections(&mut self) {
+        let Role::Home(_) = self.role else { return };
+        let reason = self.stale_reason();
         for (_, object) in self.objects.iter().filter(|(_, object)| object.sink().is_none()) {
             if let Some(cell) = object.cell.lock(&mut self.wake_ups) {
-                cell.make_stale(StaleReason::ExposerLost, self.now);
+                cell.make_stale(reason, self.now);
             }
         }
         self.review_all();
+    }
+
+    /// Whether a contract of this process observes the object of a sink that is open.
+    pub(in crate::object) fn is_observed_here(&self, sink: &Lease) -> bool {
+        let is_local = |stream: &Arc<Lease>| self.contract(stream.contract.key).node == LOCAL;
+        !sink.is_over() && self.object(sink.object).streams().any(is_local)
     }
 
     pub(in crate::object) fn add_node(&mut self, name: &str) -> Key {
@@ -168,6 +229,8 @@ impl Table {
         if !self.change_role(Role::Member) {
             return;
         }
+        self.idle_claims.clear();
+        self.balance = Balance::default();
         for key in self.all_objects() {
             self.take_waits(key);
             self.set_unserved(key, false);
@@ -245,11 +308,10 @@ impl Table {
     }
 
     fn may_expose(&self, id: ContractId, descriptor: &ObjectDescriptor) -> bool {
-        self.find_contract(id).filter(|record| record.is_below_limit()).is_some_and(|record| {
-            match &record.target {
-                Target::Object(key) => self.object(*key).cell.descriptor == *descriptor,
-                Target::Tag(tag) => descriptor.tags().any(|it| it == *tag),
-            }
+        let record = self.find_contract(id).filter(|it| self.has_quorum && it.is_below_limit());
+        record.is_some_and(|record| match &record.target {
+            Target::Object(key) => self.object(*key).cell.descriptor == *descriptor,
+            Target::Tag(tag) => descriptor.tags().any(|it| it == *tag),
         })
     }
 }

@@ -101,8 +101,8 @@ impl Table {
     }
 
     fn show_tag(&self, name: &TagDescriptor, tag: &Tag) -> TagSnapshot {
-        let [exposers, observers] = [&tag.exposers, &tag.observers]
-            .map(|ids| self.names(ids.iter().map(|id| self.contract(id.key))));
+        let exposers = self.names(tag.exposers.iter().map(|(_, id)| self.contract(id.key)));
+        let observers = self.names(tag.observers.iter().map(|id| self.contract(id.key)));
         TagSnapshot { descriptor: name.clone(), objects: tag.objects.len(), exposers, observers }
     }
 

@@ -1,7 +1,8 @@
 //! A cluster of exchanges, and the programs on its nodes.
 //!
 //! The membership runs in a [`World`]. Two nodes have a connection while they hold each other for members, and a node
-//! gives a peer up when its membership does. Each reader checks each state against the history of the whole cluster.
+//! gives a peer up when its membership does. Each reader checks each state against the history of the whole cluster:
+//! its version, and its value.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,7 +23,13 @@ pub fn ready<S: Stream + Unpin>(stream: &mut S) -> Option<S::Item> {
     stream.next().now_or_never()?
 }
 
+pub fn seeds(usual: u64) -> std::ops::Range<u64> {
+    0..std::env::var("MAINSPRING_SEEDS").map_or(usual, |it| it.parse().unwrap())
+}
+
 pub struct Cluster {
+    places: u32,
+    builder: ExchangeBuilder,
     world: World<Member>,
     began: Instant,
     pub nodes: BTreeMap<u32, Node>,
@@ -35,6 +42,8 @@ pub struct Cluster {
     pub blind: BTreeSet<(u32, u32)>,
     /// The data of each version that was read.
     history: BTreeMap<DataVersion, DataBytes>,
+    /// The values that were offered for each object.
+    offered: BTreeSet<(u32, DataBytes)>,
     pub next_id: u64,
     pub bytes: usize,
     /// Large updates do not arrive.
@@ -48,6 +57,8 @@ pub struct Node {
     id: u64,
     life: u64,
     paused_until: Duration,
+    /// How fast the node's clock runs.
+    clock_rate: f64,
     /// For each site that this one knows: its place, its life, and whether its link was woken.
     peers: BTreeMap<u64, (u32, u64, Arc<Woken>)>,
     pub readers: BTreeMap<u32, Reader>,
@@ -98,8 +109,16 @@ impl Wake for Woken {
 impl Cluster {
     /// So many of four nodes run, and node 0 is the home.
     pub fn new(nodes: u32, seed: u64) -> Self {
+        Self::of(Exchange::builder(), nodes, seed)
+    }
+
+    /// There are places for at least four nodes.
+    pub fn of(builder: ExchangeBuilder, nodes: u32, seed: u64) -> Self {
+        let places = nodes.max(4);
         let mut cluster = Self {
-            world: World::new(4, Network::lan(0.0), seed),
+            places,
+            builder,
+            world: World::new(places as _, Network::lan(0.0), seed),
             began: Instant::now(),
             nodes: BTreeMap::new(),
             pipes: BTreeMap::new(),
@@ -107,6 +126,7 @@ impl Cluster {
             leaving: None,
             blind: BTreeSet::new(),
             history: BTreeMap::new(),
+            offered: BTreeSet::new(),
             next_id: 1000,
             bytes: 0,
             holds_large: false,
@@ -132,13 +152,15 @@ impl Cluster {
 
     /// Offers an object with this data, or changes the data.
     pub fn expose(&mut self, place: u32, object: u32, data: impl Into<Vec<u8>>) {
+        let data = DataBytes::new(data.into());
+        self.offered.insert((object, data.clone()));
         let node = self.node(place);
         let writer = node.writers.entry(object).or_insert_with(|| Writer {
             contract: node.exchange.object_expose_contract((["tag"], object)).build(),
             sinks: Vec::new(),
             data: DataBytes::default(),
         });
-        writer.data = data.into().into();
+        writer.data = data;
         writer.send();
     }
 
@@ -166,20 +188,29 @@ impl Cluster {
             .collect()
     }
 
+    /// The nodes that are not paused, and have an open sink for an object.
+    pub fn exposers(&self, object: u32) -> Vec<u32> {
+        let exposes = |node: &Node| {
+            node.paused_until <= self.world.now
+                && node.writers.get(&object).is_some_and(Writer::is_elected)
+        };
+        self.nodes.iter().filter(|(_, node)| exposes(node)).map(|(place, _)| *place).collect()
+    }
+
     // ── faults ─────────────────────────────────────────────────────────────────────────────────────────────
 
     pub fn start(&mut self, place: u32, offer: HomeOffer) {
-        self.world.assign(place, place as usize);
         self.world.start(place, self.nodes.keys().next().copied());
         self.next_id -= 1;
-        let (id, now) = (self.next_id, self.began + self.world.now);
+        let clock_rate = [0.995, 1.005][(self.next_id + self.world.seed) as usize % 2];
+        let (id, now) = (self.next_id, self.began + self.world.now.mul_f64(clock_rate));
         let (exchange, site) =
-            Exchange::builder().home(offer).simulated(id, &place.to_string(), now);
+            self.builder.clone().home(offer).simulated(id, &place.to_string(), now);
         let life = self.world.process(place).unwrap().membership.me().life();
         let (paused_until, peers, readers, writers) = Default::default();
         self.nodes.insert(
             place,
-            Node { exchange, site, id, life, paused_until, peers, readers, writers },
+            Node { exchange, site, id, life, paused_until, clock_rate, peers, readers, writers },
         );
     }
 
@@ -208,8 +239,16 @@ impl Cluster {
     /// Cuts the ways from one node to another for which this holds, and opens the others.
     pub fn cut(&mut self, is_cut: impl Fn(u32, u32) -> bool) {
         self.cuts.clear();
-        for (from, to) in (0..16).map(|it| (it / 4, it % 4)) {
-            self.world.cut(from as usize, to as usize, is_cut(from, to));
+        let places = self.places;
+
+        // The world has four groups. Nodes with the same cuts share one.
+        let ways =
+            |place| Vec::from_iter((0..places).map(|it| [is_cut(place, it), is_cut(it, place)]));
+        let kinds = Vec::from_iter((0..places).map(ways).collect::<BTreeSet<_>>());
+        let group = |place| kinds.binary_search(&ways(place)).unwrap();
+        for (from, to) in (0..places * places).map(|it| (it / places, it % places)) {
+            self.world.assign(from, group(from));
+            self.world.cut(group(from), group(to), is_cut(from, to));
             self.cuts
                 .extend(is_cut(from, to).then_some([(from, to), (to, from)]).into_iter().flatten());
         }
@@ -231,7 +270,7 @@ impl Cluster {
             let awake: Vec<_> = awake.map(|(place, _)| *place).collect();
             for &place in &awake {
                 let mut node = self.nodes.remove(&place).unwrap();
-                node.site.handle_time(self.began + self.world.now);
+                node.site.handle_time(self.began + self.world.now.mul_f64(node.clock_rate));
                 self.run_links(place, &mut node);
                 self.run_programs(&mut node);
                 self.nodes.insert(place, node);
@@ -318,11 +357,18 @@ impl Cluster {
                 writer.send();
             }
         }
-        for Reader { stream, states, new_homes, .. } in node.readers.values_mut() {
+        for (object, Reader { stream, states, new_homes, .. }) in &mut node.readers {
             let Some(state) = ready(stream) else { continue };
             assert!(states.last().is_none_or(|last| last.version <= state.version), "seed {seed}");
             let known = self.history.entry(state.version).or_insert_with(|| state.data.clone());
             assert!(*known == state.data, "seed {seed}: two states have one version");
+            let is_offered = self.offered.contains(&(*object, state.data.clone()));
+            assert!(is_offered, "seed {seed}: no exposer has offered this value");
+            let is_same = states.last().is_some_and(|last| last.data == state.data);
+            assert!(
+                is_same || !stream.is_repeat(),
+                "seed {seed}: another value counts as a repeat"
+            );
             *new_homes += usize::from(stream.has_new_home());
             states.push(state);
         }

@@ -2,11 +2,7 @@
 
 use mainspring::object::{HomeOffer, StaleReason};
 
-use super::cluster::Cluster;
-
-fn seeds(usual: u64) -> std::ops::Range<u64> {
-    0..std::env::var("MAINSPRING_SEEDS").map_or(usual, |it| it.parse().unwrap())
-}
+use super::cluster::{Cluster, seeds};
 
 /// Node 0 is the home, 1 exposes "a", 2 stands by with "b", and 3 observes.
 fn clusters() -> impl Iterator<Item = Cluster> {
@@ -142,7 +138,7 @@ fn one_way_packet_loss_takes_no_election_away() {
 }
 
 #[test]
-fn partition_each_side_elects_and_the_higher_version_wins() {
+fn partition_each_side_elects_and_of_equal_sides_the_higher_version_wins() {
     for mut cluster in clusters() {
         cluster.observe(0, 0);
         cluster.cut(|from, to| (from < 2) != (to < 2));

@@ -3,5 +3,6 @@
 mod cluster;
 mod faults;
 mod last_states;
+mod partitions;
 mod stranger;
 mod traffic;

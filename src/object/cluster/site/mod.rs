@@ -1,17 +1,14 @@
 //! `Site`: the exchange of one node in a cluster, as a state machine without I/O.
 //!
-//! # The choice of the home
+//! This file has the peers, and the bytes of their links.
 //!
-//! Each node tells its peers the highest office that it has known, and whether that office still serves it.
-//!
-//! 1. A node follows the peer with the highest office, and never a lower office than before. A home, too, follows a
-//!    higher one: that heals a partition.
-//! 2. A node keeps its home over a broken connection, until the membership gives the home up.
-//! 3. A node takes the office if neither it nor any peer has a home, and no peer has a better offer. So a node that
-//!    alone holds the home for down starts no second one.
-//! 4. A home takes a new term if a peer cannot follow it by rule 1.
-//!
-//! A new term is above all that the node has heard of.
+//! | file | content |
+//! |---|---|
+//! | `choice` | which node is the home |
+//! | `votes` | the permit of a node, in a cluster with a quorum |
+
+mod choice;
+mod votes;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,17 +16,17 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use super::session::{Phase, Session};
-use super::uplink::{Hold, Uplink};
-use super::wire::{Frame, HomeOffer, Status, Violation};
+use super::hold::Hold;
+use super::session::{Phase, Session, Tenure};
+use super::uplink::Uplink;
+use super::wire::{BATCH, Extension, Frame, HomeOffer, Side, Status, Violation};
 use crate::object::shared::Shared;
 use crate::object::state::{DataBytes, Office};
 use crate::object::table::Table;
+use votes::Votes;
 
 /// How long a new node looks for a home before it takes the office itself.
 const DISCOVERY: Duration = Duration::from_millis(300);
-/// How long a new home waits for the contracts of its peers before it elects.
-const GATHERING: Duration = Duration::from_secs(2);
 /// How many bytes of answers may wait for a peer that does not read.
 const UNREAD_MAX: usize = 8 << 20;
 
@@ -41,12 +38,21 @@ pub struct Site {
     offer: HomeOffer,
     /// The highest office that this node has held or followed.
     office: Office,
+    /// At the home: the office whose history it goes on with.
+    predecessor: Office,
     seat: Seat,
     /// The end of the discovery while there is no home, and of the gathering at a home.
     deadline: Option<Instant>,
     peers: BTreeMap<u64, Peer>,
     /// The objects from before a change of the home, until it is known which ones go on.
     held: Vec<Hold>,
+    /// At a home that leaves: the sessions of the peers that have gone on. Their objects must not end for the others.
+    departed: Vec<Session>,
+    /// Since the last gap, a home has served this node.
+    had_contact: bool,
+    /// The home has said goodbye, after all that it had for this node.
+    home_has_left: bool,
+    votes: Option<Votes>,
     pings: u64,
     is_leaving: bool,
     rng: fastrand::Rng,
@@ -63,6 +69,8 @@ enum Seat {
 struct Peer {
     id: u64,
     name: String,
+    /// The peer has sent a status, over this connection or an earlier one.
+    has_exchange: bool,
     waker: Waker,
     link: Option<Link>,
     session: Option<Session>,
@@ -72,6 +80,13 @@ struct Peer {
 #[derive(Default)]
 struct Link {
     status: Option<Status>,
+    has_extension: bool,
+    /// The peer has been a home since before this link.
+    was_home_before: bool,
+    /// What the peer has said of its side, as a home.
+    side: Option<Side>,
+    /// The offices of this home and of the peer when this home named its side.
+    side_sent: Option<[Office; 2]>,
     /// The beginning of a frame whose end has yet to arrive.
     partial: Vec<u8>,
     out: Vec<u8>,
@@ -108,13 +123,18 @@ impl Site {
         });
         Self {
             deadline: Some(shared.now() + DISCOVERY),
+            votes: Votes::new(&shared, name),
             shared,
             id,
             offer,
             office: Office::default(),
+            predecessor: Office::default(),
             seat: Seat::Vacant,
             peers: BTreeMap::new(),
             held: Vec::new(),
+            departed: Vec::new(),
+            had_contact: false,
+            home_has_left: false,
             pings: 0,
             is_leaving: false,
             rng: fastrand::Rng::with_seed(id),
@@ -126,9 +146,15 @@ impl Site {
     /// There is a new stream to a peer. `waker` is woken when there is something to [transmit](Self::transmit).
     pub fn connect(&mut self, key: u64, id: u64, name: &str, waker: &Waker) {
         let mut link = Link::default();
-        Frame::Status(self.status()).write(&mut link.out);
-        let new =
-            || Peer { id, name: name.to_owned(), waker: waker.clone(), link: None, session: None };
+        self.status().write(self.extension(), &mut link.out);
+        let new = || Peer {
+            id,
+            name: name.to_owned(),
+            has_exchange: false,
+            waker: waker.clone(),
+            link: None,
+            session: None,
+        };
         self.peers.entry(key).or_insert_with(new).link = Some(link);
     }
 
@@ -147,7 +173,8 @@ impl Site {
 
     /// A peer has left, or is held for down.
     pub fn remove(&mut self, key: u64) {
-        self.peers.remove(&key);
+        let session = self.peers.remove(&key).and_then(|peer| peer.session);
+        self.departed.extend(session.filter(|_| self.is_leaving));
         self.review();
     }
 
@@ -177,7 +204,7 @@ impl Site {
     pub(super) fn answered(&self) -> u64 {
         match &self.seat {
             _ if self.is_leaving => u64::MAX,
-            Seat::Here if self.deadline.is_none() => self.pings,
+            Seat::Here if self.deadline.is_none() && self.shared.check_permit() => self.pings,
             Seat::At(_, Some(uplink)) => uplink.answered,
             _ => 0,
         }
@@ -205,13 +232,13 @@ impl Site {
     /// Whether a home has answered the last state of each sink that has ended, and no arrival is awaited.
     pub fn has_delivered(&self) -> bool {
         self.shared.with(|table| table.last_states().next().is_none())
-            && !self.shared.arrival.is_open()
+            && self.shared.required.lock().as_ref().is_none_or(|it| it.has_arrived(Waker::noop()))
     }
 
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.deadline
+        self.deadline.into_iter().chain(self.votes.as_ref().map(Votes::next_round)).min()
     }
 
     /// Does what is due at this time.
@@ -226,6 +253,7 @@ impl Site {
             }
             self.review();
         }
+        self.keep_permit(now);
     }
 
     // ── bytes ──────────────────────────────────────────────────────────────────────────────────────────────
@@ -233,6 +261,7 @@ impl Site {
     /// Handles bytes of a peer's stream. After an error, the caller [removes](Self::remove) the peer.
     pub fn handle_stream(&mut self, key: u64, bytes: &[u8]) -> Result<(), Violation> {
         self.leave_if_closed();
+        self.withdraw_first(key);
         let Some(link) = self.link(key) else { return Ok(()) };
         let mut arrived = std::mem::take(&mut link.partial);
         arrived.extend_from_slice(bytes);
@@ -249,6 +278,7 @@ impl Site {
 
     /// Handles all bytes of a stream with a large update.
     pub fn handle_large(&mut self, key: u64, mut bytes: &[u8]) -> Result<(), Violation> {
+        self.withdraw_first(key);
         match Frame::take(&mut bytes)? {
             Some((frame @ Frame::Large { len, .. }, _)) if len == bytes.len() => {
                 self.handle_frame(key, (frame, bytes))
@@ -259,47 +289,44 @@ impl Site {
         }
     }
 
+    /// The home takes a confirmation for an arrival. So it has to hear first of the observers that have gone.
+    fn withdraw_first(&mut self, key: u64) {
+        if let Some((uplink, link)) = self.uplink(key) {
+            uplink.write_changes(BATCH, &mut link.out);
+        }
+    }
+
+    /// Returns the uplink and its link, if this peer is the home.
+    fn uplink(&mut self, key: u64) -> Option<(&mut Uplink, &mut Link)> {
+        let Seat::At(home, Some(uplink)) = &mut self.seat else { return None };
+        Some((uplink, self.peers.get_mut(&key).filter(|_| *home == key)?.link.as_mut()?))
+    }
+
     fn link(&mut self, key: u64) -> Option<&mut Link> {
         self.peers.get_mut(&key)?.link.as_mut()
     }
 
-    fn handle_frame(&mut self, key: u64, frame: (Frame, &[u8])) -> Result<(), Violation> {
-        let Some(Peer { name, waker, link: Some(link), session, .. }) = self.peers.get_mut(&key)
-        else {
+    fn handle_frame(&mut self, key: u64, (frame, data): (Frame, &[u8])) -> Result<(), Violation> {
+        let Some(Peer { waker, link: Some(link), .. }) = self.peers.get(&key) else {
             return Ok(());
         };
         let written = link.out.len();
-        let concerns_seat = matches!(frame.0, Frame::Status(_) | Frame::Ready);
-        if !matches!(frame.0, Frame::Update(_)) {
+        if !matches!(frame, Frame::Update(_)) {
             waker.wake_by_ref();
         }
-        match (&frame.0, &mut self.seat) {
-            (Frame::Status(status), _) => {
-                status.check(self.shared.limits)?;
-                link.status = Some(*status);
-                session.take_if(|_| status.office.home != self.id);
+        let concerns_seat = matches!(frame, Frame::Status(_) | Frame::Side(_) | Frame::Ready);
+        match frame {
+            Frame::Status(status) => self.handle_status(key, status, Extension::read(data)?)?,
+            Frame::Side(side) => _ = self.link(key).map(|link| link.side = Some(side)),
+            Frame::Bye => self.handle_bye(key),
+            Frame::AskVote(_) | Frame::Vote(_) | Frame::Permit { .. } => {
+                self.handle_permit(key, &frame);
             }
-            (Frame::Bye, _) => {
-                self.remove(key);
-                return Ok(());
-            }
-            (_, Seat::Here) => {
-                let session =
-                    session.get_or_insert_with(|| Session::new(&self.shared, name, waker));
-                let is_late = matches!(frame.0, Frame::Attach(_)) && self.deadline.is_none();
-                session.handle(frame, (!self.is_leaving).then_some(self.office), &mut link.out)?;
-                if is_late && session.is_new() {
-                    Frame::Unknown.write(&mut link.out);
-                }
-            }
-            (_, Seat::At(home, Some(uplink))) if *home == key => {
-                uplink.handle(frame, &mut link.out)?;
-                if uplink.is_ready {
-                    self.held = Vec::new();
-                }
-            }
-            _ => {} // the peer has yet to hear that the home has changed
+            _ if matches!(self.seat, Seat::Here) => self.handle_as_home(key, (frame, data))?,
+            _ => self.handle_as_member(key, (frame, data))?,
         }
+
+        let Some(link) = self.link(key) else { return Ok(()) };
         link.answers += link.out.len() - written;
         if link.answers > UNREAD_MAX {
             return Err(Violation::Unread);
@@ -310,15 +337,89 @@ impl Site {
         Ok(())
     }
 
+    fn handle_status(
+        &mut self,
+        key: u64,
+        status: Status,
+        extension: Option<Extension>,
+    ) -> Result<(), Violation> {
+        status.check(self.shared.limits)?;
+        if extension.and_then(|it| it.quorum) != self.extension().quorum {
+            return Err(Violation::OtherQuorum { has_home: status.has_home });
+        }
+        if let Some(Peer { id, has_exchange, link: Some(link), session, .. }) =
+            self.peers.get_mut(&key)
+        {
+            let is_first = link.status.replace(status).is_none();
+            link.was_home_before = status.is_of_home(*id) && (is_first || link.was_home_before);
+            (*has_exchange, link.has_extension) = (true, extension.is_some());
+            let moved = session.take_if(|_| status.office.home != self.id);
+            self.departed.extend(moved.filter(|_| self.is_leaving));
+        }
+        Ok(())
+    }
+
+    fn handle_bye(&mut self, key: u64) {
+        self.home_has_left |= self.home() == Some(key);
+        if let Some(session) = self.peers.get(&key).and_then(|peer| peer.session.as_ref()) {
+            session.return_permit();
+        }
+        self.remove(key);
+    }
+
+    fn handle_as_home(&mut self, key: u64, frame: (Frame, &[u8])) -> Result<(), Violation> {
+        let tenure = self.tenure();
+        let Some(Peer { name, waker, link: Some(link), session, .. }) = self.peers.get_mut(&key)
+        else {
+            return Ok(());
+        };
+        let session = session.get_or_insert_with(|| {
+            Session::new(&self.shared, self.rng.u64(..), name, link.has_extension, waker)
+        });
+        let attaches = matches!(frame.0, Frame::Attach(_));
+        session.handle(frame, tenure, &mut link.out)?;
+        self.held.append(&mut session.claimed);
+
+        if attaches {
+            if !tenure.is_gathering && session.is_new() {
+                Frame::Unknown.write(&mut link.out);
+            }
+            self.ask_peer(key);
+        }
+        Ok(())
+    }
+
+    fn handle_as_member(&mut self, key: u64, frame: (Frame, &[u8])) -> Result<(), Violation> {
+        // Any other peer has yet to hear that the home has changed.
+        if let Some((uplink, link)) = self.uplink(key) {
+            let is_unknown = uplink.is_attached && matches!(frame.0, Frame::Unknown);
+            uplink.handle(frame, &mut link.out)?;
+            if uplink.is_ready {
+                (self.held, self.had_contact) = (Vec::new(), true);
+            } else if is_unknown {
+                self.note_gap();
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the contracts for tags that they may have missed objects.
+    fn note_gap(&mut self) {
+        if std::mem::take(&mut self.had_contact) {
+            self.shared.with(Table::note_gap);
+        }
+    }
+
     /// Returns what is to be sent to a peer next. To be called only when the stream has taken what came before: until
     /// then, newer states replace older ones.
     pub fn transmit(&mut self, key: u64) -> Option<Transmit> {
         self.leave_if_closed();
+        let tenure = self.tenure();
         let Peer { link, session, .. } = self.peers.get_mut(&key)?;
         let link = link.as_mut().filter(|link| !link.has_said_bye)?;
         let (large, is_done) = match (&mut self.seat, &mut *session) {
             (Seat::Here, Some(session)) if session.phase >= Phase::Answering => {
-                session.write(self.deadline.is_some(), &mut link.out);
+                session.write(tenure, &mut link.out);
                 (session.transfer.next_large(), self.is_leaving && session.is_idle())
             }
             (Seat::At(home, Some(uplink)), _) if *home == key => {
@@ -329,7 +430,7 @@ impl Site {
         };
         if is_done && link.out.is_empty() {
             link.has_said_bye = true;
-            session.iter().for_each(|session| session.write_accepted(&mut link.out));
+            session.iter_mut().for_each(|session| session.write_accepted(&mut link.out));
             Frame::Bye.write(&mut link.out);
         }
         link.answers = 0;
@@ -341,92 +442,22 @@ impl Site {
         self.peers.values().for_each(|peer| peer.waker.wake_by_ref());
     }
 
-    // ── the home ───────────────────────────────────────────────────────────────────────────────────────────
-
     fn status(&self) -> Status {
         let has_home = !matches!(self.seat, Seat::Vacant);
         Status { limits: self.shared.limits, offer: self.offer, office: self.office, has_home }
     }
 
-    /// Applies the rules of the module's documentation.
-    fn review(&mut self) {
-        if self.is_leaving {
-            return;
-        }
-        let known =
-            self.peers.iter().filter_map(|(key, peer)| Some((*key, peer.id, peer.status()?)));
-        let known: Vec<_> = known.collect();
-        let homes = known.iter().filter(|(_, id, it)| it.has_home && it.office.home == *id);
-        let best = homes.map(|(key, _, it)| (it.office, *key)).max();
-        if let Some((office, key)) = best.filter(|(office, _)| *office >= self.office) {
-            if office > self.office || !matches!(self.seat, Seat::At(home, Some(_)) if home == key)
-            {
-                self.follow(key, office);
-            }
-            return;
-        }
-        if let Seat::At(home, _) = self.seat {
-            if self.peers.get(&home).is_some_and(|home| home.status().is_none()) {
-                return;
-            }
-            self.move_to(Seat::Vacant, self.office);
-        }
-        let takes_office = if let Seat::Here = self.seat {
-            known.iter().any(|(.., it)| !it.has_home && it.office > self.office)
-        } else {
-            self.deadline.is_none()
-                && self.offer != HomeOffer::Never
-                && known
-                    .iter()
-                    .all(|(_, id, it)| !it.has_home && (it.offer, *id) < (self.offer, self.id))
-        };
-        if takes_office {
-            let highest =
-                known.iter().map(|(.., it)| it.office.term).fold(self.office.term, u64::max);
-            self.move_to(Seat::Here, Office { term: highest + 1, home: self.id });
-        }
-        let has_declared = |(key, ..): &(u64, _, _)| {
-            self.peers[key].session.as_ref().is_some_and(|it| it.phase >= Phase::Answering)
-        };
-        if matches!(self.seat, Seat::Here)
-            && self.deadline.is_some()
-            && known.iter().all(has_declared)
-        {
-            self.preside();
-        }
+    fn extension(&self) -> Extension {
+        Extension { quorum: self.shared.permit.as_ref().map(|permit| permit.quorum.digest()) }
     }
 
-    fn follow(&mut self, key: u64, office: Office) {
-        self.move_to(Seat::At(key, None), office);
-        if let Some(Peer { link: Some(link), waker, .. }) = self.peers.get_mut(&key) {
-            let uplink =
-                Uplink::new(&self.shared, self.rng.u64(..), &self.held, waker, &mut link.out);
-            self.seat = Seat::At(key, Some(Box::new(uplink)));
+    fn tenure(&self) -> Tenure {
+        Tenure {
+            office: self.office,
+            predecessor: self.predecessor,
+            is_gathering: self.deadline.is_some(),
+            is_leaving: self.is_leaving,
         }
-    }
-
-    /// Changes the seat, and tells the table and the peers.
-    fn move_to(&mut self, seat: Seat, office: Office) {
-        self.held = Hold::all(&self.shared);
-        (self.seat, self.office, self.deadline) = (seat, office, None);
-        if let Seat::Here = self.seat {
-            self.shared.with(|table| table.gather(office));
-            self.deadline = Some(self.shared.now() + GATHERING);
-        } else {
-            self.shared.with(Table::follow);
-            self.peers.values_mut().for_each(|peer| peer.session = None);
-        }
-        let status = Frame::Status(self.status());
-        for link in self.peers.values_mut().filter_map(|peer| peer.link.as_mut()) {
-            status.write(&mut link.out);
-        }
-        self.wake_links();
-    }
-
-    fn preside(&mut self) {
-        (self.deadline, self.held) = (None, Vec::new());
-        self.shared.with(Table::preside);
-        self.wake_links();
     }
 }
 

@@ -1,4 +1,8 @@
-//! `Exchange`: where observers and exposers meet.
+//! `Exchange`: where observers and exposers meet. `builder` has its settings.
+
+mod builder;
+
+pub use builder::ExchangeBuilder;
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,14 +12,15 @@ use serde_json::Value;
 
 use super::cell::Written;
 #[cfg(feature = "net")]
-use super::cluster::{HomeOffer, Network, Site};
+use super::cluster::Network;
 use super::descriptor::{ObjectDescriptor, TagDescriptor};
-use super::error::DescriptorError;
+use super::error::{DescriptorError, ReadError};
 use super::handle::contract::{
     ContractBuilder, ObjectExposeContract, ObjectObserveContract, TagExposeContract,
     TagObserveContract,
 };
-use super::shared::{Limits, Shared};
+use super::handle::read;
+use super::shared::Shared;
 use super::state::ObjectState;
 use super::table::{ExchangeSnapshot, Table, Target};
 #[cfg(feature = "net")]
@@ -109,12 +114,7 @@ impl Exchange {
 
     /// Returns the settings of a new exchange.
     pub fn builder() -> ExchangeBuilder {
-        ExchangeBuilder {
-            limits: Limits { state_max: 16 << 20, contracts_max: 250_000 },
-            linger: Duration::from_millis(100),
-            #[cfg(feature = "net")]
-            offer: HomeOffer::Always,
-        }
+        ExchangeBuilder::new()
     }
 
     /// Begins a contract that observes one object.
@@ -204,6 +204,57 @@ impl Exchange {
         TagExposeContract::builder(&self.shared, TagDescriptor::new(tag).map(Target::Tag))
     }
 
+    /// Observes an object until it has a live state, and returns that state.
+    ///
+    /// The call counts as an observer while it waits, so an exposer is elected for it. To read often, keep a contract.
+    ///
+    /// ```
+    /// # use {mainspring::object::*, std::time::Duration};
+    /// let exchange = Exchange::new();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// std::thread::spawn(move || {
+    ///     let mut sink = expose.recv().unwrap();
+    ///     sink.publish(ObjectState::new(88).json_serialize()).unwrap();
+    ///     sink.wait_ended();
+    /// });
+    ///
+    /// assert_eq!(exchange.read(("speed",), Duration::from_secs(60))?.json::<u32>()?, 88);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until there is a live state, or the time is up. In a task, use
+    /// [`read_async`](Self::read_async).
+    ///
+    /// # Errors
+    ///
+    /// If the descriptor is invalid, the exchange has ended, or the time is up. A time-out returns a stale state, if
+    /// one is known.
+    pub fn read(
+        &self,
+        object: impl TryInto<ObjectDescriptor, Error: Into<DescriptorError>>,
+        timeout: Duration,
+    ) -> Result<ObjectState, ReadError> {
+        read::live_within(self.object_observe_contract(object), timeout)
+    }
+
+    /// Observes an object until it has a live state, and returns that state. It waits for an exposer without a limit.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: the observer is withdrawn.
+    ///
+    /// # Errors
+    ///
+    /// If the descriptor is invalid, or the exchange has ended.
+    pub async fn read_async(
+        &self,
+        object: impl TryInto<ObjectDescriptor, Error: Into<DescriptorError>>,
+    ) -> Result<ObjectState, ReadError> {
+        read::live(self.object_observe_contract(object), &mut None).await
+    }
+
     /// Returns the newest state of an object that this process observes. Takes no lock.
     ///
     /// A state appears when it has its sequence number. During another thread's pass, that can be after `publish`.
@@ -264,9 +315,9 @@ impl Exchange {
         &self.shared.engine
     }
 
-    /// Moves objects to exposers that have lost load. Only the home does so.
+    /// Moves objects to exposers that have less load, at once. Only the home does so.
     ///
-    /// New objects, new exposers and changed capacities are balanced without this call.
+    /// Without this call, the home begins such moves a second after a load has changed.
     pub fn rebalance(&self) {
         self.shared.with(Table::review_all);
     }
@@ -318,13 +369,15 @@ impl Exchange {
         }
     }
 
-    /// Makes [`Node::leave`] return false unless another node has confirmed this state, which is about to be published.
+    /// Makes [`Node::leave`] return false unless an observer's node has got this state, which is about to be published.
     ///
     /// The next call replaces the state.
     #[cfg(feature = "net")]
     #[doc(hidden)] // for the command `expose`
     pub fn require_arrival(&self, state: &ObjectState) {
-        self.shared.arrival.require(&state.data);
+        let mut required = self.shared.required.lock();
+        *required = None; // first, because the state may be the same
+        *required = Some(self.shared.arrivals.watch(&state.data, std::task::Waker::noop()));
     }
 }
 
@@ -337,100 +390,5 @@ impl Default for Exchange {
 impl fmt::Debug for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Exchange").finish_non_exhaustive()
-    }
-}
-
-/// The settings of a new exchange. Created by [`Exchange::builder`].
-///
-/// ```
-/// # use {futures_util::StreamExt, mainspring::object::*};
-/// # smol::block_on(async {
-/// let exchange = Exchange::builder().state_max(4).on(&mainspring::Engine::new());
-/// let _observe = exchange.object_observe_contract(("motto",)).build();
-/// let mut expose = exchange.object_expose_contract(("motto",)).build();
-///
-/// let sink = expose.next().await.unwrap();
-/// let refused = sink.publish(ObjectState::new("too long").json_serialize()).unwrap_err();
-/// assert_eq!(refused.reason, SinkReason::TooLarge { max: 4 });
-/// # });
-/// ```
-#[derive(Clone, Debug)]
-#[must_use]
-pub struct ExchangeBuilder {
-    limits: Limits,
-    linger: Duration,
-    #[cfg(feature = "net")]
-    offer: HomeOffer,
-}
-
-impl ExchangeBuilder {
-    /// Sets the most bytes of a state: 16 MiB by default, and at most 1 GiB. All nodes of a cluster need the same
-    /// limit.
-    pub fn state_max(mut self, bytes: usize) -> Self {
-        self.limits.state_max = bytes.min(1 << 30);
-        self
-    }
-
-    /// Sets how long an exposer goes on after the last observer has gone: 100 ms by default, and at most a year.
-    ///
-    /// An observer that returns in this time finds the state live. In a cluster, the setting of the home counts.
-    ///
-    /// ```
-    /// # use {futures_util::StreamExt, mainspring::object::*};
-    /// # smol::block_on(async {
-    /// let exchange = Exchange::builder().linger(std::time::Duration::ZERO).on(&mainspring::Engine::new());
-    /// let observe = exchange.object_observe_contract(("speed",)).build();
-    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
-    /// let sink = expose.next().await.unwrap();
-    ///
-    /// drop(observe);
-    /// assert!(sink.has_ended());
-    /// # });
-    /// ```
-    pub fn linger(mut self, time: Duration) -> Self {
-        self.linger = time.min(Duration::from_secs(365 * 24 * 3600));
-        self
-    }
-
-    /// Creates an exchange for this process. Its states are in one order with the messages of `engine`.
-    pub fn on(self, engine: &Engine) -> Exchange {
-        let limits = Limits { contracts_max: usize::MAX, ..self.limits };
-        Exchange {
-            shared: Shared::new(engine, limits, self.linger, None),
-            #[cfg(feature = "net")]
-            network: None,
-        }
-    }
-}
-
-#[cfg(feature = "net")]
-impl ExchangeBuilder {
-    /// Sets the most contracts of one node: 250,000 by default. All nodes of a cluster need the same limit.
-    pub fn contracts_max(mut self, contracts: usize) -> Self {
-        self.limits.contracts_max = contracts.min(1 << 30);
-        self
-    }
-
-    /// Sets whether the node offers to be the home of the cluster: [`Always`](HomeOffer::Always) by default.
-    pub fn home(mut self, offer: HomeOffer) -> Self {
-        self.offer = offer;
-        self
-    }
-
-    /// Returns the exchange of a node, which spans the cluster. A node has one, with the settings of the first call.
-    pub fn of(self, node: &Node) -> Exchange {
-        let shared = || Shared::new(node.engine(), self.limits, self.linger, None);
-        let network = Network::of(node, self.offer, shared);
-        Exchange { shared: network.shared.clone(), network: Some(network) }
-    }
-
-    /// Creates an exchange whose network and time are the caller's.
-    #[doc(hidden)] // for tests
-    pub fn simulated(self, id: u64, name: &str, now: std::time::Instant) -> (Exchange, Site) {
-        let shared = Shared::new(&Engine::new(), self.limits, self.linger, Some(now));
-        (
-            Exchange { shared: shared.clone(), network: None },
-            Site::new(shared, id, name, self.offer),
-        )
     }
 }

@@ -1,0 +1,156 @@
+//! `ExchangeBuilder`: the settings of an exchange.
+
+use std::time::Duration;
+
+use super::Exchange;
+use crate::Engine;
+#[cfg(feature = "net")]
+use crate::node::Node;
+#[cfg(feature = "net")]
+use crate::object::cluster::{HomeOffer, Network, Site};
+#[cfg(feature = "net")]
+use crate::object::permit::Quorum;
+use crate::object::shared::{Limits, Shared};
+
+/// The settings of a new exchange. Created by [`Exchange::builder`].
+///
+/// ```
+/// # use {futures_util::StreamExt, mainspring::object::*};
+/// # smol::block_on(async {
+/// let exchange = Exchange::builder().state_max(4).on(&mainspring::Engine::new());
+/// let _observe = exchange.object_observe_contract(("motto",)).build();
+/// let mut expose = exchange.object_expose_contract(("motto",)).build();
+///
+/// let sink = expose.next().await.unwrap();
+/// let refused = sink.publish(ObjectState::new("too long").json_serialize()).unwrap_err();
+/// assert_eq!(refused.reason, SinkReason::TooLarge { max: 4 });
+/// # });
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ExchangeBuilder {
+    limits: Limits,
+    linger: Duration,
+    #[cfg(feature = "net")]
+    offer: HomeOffer,
+    #[cfg(feature = "net")]
+    quorum: Option<Quorum>,
+}
+
+impl ExchangeBuilder {
+    pub(super) fn new() -> Self {
+        Self {
+            limits: Limits { state_max: 16 << 20, contracts_max: 250_000 },
+            linger: Duration::from_millis(100),
+            #[cfg(feature = "net")]
+            offer: HomeOffer::Always,
+            #[cfg(feature = "net")]
+            quorum: None,
+        }
+    }
+
+    /// Sets the most bytes of a state: 16 MiB by default, and at most 1 GiB. All nodes of a cluster need the same
+    /// limit.
+    pub fn state_max(mut self, bytes: usize) -> Self {
+        self.limits.state_max = bytes.min(1 << 30);
+        self
+    }
+
+    /// Sets how long an exposer goes on after the last observer has gone: 100 ms by default, and at most a year.
+    ///
+    /// An observer that returns in this time finds the state live. In a cluster, the setting of the home counts.
+    ///
+    /// ```
+    /// # use {futures_util::StreamExt, mainspring::object::*};
+    /// # smol::block_on(async {
+    /// let exchange = Exchange::builder().linger(std::time::Duration::ZERO).on(&mainspring::Engine::new());
+    /// let observe = exchange.object_observe_contract(("speed",)).build();
+    /// let mut expose = exchange.object_expose_contract(("speed",)).build();
+    /// let sink = expose.next().await.unwrap();
+    ///
+    /// drop(observe);
+    /// assert!(sink.has_ended());
+    /// # });
+    /// ```
+    pub fn linger(mut self, time: Duration) -> Self {
+        self.linger = time.min(Duration::from_secs(365 * 24 * 3600));
+        self
+    }
+
+    /// Creates an exchange for this process. Its states are in one order with the messages of `engine`.
+    pub fn on(self, engine: &Engine) -> Exchange {
+        let limits = Limits { contracts_max: usize::MAX, ..self.limits };
+        Exchange {
+            shared: Shared::new(engine, limits, self.linger, None, None),
+            #[cfg(feature = "net")]
+            network: None,
+        }
+    }
+}
+
+#[cfg(feature = "net")]
+impl ExchangeBuilder {
+    /// Sets the most contracts of one node: 250,000 by default. All nodes of a cluster need the same limit.
+    pub fn contracts_max(mut self, contracts: usize) -> Self {
+        self.limits.contracts_max = contracts.min(1 << 30);
+        self
+    }
+
+    /// Sets whether the node offers to be the home of the cluster: [`Always`](HomeOffer::Always) by default.
+    pub fn home(mut self, offer: HomeOffer) -> Self {
+        self.offer = offer;
+        self
+    }
+
+    /// Lets exposers work only while a majority of the `voters`, which are names of nodes, supports their home.
+    ///
+    /// So a partition has exposers on one side at most. A node that is cut off ends its sinks within the time of the
+    /// `lease`, which is at least 100 ms and at most an hour. The first election waits for that time, too. All nodes of
+    /// a cluster need the same settings. See [the quorum](crate::object#a-quorum).
+    ///
+    /// ```
+    /// # use {mainspring::{Engine, node::Node, object::*}, std::time::Duration};
+    /// # let folder = tempfile::tempdir()?;
+    /// let node = Node::builder().name("a").state_dir(folder.path()).start(&Engine::new())?;
+    /// let exchange = Exchange::builder().quorum(["a", "b", "c"], Duration::from_secs(3)).of(&node);
+    ///
+    /// let _observe = exchange.object_observe_contract(("leader",)).build();
+    /// let mut expose = exchange.object_expose_contract(("leader",)).build();
+    /// assert!(expose.recv_timeout(Duration::from_millis(100)).is_err()); // one voter is no majority
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Panics
+    ///
+    /// If there is no voter.
+    #[track_caller]
+    pub fn quorum(
+        mut self,
+        voters: impl IntoIterator<Item: Into<String>>,
+        lease: Duration,
+    ) -> Self {
+        let voters = voters.into_iter().map(Into::into).collect();
+        let lease = lease.clamp(Duration::from_millis(100), Duration::from_secs(3600));
+        let quorum = Quorum { voters, lease };
+        assert!(!quorum.voters.is_empty(), "a quorum needs a voter");
+        self.quorum = Some(quorum);
+        self
+    }
+
+    /// Returns the exchange of a node, which spans the cluster. A node has one, with the settings of the first call.
+    pub fn of(self, node: &Node) -> Exchange {
+        let shared = || Shared::new(node.engine(), self.limits, self.linger, self.quorum, None);
+        let network = Network::of(node, self.offer, shared);
+        Exchange { shared: network.shared.clone(), network: Some(network) }
+    }
+
+    /// Creates an exchange whose network and time are the caller's.
+    #[doc(hidden)] // for tests
+    pub fn simulated(self, id: u64, name: &str, now: std::time::Instant) -> (Exchange, Site) {
+        let shared = Shared::new(&Engine::new(), self.limits, self.linger, self.quorum, Some(now));
+        (
+            Exchange { shared: shared.clone(), network: None },
+            Site::new(shared, id, name, self.offer),
+        )
+    }
+}

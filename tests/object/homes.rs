@@ -1,0 +1,185 @@
+//! Changes of the home, and partitions that heal.
+
+use mainspring::object::*;
+
+use super::sites::Sites;
+use super::support::*;
+
+/// Runs the links one by one, and returns what the stream yields meanwhile.
+fn watch(sites: &mut Sites, stream: &mut ObjectStateStream) -> Vec<(u64, bool)> {
+    let (nodes, mut read) = (sites.nodes.len(), Vec::new());
+    for way in (0..nodes * nodes).cycle().take(20 * nodes * nodes) {
+        sites.carry(way / nodes, way % nodes);
+        read.extend(ready(stream).map(|state| (number(&state), state.freshness.is_live())));
+    }
+    read.dedup();
+    read
+}
+
+/// Node 2 exposes, and 3 observes. Node `alone` observes, too, and has elected its standby, whose value is older.
+struct Partition {
+    sites: Sites,
+    exposer: (ObjectExposeContract, ObjectStateSink),
+    standby: (ObjectExposeContract, ObjectStateSink),
+    winner: (ObjectObserveContract, ObjectStateStream),
+    loser: (ObjectObserveContract, ObjectStateStream),
+}
+
+fn partition(alone: usize) -> Partition {
+    let mut sites = Sites::new(5);
+    let [mut winner, mut loser] = [3, alone].map(|place| observe(&sites.nodes[place]));
+    let exposer = sites.expose(2, OBJECT);
+    exposer.1.publish(state(5)).unwrap();
+    sites.settle();
+    sites.split(&[alone]);
+    sites.run(1000);
+
+    let standby = sites.expose(alone, OBJECT);
+    standby.1.publish(state(1)).unwrap();
+    exposer.1.publish(state(6)).unwrap();
+    sites.settle();
+    assert_eq!([&mut winner.1, &mut loser.1].map(|it| number(&ready(it).unwrap())), [6, 1]);
+    Partition { sites, exposer, standby, winner, loser }
+}
+
+#[test]
+fn a_node_that_was_cut_off_deposes_neither_home_nor_exposer() {
+    for (alone, home) in [(4, 0), (0, 1)] {
+        let Partition { mut sites, exposer, standby, mut winner, mut loser } = partition(alone);
+        // The members meet the other home before their own home does.
+        [2, 3].into_iter().for_each(|member| sites.link(member, alone));
+        assert_eq!(watch(&mut sites, &mut winner.1), []);
+        sites.heal();
+        assert_eq!(watch(&mut sites, &mut loser.1), [(1, false), (6, true)]);
+
+        assert!(
+            all_ready(&mut winner.1).iter().all(|it| number(it) == 6 && it.freshness.is_live())
+        );
+        assert_eq!(sites.homes(), [home]);
+        assert!(!exposer.1.has_ended() && standby.1.has_ended());
+    }
+}
+
+#[test]
+fn a_stale_state_of_the_larger_side_wins_too() {
+    let Partition { mut sites, exposer, standby, winner, loser } = partition(4);
+    drop((exposer, standby));
+    sites.settle();
+    sites.heal();
+    sites.run(1000);
+    assert_eq!([winner.1, loser.1].map(|it| number(&it.current().unwrap())), [6, 6]);
+}
+
+#[test]
+fn members_that_lose_their_home_do_not_follow_a_smaller_side() {
+    let Partition { mut sites, exposer, standby: _standby, mut winner, loser } = partition(4);
+    [1, 2, 3].into_iter().for_each(|member| sites.link(member, 4));
+    sites.settle();
+    sites.split(&[0]);
+    assert!(watch(&mut sites, &mut winner.1).iter().all(|(value, _)| *value == 6));
+    assert_eq!((number(&loser.1.current().unwrap()), exposer.1.has_ended()), (6, false));
+}
+
+#[test]
+fn a_home_that_was_paused_does_not_count_the_members_that_have_gone_on() {
+    let offers = [HomeOffer::Always, HomeOffer::IfAlone, HomeOffer::IfAlone];
+    let mut sites = Sites::of(offers.map(|it| Exchange::builder().home(it)).into(), false);
+    let cut = sites.cut_off(&[0]);
+    cut.into_iter().filter(|(_, to)| *to == 0).for_each(|(from, _)| sites.sites[from].remove(0));
+    sites.run(1000);
+    sites.link(0, 1);
+    sites.run(1000);
+    assert_eq!(sites.homes(), [1]);
+}
+
+#[test]
+fn with_nodes_of_the_first_release_the_higher_term_wins() {
+    let mut sites = Sites::of(vec![Exchange::builder(); 3], true);
+    sites.split(&[2]);
+    sites.run(1000);
+    sites.heal();
+    sites.run(1000);
+    assert_eq!(sites.homes(), [2]);
+}
+
+/// What an observer of a tag notices: how many streams it gets, and how many states that are no repeats.
+struct Notices {
+    contract: TagObserveContract,
+    streams: Vec<ObjectStateStream>,
+    values: usize,
+}
+
+impl Notices {
+    fn new(exchange: &Exchange) -> Self {
+        Self {
+            contract: exchange.tag_observe_contract("tag").build(),
+            streams: Vec::new(),
+            values: 0,
+        }
+    }
+
+    fn count(&mut self) -> (usize, usize) {
+        self.streams.extend(all_ready(&mut self.contract));
+        for stream in &mut self.streams {
+            self.values += usize::from(ready(stream).is_some() && !stream.is_repeat());
+        }
+        (self.streams.len(), self.values)
+    }
+}
+
+#[test]
+fn no_object_vanishes_while_a_home_leaves_one_member_after_the_other() {
+    let mut sites = Sites::new(3);
+    let mut notices = Notices::new(&sites.nodes[2]);
+    let (_exposer, sink) = sites.expose(1, OBJECT);
+    sink.publish(state(1)).unwrap();
+    sites.settle();
+    assert_eq!(notices.count(), (1, 1));
+
+    sites.sites[0].leave();
+    sites.carry(0, 1);
+    sites.sites[0].remove(1);
+    for _ in 0..10 {
+        [(0, 2), (2, 0), (1, 2), (2, 1)].into_iter().for_each(|it| _ = sites.carry(it.0, it.1));
+        assert_eq!(notices.count(), (1, 1));
+    }
+    let last = notices.streams[0].current().unwrap();
+    assert!(last.freshness.is_live() && last.version.term == 2);
+
+    // The same value from the exposer is a new state.
+    sink.publish(state(1)).unwrap();
+    sites.settle();
+    assert_eq!(notices.count(), (1, 2));
+}
+
+#[test]
+fn a_new_home_waits_for_an_exposer_whose_connection_is_broken() {
+    let mut sites = Sites::new(4);
+    let mut notices = Notices::new(&sites.nodes[2]);
+    let (_exposer, sink) = sites.expose(3, OBJECT);
+    sink.publish(state(1)).unwrap();
+    sites.settle();
+    assert_eq!(notices.count(), (1, 1));
+
+    sites.split(&[0]);
+    sites.disconnect(1, 3);
+    sites.run(5000);
+    sites.link(1, 3);
+    sites.run(1000);
+    assert_eq!((notices.count(), sink.has_ended()), ((1, 1), false));
+}
+
+#[test]
+fn a_successor_without_a_state_does_not_depose_the_exposer_at_a_new_home() {
+    for (old, new) in [(3, 1), (3, 2), (2, 3)] {
+        let mut sites = Sites::new(4);
+        let (_observer, stream) = observe(&sites.nodes[2]);
+        let (exposer, sink) = sites.expose(old, OBJECT);
+        sink.publish(state(1)).unwrap();
+        exposer.set_capacity(0);
+        let _successor = sites.expose(new, OBJECT);
+        sites.split(&[0]);
+        sites.run(1000);
+        assert!(!sink.has_ended() && stream.current().unwrap().freshness.is_live(), "{old}, {new}");
+    }
+}
