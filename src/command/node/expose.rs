@@ -95,7 +95,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let command = async |exchange: &_, _: &_| expose(args, subject, states, exchange).await;
     match args.exchange.run_and_leave(HomeOffer::IfAlone, args.timeout, command)? {
         true => Ok(()),
-        false => Err(Error::StateLost("no other node has confirmed it")),
+        false => Err(Error::StateLost("no observer has confirmed it")),
     }
 }
 
@@ -131,7 +131,7 @@ async fn expose(
     let next_state = |newest: &mut _| {
         let state = state_of(newest);
         if args.exit {
-            // Each state may be the last. This node may become the home, and its own answer proves nothing.
+            // Each state may be the last.
             exchange.require_arrival(&state);
         }
         state

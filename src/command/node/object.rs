@@ -7,7 +7,7 @@ use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor,
 
 use super::connection::{Connection, ConnectionArgs, OnEarlyEnd, runtime};
 use super::error::Error;
-use crate::command::values::{number, size};
+use crate::command::values::{number, size, time};
 
 /// Which objects a command is about.
 #[derive(Debug, clap::Args)]
@@ -68,6 +68,15 @@ pub(super) struct ExchangeArgs {
     #[arg(long, value_name = "N", default_value = "250000", value_parser = number(1_usize..))]
     #[arg(help_heading = "Cluster")]
     contracts_max: usize,
+
+    /// Names of nodes, with commas: exposers work only with a majority of them; the same on all nodes
+    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Cluster")]
+    voters: Vec<String>,
+
+    /// How long an exposer goes on without a majority of the voters; the same on all nodes
+    #[arg(long, value_name = "TIME", default_value = "3s", requires = "voters", value_parser = time)]
+    #[arg(help_heading = "Cluster")]
+    lease: Duration,
 }
 
 impl ExchangeArgs {
@@ -90,8 +99,11 @@ impl ExchangeArgs {
     ) -> Result<bool, Error> {
         let runtime = runtime()?;
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
-        let builder =
+        let mut builder =
             Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max);
+        if !self.voters.is_empty() {
+            builder = builder.quorum(&self.voters, self.lease);
+        }
         let done =
             runtime.block_on(command(&builder.home(offer).of(&connection.node), &connection));
         let is_whole = connection.end(within)?;

@@ -2,10 +2,13 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::pin::Pin;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use mainspring::object::{Exchange, HomeOffer, ObjectDescriptor, ObjectState, ObjectStateStream};
+use futures_util::{Stream, StreamExt, stream};
+use mainspring::object::{
+    Exchange, HomeOffer, ObjectDescriptor, ObjectState, ObjectStateStream, TagObserveContract,
+};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
@@ -72,12 +75,14 @@ async fn observe(
         Subject::Object(object) => {
             (exchange.object_observe_contract(object).build().boxed(), false)
         }
-        Subject::Tag(tag) => (exchange.tag_observe_contract(tag).build().boxed(), true),
+        Subject::Tag(tag) => {
+            (warn_of_losses(exchange.tag_observe_contract(tag).build()).boxed(), true)
+        }
     };
-    let states = streams.flat_map_unordered(None, |stream: ObjectStateStream| {
-        let (object, mut last) = (stream.descriptor().clone(), None);
-        stream.map(move |state| {
-            (object.clone(), last.replace(state.version) != Some(state.version), state)
+    let states = streams.flat_map_unordered(None, |mut states: ObjectStateStream| {
+        stream::poll_fn(move |cx| {
+            let next = ready!(states.poll_next_unpin(cx));
+            Poll::Ready(next.map(|state| (states.descriptor().clone(), !states.is_repeat(), state)))
         })
     });
     let mut states = states.peekable();
@@ -106,6 +111,27 @@ async fn observe(
         }
     }
     Ok(())
+}
+
+/// Yields the streams of a contract, and warns when objects may be missing among them.
+fn warn_of_losses(mut contract: TagObserveContract) -> impl Stream<Item = ObjectStateStream> {
+    let (mut missed, mut gaps) = (0, 0);
+    stream::poll_fn(move |cx| {
+        let next = contract.poll_next_unpin(cx);
+        let before = std::mem::replace(&mut missed, contract.missed());
+        if missed > before {
+            say(format_args!(
+                "warning: the output is behind; ended objects that are missing: {}",
+                missed - before
+            ));
+        }
+        if std::mem::replace(&mut gaps, contract.gaps()) < gaps {
+            say(format_args!(
+                "warning: the home was lost; objects that have ended meanwhile may be missing"
+            ));
+        }
+        next
+    })
 }
 
 fn json_line(object: &ObjectDescriptor, state: &ObjectState) -> Vec<u8> {

@@ -66,6 +66,52 @@ fn an_exposer_that_exits_has_sent_its_last_line_to_the_observers_of_its_tag() {
     assert!(observer.0.wait().unwrap().success());
 }
 
+/// The home is a third process. The same value of another object is no repeat.
+#[test]
+fn an_observer_of_a_tag_prints_each_report_once_also_when_the_home_leaves() {
+    let user = User::new();
+    let (mut home, _) = start(&user, "observe 0 --name first", "");
+    wait_until_shown(&user, "The home is first.");
+    let (_observer, lines) = start(&user, "observe --tag 7 --name reader", "");
+    let _staying = start(&user, "expose 100 --tag 7", "on\n");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "100\ton");
+
+    for room in 1..=10 {
+        if room == 6 {
+            send_signal(&home.0, "TERM");
+            home.0.wait().unwrap();
+        }
+        let (mut exposer, _) = start(&user, &format!("expose {room} --tag 7 --exit"), "on\n");
+        assert!(exposer.0.wait().unwrap().success());
+        assert_eq!(lines.recv_timeout(LONG).unwrap(), format!("{room}\ton"));
+    }
+}
+
+#[test]
+fn an_exposer_that_exits_fails_if_a_home_has_its_last_line_and_no_observer() {
+    let user = User::new();
+    let _home = start(&user, "observe 0 --name first", "");
+    wait_until_shown(&user, "The home is first.");
+    let (mut observer, lines) = start(&user, "observe 1 --count 1", "");
+    let mut exposer = user.piped("expose 1 --exit");
+    writeln!(exposer.0.stdin.as_ref().unwrap(), "first").unwrap();
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "first");
+    assert!(observer.0.wait().unwrap().success());
+
+    writeln!(exposer.0.stdin.as_ref().unwrap(), "last").unwrap();
+    assert_eq!(exposer.0.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn commands_with_voters_elect_when_a_majority_runs() {
+    let (user, quorum) = (User::new(), "--voters a,b,c --lease 1s");
+    let (_observer, lines) = start(&user, &format!("observe 1 --name a {quorum}"), "");
+    let _exposer = start(&user, &format!("expose 1 --name writer {quorum}"), "on\n");
+    assert_eq!(lines.recv_timeout(Duration::from_secs(3)), Err(RecvTimeoutError::Timeout));
+    let _voter = start(&user, &format!("observe 2 --name b {quorum}"), "");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "on");
+}
+
 #[test]
 fn an_exposer_of_a_tag_serves_any_object_with_it() {
     let user = User::new();
