@@ -1,4 +1,4 @@
-//! The mutants, as data: one file for each part of the engine, and one for the nodes.
+//! The mutants, as data: one file for each part of the engine, and one for each layer above it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,7 +38,8 @@ pub(crate) struct Mutant {
     pub(crate) part: String,
 }
 
-/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`; or `histories::test`.
+/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`; or `histories::test`; or
+/// `object::file::test`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Test {
@@ -51,6 +52,7 @@ pub(crate) struct Test {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Suite {
     Engine,
+    Object,
     Loom,
     Histories,
 }
@@ -143,6 +145,7 @@ impl Test {
     pub(crate) fn program(&self) -> &'static str {
         match self.suite {
             Suite::Engine => "engine",
+            Suite::Object => "object",
             Suite::Loom => "loom",
             Suite::Histories => "histories",
         }
@@ -176,6 +179,9 @@ impl TryFrom<String> for Test {
 
     fn try_from(text: String) -> Result<Self, String> {
         match text.split_once("::") {
+            Some(("object", test)) if !test.is_empty() => {
+                Ok(Self { suite: Suite::Object, name: test.to_owned() })
+            }
             Some(("loom", model)) if !model.is_empty() => {
                 Ok(Self { suite: Suite::Loom, name: model.to_owned() })
             }

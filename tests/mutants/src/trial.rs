@@ -110,6 +110,9 @@ impl Workshop {
             command.args(["--config", "profile.histories.package.mainspring.opt-level=0"]);
             command.args(["--features", "net,tokio", "--profile", "histories"]);
             "histories"
+        } else if test.suite == Suite::Object {
+            command.args(["--features", "net,object"]);
+            "tests"
         } else {
             "tests"
         };
