@@ -84,8 +84,7 @@ fn members_that_lose_their_home_do_not_follow_a_smaller_side() {
 fn a_home_that_was_paused_does_not_count_the_members_that_have_gone_on() {
     let offers = [HomeOffer::Always, HomeOffer::IfAlone, HomeOffer::IfAlone];
     let mut sites = Sites::of(offers.map(|it| Exchange::builder().home(it)).into(), false);
-    let cut = sites.cut_off(&[0]);
-    cut.into_iter().filter(|(_, to)| *to == 0).for_each(|(from, _)| sites.sites[from].remove(0));
+    sites.give_up(&[0]);
     sites.run(1000);
     sites.link(0, 1);
     sites.run(1000);

@@ -43,12 +43,15 @@ fn the_minority_stops_before_the_majority_elects() {
         let (_exposer, sink) = sites.expose(place, OBJECT);
         sink.publish(state(1)).unwrap();
         let mut standby = sites.nodes[2].object_expose_contract(OBJECT).build();
+        // Two voters are enough. The next home has no permit of its own to wait for.
+        sites.disconnect(0, 1);
         sites.run(10_000);
         assert!(!sink.has_ended());
 
-        sites.split(side);
+        sites.give_up(side);
         let new = take_over(&mut sites, &sink, &mut standby);
         new.publish(state(2)).unwrap();
+        sites.split(side);
         sites.run(5000);
         assert_eq!(near.current().unwrap().freshness.reason(), Some(StaleReason::NoQuorum));
 

@@ -59,17 +59,33 @@ impl Sites {
         }
     }
 
-    /// Breaks the connections between these nodes and the others. Returns the pairs.
-    pub(crate) fn cut_off(&mut self, side: &[usize]) -> Vec<(usize, usize)> {
-        let is_cut = |(from, to): &(usize, usize)| side.contains(from) != side.contains(to);
-        let cut: Vec<_> = self.pipes.keys().copied().filter(is_cut).collect();
-        cut.iter().for_each(|(from, to)| self.disconnect(*from, *to));
-        cut
+    /// Breaks the connections between these nodes and the others.
+    pub(crate) fn cut_off(&mut self, side: &[usize]) {
+        self.across(side)
+            .into_iter()
+            .for_each(|(inside, outside)| self.disconnect(inside, outside));
+    }
+
+    /// The others give these nodes up, which have noticed only that their connections are broken.
+    pub(crate) fn give_up(&mut self, side: &[usize]) {
+        self.cut_off(side);
+        for (inside, outside) in self.across(side) {
+            self.sites[outside].remove(inside as u64);
+        }
     }
 
     /// These nodes and the others give each other up.
     pub(crate) fn split(&mut self, side: &[usize]) {
-        self.cut_off(side).into_iter().for_each(|(from, to)| self.sites[from].remove(to as u64));
+        self.give_up(side);
+        for (inside, outside) in self.across(side) {
+            self.sites[inside].remove(outside as u64);
+        }
+    }
+
+    /// Each of these nodes with each other node.
+    fn across(&self, side: &[usize]) -> Vec<(usize, usize)> {
+        let others = (0..self.sites.len()).filter(|place| !side.contains(place));
+        others.flat_map(|outside| side.iter().map(move |inside| (*inside, outside))).collect()
     }
 
     /// Links all nodes that run.
