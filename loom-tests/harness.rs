@@ -3,6 +3,7 @@
 //! A model holds if loom finds no failure, if it explored enough executions (a model that explores nothing proves
 //! nothing), and if each place that it must reach was reached.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::process::{Command, ExitCode, Stdio};
@@ -38,17 +39,25 @@ macro_rules! models {
 }
 pub(crate) use models;
 
-static TO_REACH: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-static REACHED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+/// The name of a place in a model.
+type Place = Cow<'static, str>;
+
+static TO_REACH: Mutex<BTreeSet<Place>> = Mutex::new(BTreeSet::new());
+static REACHED: Mutex<BTreeSet<Place>> = Mutex::new(BTreeSet::new());
 
 /// The model fails unless some execution calls [`reach`] with each of these places.
 pub(crate) fn must_reach(places: &[&'static str]) {
-    TO_REACH.lock().unwrap().extend(places);
+    places.iter().for_each(|&place| must_reach_one(place));
+}
+
+/// The model fails unless some execution calls [`reach`] with this place.
+pub(crate) fn must_reach_one(place: impl Into<Place>) {
+    TO_REACH.lock().unwrap().insert(place.into());
 }
 
 /// Notes that the model came here.
-pub(crate) fn reach(place: &'static str) {
-    REACHED.lock().unwrap().insert(place);
+pub(crate) fn reach(place: impl Into<Place>) {
+    REACHED.lock().unwrap().insert(place.into());
 }
 
 /// The environment variable by which a process gets the number of executions after which it stops.

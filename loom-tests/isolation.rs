@@ -13,7 +13,9 @@ use loom::thread;
 use mainspring::parts::at_each_site;
 use mainspring::{Engine, Event, Notice, Receiver, Sender, Seq, publish_all};
 
-use crate::harness::{models, must_reach, reach};
+use crate::harness::{models, must_reach, must_reach_one, reach};
+use crate::promises::engine;
+use crate::shards::used_channel;
 
 models! {
     a_suspended_sender_stops_no_other_channel, 1, 20;
@@ -25,12 +27,16 @@ models! {
     a_suspended_publisher_stops_no_other_channel, 1, 20;
     a_suspended_reply_stops_no_other_channel, 1, 20;
     a_suspended_waiter_for_the_clock_stops_no_other_channel, 1, 20;
+    a_suspended_sweep_stops_no_group_or_outbox, 1, 20;
+    a_suspended_waker_keeps_no_message_from_a_waiter, 1, 20;
 }
 
 /// What the thread that is suspended shares with the one that goes on.
 #[derive(Default)]
 struct Suspension {
     is_asked_for: AtomicBool,
+    /// How many sites the thread has come to. Not loom's: only that thread counts.
+    sites: AtomicUsize,
     is_over: AtomicBool,
     has_stopped: AtomicBool,
     /// The thread is suspended, or has ended.
@@ -44,8 +50,9 @@ loom::thread_local! {
 
 fn suspend_if_asked() {
     let Ok(Some(suspension)) = SUSPENSION.try_with(|it| it.borrow().clone()) else { return };
+    let site = suspension.sites.fetch_add(1, SeqCst);
     if suspension.is_asked_for.swap(false, SeqCst) {
-        reach("suspended");
+        reach(format!("site {site}"));
         suspension.stop();
         while !suspension.is_over.load(SeqCst) {
             suspension.resumed.wait();
@@ -60,13 +67,17 @@ impl Suspension {
     }
 }
 
-/// Runs the work that `prepare` returns on a thread, and suspends that at one site. Loom tries every site.
+/// Suspends the work that `prepare` returns, and uses the rest of the engine meanwhile.
 fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
-    must_reach(&["suspended"]);
-    at_each_site(suspend_if_asked);
-    let engine = Engine::builder().capacity(2).inbox(2).build().unwrap();
+    let engine = engine(2, 2);
     let (work, mut others) = (prepare(&engine), Others::new(&engine));
+    while_suspended(work, || others.go_on(&engine));
+}
 
+/// Runs `work` on a thread, and suspends that at one site until `meanwhile` has returned. Fails unless loom has tried every site.
+fn while_suspended(work: impl FnOnce() + Send + 'static, meanwhile: impl FnOnce()) {
+    must_reach(&["no site"]);
+    at_each_site(suspend_if_asked);
     let suspension = Arc::new(Suspension::default());
     let worker = thread::spawn({
         let suspension = suspension.clone();
@@ -74,18 +85,28 @@ fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
             SUSPENSION.with(|it| it.replace(Some(suspension.clone())));
             work();
             SUSPENSION.with(RefCell::take);
+            if !suspension.has_stopped.load(SeqCst) {
+                let sites = 0..suspension.sites.load(SeqCst);
+                sites.for_each(|site| must_reach_one(format!("site {site}")));
+                reach("no site");
+            }
             suspension.stop();
         }
     });
-    suspension.is_asked_for.swap(true, SeqCst);
+    // A third thread chooses the site. So the choice takes one preemption: that of the worker.
+    let chooser = thread::spawn({
+        let suspension = suspension.clone();
+        move || suspension.is_asked_for.swap(true, SeqCst)
+    });
     while !suspension.has_stopped.load(SeqCst) {
         suspension.stopped.wait();
     }
 
-    others.go_on(&engine);
+    meanwhile();
     suspension.is_over.store(true, SeqCst);
     suspension.resumed.notify();
     worker.join().unwrap();
+    chooser.join().unwrap();
 }
 
 /// Counts how often a task is woken.
@@ -98,7 +119,7 @@ impl Wake for WakeUps {
     }
 }
 
-/// A channel that has nothing to do with the suspended thread.
+/// A channel that has nothing to do with the suspended thread. It has an unread message, which a sweep finds.
 struct Others {
     tx: Sender<u64>,
     rx: Receiver<u64>,
@@ -106,13 +127,13 @@ struct Others {
 
 impl Others {
     fn new(engine: &Engine) -> Self {
-        let (mut tx, mut rx) = engine.channel();
-        tx.send(0).unwrap();
-        rx.recv().unwrap();
+        let (mut tx, rx) = used_channel(engine);
+        tx.send(9).unwrap();
         Self { tx, rx }
     }
 
     fn go_on(&mut self, engine: &Engine) {
+        assert!(matches!(self.rx.try_recv(), Ok((_, 9))));
         self.wake_a_parked_task();
 
         let mut clone = self.tx.clone();
@@ -270,4 +291,45 @@ fn a_suspended_waiter_for_the_clock_stops_no_other_channel() {
             drop(rx);
         }
     });
+}
+
+fn a_suspended_sweep_stops_no_group_or_outbox() {
+    let engine = engine(2, 2);
+    let (group, mut out, mut target) = (engine.group(), engine.outbox(), engine.receiver());
+    let (mut member, mut all) = (group.subscribe(), group.broadcaster());
+    let to = out.add(&target.address()).unwrap();
+    let mut send = |number: u64| (all.send(number).unwrap(), out.send(to, number).unwrap());
+    let mut receive = || [member.try_recv().unwrap().1, target.try_recv().unwrap().1];
+    send(0);
+    receive();
+    send(1);
+
+    let mut sweeping = engine.receiver::<u64>();
+    while_suspended(
+        move || drop(sweeping.try_recv_event()),
+        || {
+            send(2);
+            assert_eq!([receive(), receive()], [[1, 1], [2, 2]]);
+        },
+    );
+}
+
+/// The suspended thread has moved the clock, and is about to wake a receiver that waits for any event.
+fn a_suspended_waker_keeps_no_message_from_a_waiter() {
+    let engine = engine(2, 2);
+    let (marker, (mut tx, mut rx)) = (engine.marker(), engine.channel());
+    let wake_ups = Arc::new(WakeUps::default());
+    let waker = Waker::from(wake_ups.clone());
+    let mut receiving = std::pin::pin!(rx.recv_event_async());
+    assert!(receiving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+
+    while_suspended(
+        move || assert!(marker.mark().is_ok()),
+        || {
+            tx.send(1).unwrap();
+            assert!(wake_ups.0.load(SeqCst) > 0);
+            let event = receiving.poll(&mut Context::from_waker(&waker));
+            assert!(matches!(event, Poll::Ready(Ok(Event::Message(_, 1)))), "{event:?}");
+        },
+    );
 }

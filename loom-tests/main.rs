@@ -54,6 +54,8 @@ mod promises;
 #[cfg(loom)]
 mod replies;
 #[cfg(loom)]
+mod reservations;
+#[cfg(loom)]
 mod shards;
 #[cfg(loom)]
 mod shutdown;
@@ -75,6 +77,7 @@ fn main() -> std::process::ExitCode {
         clock::MODELS,
         promises::MODELS,
         shards::MODELS,
+        reservations::MODELS,
         isolation::MODELS,
         fast_path::MODELS,
         idle_lanes::MODELS,

@@ -90,7 +90,7 @@ fn a_wait_for_an_answer_ends_with_the_engine() {
 
 /// The answer has its number, or goes back, or is dropped with the waiting end; once.
 fn an_answer_races_with_the_end() {
-    must_reach(&["answered", "came back", "left"]);
+    must_reach(&["answered", "came back"]);
     let engine = engine(1, 1);
     let drops = Arc::new(AtomicUsize::new(0));
     let (reply, mut answer) = engine.reply();
@@ -105,7 +105,6 @@ fn an_answer_races_with_the_end() {
             assert_eq!(*seq, Seq::new(1));
         }
         (Err(_), Err(AnswerError::Closed)) => reach("came back"),
-        (Ok(()), Err(AnswerError::Closed)) => reach("left"),
         _ => panic!("the ends disagree"),
     }
     assert_eq!(drops.load(Relaxed), 0);

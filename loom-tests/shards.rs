@@ -28,7 +28,7 @@ models! {
 }
 
 /// A channel whose first message was received. So the lane's wake-up flag is clear.
-fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
+pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, mut rx) = engine.channel();
     tx.send(0).unwrap();
     rx.recv().unwrap();
@@ -106,7 +106,10 @@ fn a_broadcast_reaches_inboxes_of_two_shards() {
 }
 
 /// Joins a receiver to a group, on another thread. The group's shard is the larger one, and absorbs the receiver's.
-fn absorb(engine: &Engine, receiver: &Receiver<u64>) -> thread::JoinHandle<impl Sized + use<>> {
+pub(crate) fn absorb(
+    engine: &Engine,
+    receiver: &Receiver<u64>,
+) -> thread::JoinHandle<impl Sized + use<>> {
     let (group, address) = (engine.group(), receiver.address());
     let members = [group.subscribe(), group.subscribe()];
     thread::spawn(move || (group.join(&address).unwrap(), group, members))

@@ -22,6 +22,7 @@ models! {
     no_state_of_a_fenced_publisher_comes_after_the_fence, 5, 20;
     a_batch_is_seen_whole_or_comes_back, 5, 800;
     a_cut_sees_a_batch_whole, 3, 10_000;
+    a_state_goes_with_its_cut, 2, 10;
     a_state_is_kept_for_a_cut, 3, 5000;
     a_state_kept_for_a_cut_is_dropped_with_it, 4, 100;
     a_read_point_is_where_states_are_kept, 3, 1000;
@@ -392,4 +393,17 @@ fn a_helped_reader_sees_what_its_helper_saw() {
     }
     author.join().unwrap();
     helper.join().unwrap();
+}
+
+/// The publisher lists the slot for the end of the cut, while the cut ends.
+fn a_state_goes_with_its_cut() {
+    let engine = engine(1, 1);
+    let slot = engine.slot();
+    let mut publisher = slot.publisher();
+    publisher.publish(1_u64).unwrap();
+    let cut = engine.cut().unwrap();
+    let reader = thread::spawn(move || drop(cut));
+    publisher.publish(2).unwrap();
+    reader.join().unwrap();
+    assert_eq!(mainspring::parts::version_count(&slot.latest()), 1);
 }

@@ -1,6 +1,6 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::clock::{ClockCell, ClockRecord, SeqCell, SeqState, Withdrawal};
+pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
 pub use super::shared::{Floor, ReadPoints, ReadPointsView, ReadySet};
 pub use super::wait::{CombiningGuard, CombiningLock};
@@ -41,6 +41,11 @@ pub fn pass_each_shard(engine: &Engine) -> bool {
         .shards()
         .iter()
         .fold(false, |did_something, it| it.pass_or_request() | did_something)
+}
+
+/// Sweeps as a waiter for the clock does.
+pub fn sweep(engine: &Engine) {
+    engine.shared.sweep_for_waiter();
 }
 
 /// Returns how many shards have memory: also those that were absorbed, and that a handle still names.

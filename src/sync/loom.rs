@@ -78,7 +78,7 @@ impl<T> Mutex<T> {
 pub(crate) struct ThreadParker(Arc<Notify>);
 
 /// A thread that can be unparked.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Thread(Arc<Notify>);
 
 impl ThreadParker {

@@ -23,7 +23,7 @@ impl Wake for WakeUps {
 }
 
 /// A channel whose first message was received. So its next message needs a pass.
-fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
+pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, mut rx) = engine.channel();
     tx.send(0).unwrap();
     rx.recv().unwrap();

@@ -28,6 +28,7 @@ mod progress;
 mod promises;
 mod regressions;
 mod replies;
+mod reservations;
 #[cfg(target_os = "linux")]
 mod sandbox;
 #[cfg(feature = "serde")]

@@ -22,12 +22,15 @@
 //! - [`seq`]: a sequence number.
 //! - [`ClockCell`] here: the counter.
 //! - [`seq_cell`]: the number of a mark or a state, and how it is claimed.
+//! - [`range_cell`]: numbers that a sweep claims for another shard.
 //! - [`record`]: the last number with its time.
 
+mod range_cell;
 mod record;
 mod seq;
 mod seq_cell;
 
+pub use range_cell::RangeCell;
 pub use record::ClockRecord;
 pub use seq::Seq;
 pub use seq_cell::{SeqCell, SeqState, Withdrawal};

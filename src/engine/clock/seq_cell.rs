@@ -146,6 +146,11 @@ impl SeqCell {
 
     /// Claims the next number, unless the cell was withdrawn or the engine is closed. Lock-free.
     pub fn claim(&self, clock: &ClockCell) -> Option<Seq> {
+        self.claim_from(self.begin_claim(clock)?, clock)
+    }
+
+    /// Takes a seat, and names it in the cell. None if the cell was withdrawn.
+    pub(super) fn begin_claim(&self, clock: &ClockCell) -> Option<Seat> {
         let seat = clock.take_seat();
         // Release: pairs with `load`. Relaxed on failure: a withdrawal publishes nothing.
         let (claiming, begin) = (CLAIMING + seat.0 as u64, ord!("mark.number.begin", Release));
@@ -153,13 +158,26 @@ impl SeqCell {
             clock.free_seat(seat);
             return None;
         }
-        self.claim_from(seat, clock)
+        Some(seat)
     }
 
     /// Claims the next number for a cell that names this seat. None if the engine is closed.
     #[inline]
     pub(crate) fn claim_from(&self, seat: Seat, clock: &ClockCell) -> Option<Seq> {
-        let seq = clock.exchange_from(&seat);
+        self.claim_many_from(seat, clock, 1, || true)
+    }
+
+    /// Claims `len` numbers for a cell that names this seat, which gets the last. None if the engine is closed, or if
+    /// `is_wanted` is false. Each attempt asks that after it has loaded the clock's word.
+    #[inline]
+    pub(super) fn claim_many_from(
+        &self,
+        seat: Seat,
+        clock: &ClockCell,
+        len: u64,
+        is_wanted: impl Fn() -> bool,
+    ) -> Option<Seq> {
+        let seq = clock.exchange_from(&seat, len, is_wanted);
         // Release: pairs with `load`. A reader may have written the same number.
         self.0.store(seq.unwrap_or(REFUSED), ord!("mark.number.publish", Release));
         clock.free_seat(seat);
@@ -216,12 +234,17 @@ impl ClockCell {
         self.seats[seat.0].store(FREE, ord!("clock.seat.free", Release));
     }
 
-    /// Claims one number, and writes the seat into the tag. None if the engine is closed.
+    /// Claims `len` numbers, and writes the seat into the tag. Returns the last.
     #[inline]
-    fn exchange_from(&self, &Seat(index): &Seat) -> Option<u64> {
+    fn exchange_from(
+        &self,
+        &Seat(index): &Seat,
+        len: u64,
+        is_wanted: impl Fn() -> bool,
+    ) -> Option<u64> {
         loop {
-            let word = self.load_confirmed()?;
-            let count = (word & COUNT) + 1;
+            let word = self.load_confirmed().filter(|_| is_wanted())?;
+            let count = (word & COUNT) + len;
             // Release: pairs with `load_seat`. That thread sees that the seat's earlier claim is over.
             self.seats[index].store(2 * count, ord!("clock.seat.propose", Release));
             if self.try_replace(word, (index as u64) << TAG_SHIFT | count) {
@@ -272,7 +295,7 @@ impl ClockCell {
     }
 
     #[inline]
-    fn load_word(&self) -> u64 {
+    pub(super) fn load_word(&self) -> u64 {
         // Acquire: pairs with `try_replace`. The seat that is loaded next is no older than this word.
         self.word.load(ord!("clock.word.read", Acquire))
     }

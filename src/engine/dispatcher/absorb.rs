@@ -49,6 +49,11 @@ impl Dispatcher {
     ///
     /// `lists` are the locked lists of changes of this shard and of the other.
     pub(crate) fn absorb(&mut self, other: &mut Self, lists: [&mut TopologyGuard<'_>; 2]) {
+        self.hand_out_reserved();
+        other.hand_out_reserved();
+        self.has_lifted_floor |= other.has_lifted_floor;
+        other.served.drain(..).for_each(|id| other.sources.wake_writer(id));
+
         let [list, other_list] = lists;
         list.absorb(other.changes.taken(), other_list);
         self.parts += other.parts;

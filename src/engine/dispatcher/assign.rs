@@ -8,7 +8,7 @@
 //! same inbox could get every free entry, and the other none.)
 //!
 //! **A source that has ended never waits.** All the rest of it gets numbers at once. Its runs go to the inbox's
-//! overflow queue if the inbox is full.
+//! overflow queue if the inbox is full. So do messages whose numbers a sweep has reserved.
 
 use super::Dispatcher;
 use super::broadcast;
@@ -31,6 +31,48 @@ impl Dispatcher {
             work.retain(|&id| self.run_turn(id));
         }
         self.work = work;
+    }
+
+    /// Hands out the messages whose numbers sweeps have reserved. The holder of the shard does that first, so the
+    /// topology is as the sweeps have found it. The next pass reports the wake-ups.
+    #[inline]
+    pub(crate) fn hand_out_reserved(&mut self) {
+        if self.board.reservations.is_open() {
+            self.run_reserved_turns();
+        }
+    }
+
+    #[cold]
+    fn run_reserved_turns(&mut self) {
+        let Self { sequencer, sources, destinations, wake_ups, served, .. } = self;
+        let window = &mut self.outbox_window;
+        // The sweeper may have forgotten a source, and relies on its flag.
+        let keeps_flags = sources.keeps_flags();
+        sources.set_keeps_flags(true);
+        sequencer.use_reservations(|sequencer, reservation| {
+            let id = reservation.source as usize;
+            let source = &mut sources[id];
+            (source.tail, source.ended, source.is_reserved) = (reservation.end, false, true);
+            while match sources[id].kind {
+                SourceKind::Lane { .. } => {
+                    run_lane_turn(id, false, sequencer, sources, destinations)
+                }
+                SourceKind::Broadcast(_) => {
+                    broadcast::run_turn(id, None, sequencer, sources, destinations)
+                }
+                SourceKind::Outbox(_) => {
+                    OutboxTurn { id, sequencer, sources, destinations, wake_ups, window }.run(None)
+                }
+                SourceKind::Forwarder(_) => unreachable!("a follower has no sweeps"),
+            } {}
+            // A source whose receiver has gone is released.
+            if let Some(source) = sources.get_mut(id) {
+                source.is_reserved = false;
+                served.push(id);
+            }
+        });
+        sources.set_keeps_flags(keeps_flags);
+        self.has_lifted_floor = true;
     }
 
     /// True if the source has more for this pass.
@@ -93,14 +135,15 @@ fn run_lane_turn(
     }
     // Before the entry is written: the receiver that reads it may park, and set the flag again.
     lane.clear_needs_pass(keeps_flags);
-    if !source.ended && destination.must_wait(is_granted) {
+    let never_waits = source.ended || source.is_reserved;
+    if !never_waits && destination.must_wait(is_granted) {
         destinations.block(route.destination, id, sources, false);
         return false;
     }
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     let (ended, first_seq) = (source.ended, sequencer.assign(len));
     let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
-    destination.hand_out(run, ended, false);
+    destination.hand_out(run, never_waits, false);
     source.assigned += len;
     lane.set_assigned(source.assigned, sequencer.last());
     destinations.wake_receiver(route.destination);

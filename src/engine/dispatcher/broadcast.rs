@@ -69,7 +69,7 @@ fn assign_run(
     let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: source.ended };
     source.assigned += len;
     source.state().set_assigned(source.assigned, sequencer.last());
-    let is_known = source.assigned > 0;
+    let (is_known, never_waits) = (source.assigned > 0, source.ended || source.is_reserved);
     end_wait(id, sources, destinations);
     if members.iter().all(|member| member.start > start) {
         // No receiver will report free slots to the writer.
@@ -79,7 +79,7 @@ fn assign_run(
     if is_known {
         match sources[id].state().tally.get() {
             Some(tally) => hand_out_counted(members, run, start, tally, destinations),
-            None => hand_out(members, run, start, run.last, destinations),
+            None => hand_out(members, run, start, never_waits, destinations),
         }
     }
     if run.last {

@@ -30,6 +30,8 @@ pub(super) struct SourceState {
     pub(super) tail: u64,
     /// The writer had ended when the pass polled the source, so `tail` is final.
     pub(super) ended: bool,
+    /// A sweep has claimed the numbers of the messages up to `tail`. Set only while they are handed out.
+    pub(super) is_reserved: bool,
     /// The last pass that found something here.
     pub(super) active_pass: u64,
     /// Whether the source may become idle: the ready set has a bit for it.
@@ -205,6 +207,7 @@ impl SourceState {
             assigned: 0,
             tail: 0,
             ended: false,
+            is_reserved: false,
             active_pass: 0,
             can_idle: false,
             checked: TopologyCheck::default(),
@@ -302,7 +305,7 @@ impl SourceState {
     /// Whether its runs go to the overflow queue of a full inbox.
     #[inline]
     pub(super) fn never_waits(&self) -> bool {
-        self.ended || self.state().tally.get().is_some()
+        self.ended || self.is_reserved || self.state().tally.get().is_some()
     }
 
     /// Leaves the rest of the source to the next pass.

@@ -232,7 +232,7 @@ impl Shared {
                 parker.await_seqs();
                 None
             }
-            WaitFor::Event | WaitFor::DependentEvent => Some(clock_waiters.add(parker, 0)),
+            WaitFor::Event | WaitFor::DependentEvent => Some(clock_waiters.add_receiver(parker)),
             WaitFor::Seq(seq) if seq > self.keep_handed_out() => {
                 Some(clock_waiters.add(parker, seq))
             }

@@ -60,6 +60,7 @@ impl Shared {
         added: u64,
         is_drained: impl Fn() -> Option<D>,
     ) -> Option<D> {
+        all.iter_mut().for_each(|locked| locked.dispatcher.hand_out_reserved());
         let lanes = || all.iter().flat_map(|locked| locked.dispatcher.lanes());
         lanes().for_each(LaneState::suspend);
         // Pairs with the light barrier of each sender: this thread finds what the sender has published, or the sender
@@ -151,6 +152,7 @@ impl Shared {
         // list. So a waiter that registers later finds the lock poisoned.
         for Locked { shard, dispatcher } in held {
             // A panic may have come between a claim and its run.
+            shard.board.reservations.take(&self.global.spare_reservations, |_| ());
             shard.board.floor.end_claims();
             dispatcher.close_all(shutdown);
             shard.pass_tickets.end_pass(u64::MAX);

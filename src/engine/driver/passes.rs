@@ -83,7 +83,7 @@ impl Shared {
 
     /// Runs a pass, and one of each other shard that has a message without a number. True if a pass did something.
     pub(crate) fn pass_everywhere(&self) -> bool {
-        self.pass_or_request() | self.sweep(Occasion::Waiting)
+        self.pass_or_request() | self.sweep(Occasion::Asked)
     }
 
     /// Runs passes until nothing is left to do. If another thread is running a pass, waits for its end.
@@ -124,6 +124,7 @@ impl Shared {
         let mut watches = false;
         for passes in 0.. {
             if let Some(&shutdown) = self.engine.shutdown.get() {
+                held.dispatcher.hand_out_reserved();
                 self.end_shards(&mut [held], shutdown);
                 break;
             }

@@ -5,12 +5,12 @@
 //! Each other source requests a pass itself, after its next message.
 //!
 //! ```text
-//!   pass ──has served a source──▶ list ──sweep: a message without a number?──▶ a pass of that source's shard
+//!   pass ──has served a source──▶ list ──sweep: a message without a number?──▶ a reservation in its shard
 //!                                   └──silent for long: sets the flag, and forgets the source
 //! ```
 //!
-//! A sweep only reads the lanes. It locks another shard only for a message that has no number. One thread sweeps at a
-//! time, and no thread waits for it.
+//! A sweep reads the lanes, and [reserves](super::reserve) numbers without the lock of their shard. One thread sweeps at
+//! a time, and no thread waits for it.
 //!
 //! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier, and
 //! then reads the tails. A pass that clears a flag later sees the waiter: see `dispatcher/active_set.rs`. A thread that
@@ -20,11 +20,13 @@
 //! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a light barrier, and lists
 //! the source if it is not. One of them sees what the other has written.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use smallvec::SmallVec;
 
 use super::Shared;
+use super::passes::PassOutcome;
+use super::reserve::Reserved;
 use crate::engine::dispatcher::ActivityLimits;
 use crate::engine::shared::Origin;
 use crate::engine::wait::{CombiningLock, Node, Stack};
@@ -48,6 +50,8 @@ pub(super) enum Occasion {
     Busy,
     /// A thread or task waits for the clock: each message counts.
     Waiting,
+    /// The user has asked for passes: each message counts, and is handed out.
+    Asked,
 }
 
 struct List {
@@ -69,8 +73,12 @@ struct Listed {
     is_leaving: bool,
 }
 
-/// The sources whose shards have to run a pass.
+/// The sources that have a message without a number, and their shards.
 type Due = SmallVec<[(Origin, Weak<Shared>); 8]>;
+
+/// What a sweep does when it has released the list. Wakers and callbacks run user code, and a lane or a shard may be
+/// the last owner of a waker.
+type FollowUps = SmallVec<[(Arc<Shared>, Reserved); 8]>;
 
 impl Sweeper {
     /// With memory for a few sources, so that the first need not allocate.
@@ -109,7 +117,7 @@ impl Shared {
         self.sweep(Occasion::Busy);
     }
 
-    /// True if a pass did something.
+    /// True if numbers were claimed, or a pass did something.
     #[cold]
     pub(super) fn sweep(&self, mut occasion: Occasion) -> bool {
         let mut did_something = false;
@@ -117,26 +125,22 @@ impl Shared {
         let lock = |occasion| match occasion {
             _ if !self.is_sharded() => None,
             Occasion::Busy => sweeper.list.try_lock(),
-            Occasion::Waiting => sweeper.list.lock_or_request(),
+            Occasion::Waiting | Occasion::Asked => sweeper.list.lock_or_request(),
         };
         while let Some(mut list) = lock(occasion) {
             list.add(sweeper.added.take());
             list.set_flags(
-                occasion == Occasion::Waiting && self.global.clock_waiters.has_waiters(),
+                occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters(),
             );
             let (due, forgotten) = list.check(occasion);
+            let follow_ups = self.reserve_all(&due, occasion);
             let mut is_requested = list.release();
 
-            // Outside the lock: a lane may be the last owner of a waker, and a pass runs wakers and callbacks.
-            drop(forgotten);
-            for (origin, shard) in due {
-                let Some(shard) = shard.upgrade().filter(|_| is_behind(&origin)) else { continue };
-                // Such a pass does not sweep itself: the calls would nest once for each shard.
-                if let Some(outcome) = shard.lock_or_request().map(|it| shard.run_without_sweep(it))
-                {
-                    did_something |= outcome.did_something;
-                    is_requested |= outcome.sweep == Some(Occasion::Waiting);
-                }
+            drop((due, forgotten));
+            for (shard, reserved) in follow_ups {
+                let outcome = shard.follow_up(reserved);
+                did_something |= outcome.did_something;
+                is_requested |= outcome.sweep == Some(Occasion::Waiting);
             }
 
             if !is_requested {
@@ -148,13 +152,42 @@ impl Shared {
         }
         did_something
     }
+
+    /// Reserves numbers in the other shards. A thread may hold its own.
+    fn reserve_all(&self, due: &Due, occasion: Occasion) -> FollowUps {
+        let reserve = |(origin, shard): &(Origin, Weak<Self>)| {
+            let shard = shard.upgrade()?;
+            let locks = occasion == Occasion::Asked || std::ptr::eq(shard.live(), self.live());
+            let reserved = if locks { Reserved::NeedsPass } else { shard.reserve(origin.state()) };
+            Some((shard, reserved))
+        };
+        due.iter().filter_map(reserve).collect()
+    }
+
+    fn follow_up(&self, reserved: Reserved) -> PassOutcome {
+        let mut outcome = PassOutcome::default();
+        match reserved {
+            Reserved::Claimed(deferred) => {
+                self.run_deferred(deferred);
+                outcome.did_something = true;
+            }
+            Reserved::Left => {}
+            Reserved::NeedsPass => {
+                // Such a pass does not sweep itself: the calls would nest once for each shard.
+                if let Some(held) = self.lock_or_request() {
+                    outcome = self.run_without_sweep(held);
+                }
+            }
+        }
+        outcome
+    }
 }
 
 /// Whether a source has a message that a pass can assign a number to.
 fn is_behind(origin: &Origin) -> bool {
     let state = origin.state();
     // A source that waits for a free entry gets its pass from the receiver.
-    state.published().0 > state.assigned() && state.stalls.read().1.is_none()
+    state.published().0 > state.numbered() && state.stalls.read().1.is_none()
 }
 
 impl List {
@@ -192,7 +225,7 @@ impl List {
         }
     }
 
-    /// Reads the lanes. Returns the sources that need a pass, and those that the list has no more.
+    /// Reads the lanes. Returns the sources that need numbers, and those that the list has no more.
     fn check(&mut self, occasion: Occasion) -> (Due, Vec<Listed>) {
         let (mut due, sweep) = (Due::new(), self.sweeps);
         let forgotten = self.sources.extract_if(.., |source| {
@@ -208,14 +241,14 @@ impl List {
 
 impl Listed {
     fn new(origin: Origin, shard: Weak<Shared>) -> Self {
-        let assigned = origin.state().assigned();
+        let assigned = origin.state().numbered();
         Self { origin, shard, assigned, was_behind: false, active_sweep: 0, is_leaving: false }
     }
 
-    /// Whether the source's shard has to run a pass.
+    /// Whether the sweep has to see to the source's messages.
     fn check(&mut self, occasion: Occasion, sweep: u64) -> bool {
         let state = self.origin.state();
-        let (assigned, is_behind) = (state.assigned(), is_behind(&self.origin));
+        let (assigned, is_behind) = (state.numbered(), is_behind(&self.origin));
         let has_moved = assigned > self.assigned;
         if has_moved || is_behind {
             self.active_sweep = sweep;
@@ -223,7 +256,7 @@ impl Listed {
 
         // A sender that finds its flag is about to run the pass itself.
         let is_unread = !has_moved && (self.was_behind || !state.needs_pass());
-        let is_due = is_behind && (occasion == Occasion::Waiting || is_unread);
+        let is_due = is_behind && (occasion >= Occasion::Waiting || is_unread);
         self.was_behind = is_behind && !is_due;
         self.assigned = if is_due { state.published().0 } else { assigned };
         is_due
@@ -238,7 +271,7 @@ impl Listed {
             return false;
         }
         // The flag last: a pass clears it before it publishes how far it has assigned numbers.
-        let is_silent = state.published().0 <= state.assigned() && state.needs_pass();
+        let is_silent = state.published().0 <= state.numbered() && state.needs_pass();
         // If a pass has listed the source again, the next sweep adds it.
         is_silent || !state.set_listed()
     }

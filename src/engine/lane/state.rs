@@ -50,6 +50,8 @@ pub(crate) struct LaneState {
     id: AtomicU32,
     /// Whether the sweeper has this source in its list: see `driver/sweep.rs`.
     is_listed: AtomicBool,
+    /// Sweeps have reserved numbers up to this position. Read and written by the holder of the sweeper's list.
+    reserved: AtomicU64,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
     pub(crate) stalls: StallCount,
@@ -110,6 +112,7 @@ impl LaneState {
             receiver,
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
+            reserved: AtomicU64::new(0),
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
             receiver_label: LabelCell::default(),
@@ -306,9 +309,9 @@ impl LaneState {
         self.id.store(RELEASED, Relaxed);
     }
 
-    /// Returns the dispatcher's index for this lane, if there is one. For the dispatcher itself.
+    /// Returns the dispatcher's index for this lane, if there is one. For the dispatcher and the sweeper.
     pub(crate) fn id(&self) -> Option<u32> {
-        // Relaxed: written under the lock that the caller holds.
+        // Relaxed: written under the lock that the caller holds, or has found free.
         Some(self.id.load(Relaxed)).filter(|&id| id < RELEASED)
     }
 
@@ -331,6 +334,18 @@ impl LaneState {
     pub(crate) fn clear_listed(&self) {
         // Relaxed: see `set_listed`. By swap, since passes swap it, too.
         self.is_listed.swap(false, Relaxed);
+    }
+
+    /// For the sweeper: returns how many messages have numbers, assigned or reserved.
+    pub(crate) fn numbered(&self) -> u64 {
+        // Relaxed: the lock of the sweeper's list orders it.
+        self.assigned().max(self.reserved.load(Relaxed))
+    }
+
+    /// Notes that a sweep has reserved the numbers of the messages before `position`.
+    pub(crate) fn set_reserved(&self, position: u64) {
+        // Relaxed: see `numbered`.
+        self.reserved.store(position, Relaxed);
     }
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────

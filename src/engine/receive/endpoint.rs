@@ -314,7 +314,7 @@ impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
     ) -> Option<ReceiverStats> {
         let shard = self.shard.upgrade()?;
         // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
-        let clock = shard.handed_out();
+        let clock = if asks_shard { shard.handed_out_with_reserved() } else { shard.handed_out() };
         let (inbox_len, inbox_capacity) = self.inbox.occupancy();
         let state = self.state.lock();
         if state.has_left {

@@ -55,8 +55,14 @@ impl Floor {
     /// Returns how much of a clock is handed out. The caller has read the clock before. Wait-free.
     #[inline]
     pub fn cap(&self, clock: u64) -> u64 {
+        self.cap_below(clock, clock)
+    }
+
+    /// Returns how much of a clock is handed out, if numbers above `reserved_above` may be reserved.
+    #[inline]
+    pub(super) fn cap_below(&self, clock: u64, reserved_above: u64) -> u64 {
         // Acquire: pairs with `begin_claims` and `end_claims`.
-        let floor = self.claiming_above.load(ord!("floor.read", Acquire));
+        let floor = self.claiming_above.load(ord!("floor.read", Acquire)).min(reserved_above);
         if floor >= clock {
             return clock;
         }

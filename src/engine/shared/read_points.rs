@@ -30,8 +30,9 @@ use std::any::Any;
 use std::sync::Weak;
 
 use crate::engine::clock::{ClockCell, Seq};
+use crate::engine::wait::{Node, Stack};
 use crate::sync::atomic::{AtomicU64, AtomicUsize};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, READ_POINTS_MAX, resume_panic};
+use crate::sync::{Arc, Ordering::Relaxed, READ_POINTS_MAX, resume_panic};
 
 /// The cell is not in use.
 const FREE: u64 = u64::MAX;
@@ -54,7 +55,7 @@ pub struct ReadPoints {
     /// The id of the next pending read point.
     next_id: AtomicU64,
     cells: [Cell; READ_POINTS_MAX],
-    stores: Mutex<Vec<Weak<dyn VersionStore>>>,
+    stores: Stack<Weak<dyn VersionStore>>,
 }
 
 struct Cell {
@@ -70,7 +71,7 @@ impl Default for ReadPoints {
             used: AtomicUsize::new(0),
             next_id: AtomicU64::new(0),
             cells: std::array::from_fn(cell),
-            stores: Mutex::new(Vec::new()),
+            stores: Stack::default(),
         }
     }
 }
@@ -110,13 +111,13 @@ impl ReadPoints {
 
     /// Removes a read point, and prunes the slots that have kept versions for one.
     pub fn release(&self, key: usize) {
-        // Relaxed, both: a publisher that sees this too late keeps a version for longer. The reader owns the versions
-        // that it has read at this sequence number.
+        // Relaxed: a publisher that sees this too late keeps a version for longer. The reader owns the versions that it
+        // has read at this sequence number.
         self.cells[key].state.store(FREE, Relaxed);
-        self.used.fetch_sub(1, Relaxed);
-        let stores = std::mem::take(&mut *self.stores.lock());
+        // AcqRel: pairs with `register`.
+        self.used.fetch_sub(1, ord!("pins.release", AcqRel));
         let mut panic = None;
-        for store in stores.iter().filter_map(Weak::upgrade) {
+        for store in self.stores.take().filter_map(|store| store.upgrade()) {
             store.prune_released(&mut panic);
         }
         resume_panic(panic);
@@ -125,7 +126,9 @@ impl ReadPoints {
     /// Registers a slot that keeps versions for read points. The caller views the read points once more after this: it
     /// sees a read point that was released before, and a later release finds the slot.
     pub(crate) fn register(&self, store: Weak<dyn VersionStore>) {
-        self.stores.lock().push(store);
+        self.stores.push(Node::new(store));
+        // AcqRel: pairs with `release`. One of the two writes of this word is first.
+        self.used.fetch_add(0, ord!("pins.register", AcqRel));
     }
 
     /// Returns the sequence numbers of all read points. The caller has read the clock before, and prunes only versions

@@ -86,6 +86,8 @@ pub(crate) struct Topology {
     /// For a follower: passes commit every sequence number up to this one. Read and written under the list's lock.
     promised: AtomicU64,
     changes: Mutex<VecDeque<Change>>,
+    /// The list has a change that is no new sender. Written under the list's lock.
+    is_pass_due: AtomicBool,
     /// No pass applies changes any more, so the list stays empty. Read and written under its lock.
     is_closed: AtomicBool,
 }
@@ -112,6 +114,9 @@ impl TopologyGuard<'_> {
             // Relaxed: under the list's lock. No pass promises more before it has applied this change.
             explicit_seqs.state().advance_to(topology.promised.load(Relaxed));
         }
+        if !matches!(change, Change::AddLane { .. }) {
+            topology.set_pass_due(true);
+        }
         self.changes.push_back(change);
         topology.increment_generation();
         self.changes.len()
@@ -134,6 +139,7 @@ impl TopologyGuard<'_> {
     pub(crate) fn absorb(&mut self, earlier: &mut VecDeque<Change>, other: &mut Self) {
         self.changes.append(earlier);
         self.changes.append(&mut other.changes);
+        self.topology.set_pass_due(true);
         self.topology.increment_generation();
     }
 }
@@ -157,6 +163,17 @@ impl Topology {
         self.generation.store(self.generation() + 1, Relaxed);
     }
 
+    /// Whether a change waits for which its author requests a pass. Each other change concerns only a new sender.
+    pub(crate) fn is_pass_due(&self) -> bool {
+        // Relaxed: see `generation`.
+        self.is_pass_due.load(Relaxed)
+    }
+
+    fn set_pass_due(&self, is_due: bool) {
+        // Relaxed: see `generation`.
+        self.is_pass_due.store(is_due, Relaxed);
+    }
+
     /// Locks the list. No inbox of the shard closes meanwhile.
     pub(crate) fn lock(&self) -> TopologyGuard<'_> {
         TopologyGuard { topology: self, changes: self.changes.lock() }
@@ -178,6 +195,7 @@ impl Topology {
     pub(crate) fn take(&self, changes: &mut VecDeque<Change>) -> u64 {
         let mut pending = self.changes.lock();
         std::mem::swap(&mut *pending, changes);
+        self.set_pass_due(false);
         self.generation()
     }
 

@@ -21,7 +21,8 @@
 //! that clears the word. And the release has to be a swap: a plain store would not notice the request.
 //!
 //! **Ends.** A guard that is dropped by a panic *poisons* the lock. A holder that has moved the value's work elsewhere
-//! *retires* the lock. No thread can lock it again after either.
+//! *retires* the lock. After either, the word never becomes FREE again. The end has a word of its own, which is written
+//! once: most calls of the engine read it.
 //!
 //! Source: flat combining (Hendler, Incze, Shavit, Tzafrir 2010), without the publication list.
 
@@ -34,14 +35,18 @@ use crate::sync::{Ordering::Relaxed, UnsafeCell};
 const FREE: u8 = 0;
 const HELD: u8 = 1;
 const AGAIN: u8 = 2;
-const POISONED: u8 = 3;
-const RETIRED: u8 = 4;
+
+/// In `end`.
+const IN_USE: u8 = 0;
+const POISONED: u8 = 1;
+const RETIRED: u8 = 2;
 
 /// See the module's documentation.
 #[expect(missing_debug_implementations, reason = "for the engine and its models")]
 #[repr(C)]
 pub struct CombiningLock<C> {
     word: AtomicU8,
+    end: AtomicU8,
     value: UnsafeCell<C>,
 }
 
@@ -53,7 +58,11 @@ unsafe impl<C: Send> Sync for CombiningLock<C> {}
 impl<C> CombiningLock<C> {
     /// An unlocked value.
     pub fn new(value: C) -> Self {
-        Self { word: AtomicU8::new(FREE), value: UnsafeCell::new(value) }
+        Self {
+            word: AtomicU8::new(FREE),
+            end: AtomicU8::new(IN_USE),
+            value: UnsafeCell::new(value),
+        }
     }
 
     /// Locks the value if it is free.
@@ -75,20 +84,28 @@ impl<C> CombiningLock<C> {
 
     /// Locks the value, or asks its holder to call this method after the release.
     pub fn lock_or_request(&self) -> Option<CombiningGuard<'_, C>> {
-        // Relaxed: only a guess for the CAS.
-        let mut seen = self.word.load(Relaxed);
+        self.replace_free_or_request(HELD)
+            .then(|| CombiningGuard { lock: self, borrow: PhantomData })
+    }
+
+    /// Whether the value is free. If not, asks its holder to call [`lock_or_request`](Self::lock_or_request).
+    ///
+    /// After true, the caller sees what earlier holders have written. Later holders see what the caller wrote before.
+    pub fn is_free_or_request(&self) -> bool {
+        self.replace_free_or_request(FREE)
+    }
+
+    /// Replaces FREE with `if_free`, and returns true. Or writes AGAIN.
+    #[inline]
+    fn replace_free_or_request(&self, if_free: u8) -> bool {
+        let mut seen = FREE;
         loop {
-            let next = match seen {
-                FREE => HELD,
-                POISONED | RETIRED => return None,
-                // AGAIN is written again, too: see the module's documentation.
-                _ => AGAIN,
-            };
-            // AcqRel: Acquire pairs with `release` if this locks the value. Release publishes what the requester has
-            // written to the holder that reads AGAIN. Relaxed on failure: the loop tries again.
+            // AGAIN is written again, too: see the module's documentation.
+            let next = if seen == FREE { if_free } else { AGAIN };
+            // AcqRel: Acquire pairs with `release` if the value is free. Release publishes what the caller has written
+            // to the next holder. Relaxed on failure: the loop tries again.
             match self.word.compare_exchange(seen, next, ord!("combine.kick", AcqRel), Relaxed) {
-                Ok(FREE) => return Some(CombiningGuard { lock: self, borrow: PhantomData }),
-                Ok(_) => return None,
+                Ok(_) => return seen == FREE,
                 Err(now) => seen = now,
             }
         }
@@ -97,15 +114,27 @@ impl<C> CombiningLock<C> {
     /// Whether the lock was retired. If so, the caller sees everything that its holders have written.
     #[inline]
     pub fn is_retired(&self) -> bool {
-        // Acquire: pairs with `retire`.
-        self.word.load(ord!("combine.retired.read", Acquire)) == RETIRED
+        self.end() == RETIRED
     }
 
     /// Whether the lock was poisoned. If so, the caller sees everything that its holders have written.
     pub fn is_poisoned(&self) -> bool {
-        // Acquire: pairs with `poison`. A message without a sequence number now never gets one, and its sender takes it
-        // back for that reason.
-        self.word.load(ord!("combine.poisoned.read", Acquire)) == POISONED
+        self.end() == POISONED
+    }
+
+    #[inline]
+    fn end(&self) -> u8 {
+        // Acquire: pairs with `set_end`. A message without a sequence number never gets one from a poisoned shard, and
+        // its sender takes it back for that reason.
+        self.end.load(ord!("combine.end.read", Acquire))
+    }
+
+    fn set_end(&self, end: u8) {
+        // Release: pairs with `end`.
+        self.end.store(end, ord!("combine.end.publish", Release));
+        // AcqRel: pairs with the requests. The holder sees what an earlier one has published, and a later one sees
+        // the end.
+        self.word.swap(HELD, ord!("combine.end.swap", AcqRel));
     }
 }
 
@@ -133,16 +162,13 @@ impl<C> CombiningGuard<'_, C> {
 
     /// Retires the lock. The caller has to do the work of a request that was left.
     pub fn retire(self) {
-        let word = &self.lock.word;
+        self.lock.set_end(RETIRED);
         std::mem::forget(self);
-        // Release: pairs with `is_retired`. Acquire: pairs with the requests.
-        word.swap(RETIRED, ord!("combine.retire", AcqRel));
     }
 
     /// Makes this guard the last one. It stays valid until it is dropped.
     pub fn poison(&mut self) {
-        // Release: pairs with `is_poisoned`.
-        self.lock.word.swap(POISONED, ord!("combine.poison", Release));
+        self.lock.set_end(POISONED);
     }
 }
 

@@ -28,7 +28,7 @@ use slab::Slab;
 use smallvec::SmallVec;
 
 use super::combining_lock::{CombiningGuard, CombiningLock};
-use super::parker::Parker;
+use super::parker::{Alarm, Parker};
 use super::stack::{Node, Stack};
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{self, Arc, LIST_POLLS, Ordering::Relaxed};
@@ -61,7 +61,7 @@ struct List {
 
 struct Waiter {
     ticket: u64,
-    parker: Arc<Parker>,
+    alarm: Alarm,
 }
 
 /// A waiter's place in the list.
@@ -97,15 +97,24 @@ impl SeqWaiters {
     /// Adds a waiter for `seq`; 0 stands for any advance, and the highest number for the end. To be followed by a heavy
     /// barrier and a last check.
     pub(crate) fn add(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
-        self.insert(parker, if seq == u64::MAX { NEVER } else { seq.min(ALL_REACHED) })
+        self.insert(
+            Alarm::plain(parker),
+            if seq == u64::MAX { NEVER } else { seq.min(ALL_REACHED) },
+        )
+    }
+
+    /// Adds a receiver that waits for any advance, and for its messages. A thread that is suspended while it wakes the
+    /// receiver does not keep the senders from waking it. To be followed by a heavy barrier and a last check.
+    pub(crate) fn add_receiver(&self, parker: &Arc<Parker>) -> WaiterId {
+        self.insert(Alarm::with_copy(parker), 0)
     }
 
     /// Adds a waiter for something else, which is woken when the engine is closed.
     pub(crate) fn add_for_close(&self, parker: &Arc<Parker>) -> WaiterId {
-        self.insert(parker, NEVER)
+        self.insert(Alarm::plain(parker), NEVER)
     }
 
-    fn insert(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
+    fn insert(&self, alarm: Alarm, seq: u64) -> WaiterId {
         let try_lock = |_| {
             self.list.try_lock().or_else(|| {
                 sync::pause();
@@ -114,12 +123,12 @@ impl SeqWaiters {
         };
         let Some(mut list) = (0..LIST_POLLS).find_map(try_lock) else {
             sync::give_way();
-            parker.wake();
+            alarm.ring();
             return WaiterId::ABSENT;
         };
         let ticket = list.next_ticket;
         list.next_ticket += 1;
-        let key = list.waiters.insert(Waiter { ticket, parker: parker.clone() });
+        let key = list.waiters.insert(Waiter { ticket, alarm });
         list.order.push(Reverse((seq, ticket, key)));
         self.serve_and_release(list, None);
         WaiterId { key, ticket }
@@ -176,7 +185,7 @@ impl SeqWaiters {
             let is_requested = list.release();
 
             drop(gone);
-            woken.iter().for_each(|parker| parker.wake());
+            woken.into_iter().for_each(Alarm::ring);
             match is_requested.then(|| self.list.lock_or_request()).flatten() {
                 Some(again) => list = again,
                 None => return has_more,
@@ -201,13 +210,13 @@ impl SeqWaiters {
 }
 
 impl List {
-    fn remove(&mut self, key: usize, ticket: u64) -> Option<Arc<Parker>> {
+    fn remove(&mut self, key: usize, ticket: u64) -> Option<Alarm> {
         let is_there = self.waiters.get(key).is_some_and(|waiter| waiter.ticket == ticket);
-        is_there.then(|| self.waiters.remove(key).parker)
+        is_there.then(|| self.waiters.remove(key).alarm)
     }
 
     /// Takes the waiters for numbers up to `now`.
-    fn take_up_to(&mut self, now: Option<u64>) -> SmallVec<[Arc<Parker>; 8]> {
+    fn take_up_to(&mut self, now: Option<u64>) -> SmallVec<[Alarm; 8]> {
         let mut taken = SmallVec::new();
         while let Some(&Reverse((seq, ticket, key))) = self.order.peek()
             && Some(seq) <= now

@@ -108,15 +108,22 @@ impl<T> Drop for Stack<T> {
     }
 }
 
-impl<T> Iterator for Taken<T> {
-    type Item = T;
-
-    fn next(&mut self) -> Option<T> {
+impl<T> Taken<T> {
+    /// Returns the next value with its node, for a caller that uses the memory again.
+    pub(crate) fn next_node(&mut self) -> Option<Box<Node<T>>> {
         let node = NonNull::new(self.first)?;
         // SAFETY: this owns its first node.
         self.first = unsafe { Node::replace_next(node, ptr::null_mut()) };
         // SAFETY: the pointer came from a box in `push`, and no link leads to the node any more.
-        Some(unsafe { Box::from_raw(node.as_ptr()) }.value)
+        Some(unsafe { Box::from_raw(node.as_ptr()) })
+    }
+}
+
+impl<T> Iterator for Taken<T> {
+    type Item = T;
+
+    fn next(&mut self) -> Option<T> {
+        self.next_node().map(|node| node.value)
     }
 }
 

@@ -4,7 +4,7 @@
 
 mod seq_times;
 
-use crate::engine::shared::{Board, Global, Mark};
+use crate::engine::shared::{Board, Global, Mark, Reservation};
 use crate::sync::Arc;
 use seq_times::SeqTimes;
 
@@ -14,6 +14,8 @@ pub(super) struct Sequencer {
     last: u64,
     /// The first number that was claimed and is not [published](Self::publish), or a lower one. None if there is none.
     unpublished: Option<u64>,
+    /// The numbers after `last` are those of a reservation, and need no claim.
+    is_reserved: bool,
     board: Arc<Board>,
     global: Arc<Global>,
     /// When sequence numbers were assigned, if the engine keeps timestamps.
@@ -23,7 +25,7 @@ pub(super) struct Sequencer {
 impl Sequencer {
     pub(super) fn new(board: Arc<Board>, global: Arc<Global>, timestamps: bool) -> Self {
         let (last, times) = (global.clock.now(), timestamps.then(SeqTimes::new));
-        Self { last, unpublished: None, board, global, times }
+        Self { last, unpublished: None, is_reserved: false, board, global, times }
     }
 
     /// The last number that the shard has claimed, or a later one of the clock.
@@ -46,8 +48,9 @@ impl Sequencer {
     /// Claims `len` sequence numbers. Returns the first.
     #[inline]
     pub(super) fn assign(&mut self, len: u64) -> u64 {
-        if len == 0 {
-            return self.next();
+        if len == 0 || self.is_reserved {
+            self.last += len;
+            return self.next() - len;
         }
         self.begin_claims();
         let first = self.global.clock.claim_run(len);
@@ -96,6 +99,22 @@ impl Sequencer {
         first
     }
 
+    /// Calls `hand_out` for each reservation that has its numbers. Meanwhile [`assign`](Self::assign) returns these.
+    pub(super) fn use_reservations(&mut self, mut hand_out: impl FnMut(&mut Self, &Reservation)) {
+        let (board, global) = (self.board.clone(), self.global.clone());
+        // The clock first: a claim that it covers was committed before.
+        board.floor.begin_claims(board.reservations.cap(self.now()));
+        self.is_reserved = true;
+        board.reservations.take(&global.spare_reservations, |reservation| {
+            let Some(first) = reservation.numbers.settle(&global.clock) else { return };
+            self.last = first - 1;
+            hand_out(self, reservation);
+            self.publish_time(first, reservation.at);
+        });
+        self.is_reserved = false;
+        board.floor.end_claims();
+    }
+
     /// In a follower: moves the clock, since everything up to `seq` was handed out.
     pub(super) fn advance_to(&mut self, seq: u64) {
         if seq > self.last {
@@ -112,13 +131,19 @@ impl Sequencer {
     pub(super) fn publish(&mut self, now: u64) -> bool {
         let Some(first) = self.unpublished.take() else { return false };
         self.board.floor.end_claims();
+        self.publish_time(first, now);
+        true
+    }
+
+    /// Notes when the numbers from `first` to the last were claimed.
+    #[inline]
+    fn publish_time(&mut self, first: u64, now: u64) {
         if now > 0
             && let Some(times) = &mut self.times
         {
             times.add(first, now);
             self.global.record.publish(self.last, now);
         }
-        true
     }
 
     /// Takes over the numbers of another shard, between two passes of both.

@@ -51,6 +51,8 @@ impl SeqTimes {
 
     /// Adds a pass that began at `at` and assigned the numbers from `first` on.
     pub(super) fn add(&mut self, first: u64, at: u64) {
+        // A sweep reads the time without the shard's lock.
+        let at = self.samples.last().map_or(at, |last| last.at.max(at));
         if self.samples.len() == SAMPLES_MAX {
             self.thin_out(at);
         }

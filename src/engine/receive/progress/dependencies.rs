@@ -280,7 +280,7 @@ impl Dependencies {
         }
         match step {
             WaitStep::BeforePark if self.blocked => {
-                self.waits = Some((ahead.register_waiter(parker), waiters.add(parker, 0)));
+                self.waits = Some((ahead.register_waiter(parker), waiters.add_receiver(parker)));
             }
             WaitStep::Check if self.blocked && !found && self.waits.is_none() => {
                 parker.wake();

@@ -1,0 +1,163 @@
+//! A sweep claims numbers for the unread messages of another shard, while the threads of that shard are at work.
+
+use std::sync::Arc;
+
+use loom::thread;
+use mainspring::parts::{ClockCell, RangeCell, sweep};
+use mainspring::{Engine, Event, Seq};
+
+use crate::harness::{models, must_reach, reach};
+use crate::promises::engine;
+use crate::shards::{absorb, used_channel};
+
+models! {
+    a_range_is_claimed_once, 3, 100;
+    a_swept_message_has_one_number, 2, 100;
+    a_reservation_limits_the_clock_of_its_receiver, 2, 10;
+    the_floor_takes_the_place_of_a_reservation, 2, 10;
+    a_sweep_beside_a_pass_forgets_no_message, 2, 100;
+    a_swept_broadcast_reaches_the_members_of_its_number, 2, 100;
+    a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 100;
+    a_sweep_may_meet_the_move_of_its_shard, 2, 100;
+    a_waiter_for_progress_ends_beside_a_sweep, 2, 100;
+}
+
+/// Sweeps on a thread of its own.
+fn sweep_beside(engine: &Engine) -> thread::JoinHandle<()> {
+    let engine = engine.clone();
+    thread::spawn(move || sweep(&engine))
+}
+
+/// The claimer, the owner, and a run of the owner's that follows.
+fn a_range_is_claimed_once() {
+    must_reach(&["claimed", "taken over", "withdrawn"]);
+    let shared = Arc::new((ClockCell::new(0), RangeCell::new(2)));
+    let claimer = thread::spawn({
+        let shared = shared.clone();
+        move || shared.1.claim(&shared.0)
+    });
+    let (clock, range) = &*shared;
+    let (first, next) = (range.settle(clock), clock.claim_run(1));
+    let claimed = claimer.join().unwrap();
+    assert_eq!(clock.now(), next, "no number is claimed after the range was settled");
+    reach(match (claimed.map(Seq::get), first, next) {
+        (Some(2), Some(1), 3) => "claimed",
+        (None, Some(1), 3) => "taken over",
+        (None, None, 1) => "withdrawn",
+        other => panic!("{other:?}"),
+    });
+}
+
+/// The receiver takes the fast path, or runs a pass.
+fn a_swept_message_has_one_number() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    tx.send(1).unwrap();
+    let sweeper = sweep_beside(&engine);
+    assert_eq!(rx.try_recv(), Ok((Seq::new(2), 1)));
+    sweeper.join().unwrap();
+    assert_eq!(engine.clock().now(), Seq::new(2));
+}
+
+fn a_reservation_limits_the_clock_of_its_receiver() {
+    must_reach(&["the clock covers the message"]);
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    tx.send(1).unwrap();
+    let clock = engine.clock();
+    let receiver = thread::spawn(move || (clock.now(), rx.caught_up_to(), rx));
+    sweep(&engine);
+    let (now, received, _rx) = receiver.join().unwrap();
+    assert_eq!(received, Seq::new(1));
+    if now == Seq::new(2) {
+        reach("the clock covers the message");
+    }
+}
+
+/// The sender's pass hands the reserved message out, while the receiver reads its clock.
+fn the_floor_takes_the_place_of_a_reservation() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    tx.send(1).unwrap();
+    sweep(&engine);
+    let sender = thread::spawn(move || (tx.send_stamped(2).unwrap(), tx));
+    assert_eq!(rx.caught_up_to(), Seq::new(1));
+    assert_eq!(sender.join().unwrap().0, Seq::new(3));
+}
+
+/// The pass is one for another lane of the shard. It may have read the first lane's tail too early.
+fn a_sweep_beside_a_pass_forgets_no_message() {
+    let engine = engine(2, 4);
+    let (mut tx, _rx) = used_channel(&engine);
+    let mut second = tx.clone();
+    second.send_stamped(0).unwrap();
+    let sender = thread::spawn(move || (second.send_stamped(1).unwrap(), second));
+    tx.send(1).unwrap();
+    sweep(&engine);
+    let _kept = sender.join().unwrap();
+    assert_eq!(engine.clock().now(), Seq::new(4));
+}
+
+/// A member that has joined before a message was sent gets it. A later one gets it only if it is above its clock.
+fn a_swept_broadcast_reaches_the_members_of_its_number() {
+    must_reach(&["joined before the number", "joined after it"]);
+    let engine = engine(2, 2);
+    let group = engine.group::<u64>();
+    let (mut first, mut all) = (group.subscribe(), group.broadcaster());
+    all.send(0).unwrap();
+    first.recv().unwrap();
+    all.send(1).unwrap();
+    let sweeper = sweep_beside(&engine);
+    let mut second = group.subscribe();
+    let joined_at = second.caught_up_to();
+    sweeper.join().unwrap();
+    assert_eq!(first.try_recv(), Ok((Seq::new(2), 1)));
+    if let Ok(message) = second.try_recv() {
+        assert!(joined_at < message.0 && message == (Seq::new(2), 1));
+        reach("joined before the number");
+    } else {
+        reach("joined after it");
+    }
+}
+
+fn a_sweep_keeps_a_mark_of_an_outbox_in_its_place() {
+    let engine = engine(4, 4);
+    let (mut out, mut rx) = (engine.outbox(), engine.receiver());
+    let target = out.add(&rx.address()).unwrap();
+    out.send(target, 0_u64).unwrap();
+    rx.recv().unwrap();
+    out.send(target, 1).unwrap();
+    let sweeper = sweep_beside(&engine);
+    let mark = out.submit();
+    out.send(target, 2).unwrap();
+    sweeper.join().unwrap();
+    assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((Seq::new(2), 1)), Ok((Seq::new(4), 2))]);
+    assert_eq!(mark.seq(), Some(Seq::new(3)));
+}
+
+fn a_sweep_may_meet_the_move_of_its_shard() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    tx.send(1).unwrap();
+    let joiner = absorb(&engine, &rx);
+    sweep(&engine);
+    let _kept = joiner.join().unwrap();
+    assert_eq!(engine.clock().now(), Seq::new(2));
+    assert_eq!(rx.try_recv(), Ok((Seq::new(2), 1)));
+    assert!(!matches!(rx.try_recv_event(), Ok(Event::Clock(_))), "a number was claimed twice");
+}
+
+/// The reservation is for another target of an outbox, which never reads. It limits the clock of the whole shard.
+fn a_waiter_for_progress_ends_beside_a_sweep() {
+    let engine = engine(2, 2);
+    let mut out = engine.outbox();
+    let (mut unread, mut idle) = (engine.receiver(), engine.receiver::<u64>());
+    let (target, progress) = (out.add(&unread.address()).unwrap(), idle.progress());
+    out.add(&idle.address()).unwrap();
+    out.send(target, 0_u64).unwrap();
+    unread.recv().unwrap();
+    out.send(target, 1).unwrap();
+    let sweeper = sweep_beside(&engine);
+    assert_eq!(progress.wait_for(Seq::new(2)), Ok(Seq::new(2)));
+    sweeper.join().unwrap();
+}

@@ -1,0 +1,68 @@
+//! How a sweep has numbers claimed for a source of another shard. `shared/reservations.rs` has the protocol.
+
+use super::Shared;
+use super::claims::Deferred;
+use crate::engine::clock::RangeCell;
+use crate::engine::lane::LaneState;
+use crate::engine::shared::{Reservation, SweepRule};
+
+/// What has become of an attempt to reserve numbers.
+pub(super) enum Reserved {
+    Claimed(Deferred),
+    /// A thread that works with the shard sees to the messages.
+    Left,
+    /// Only a pass can decide.
+    NeedsPass,
+}
+
+impl Shared {
+    /// Claims the numbers for the messages of a source of this shard, and never locks the shard. The caller holds the
+    /// sweeper's list, and has found that a message has no number.
+    pub(super) fn reserve(&self, source: &LaneState) -> Reserved {
+        while let Some(shard) = self.open_reservations() {
+            let reservations = &shard.board.reservations;
+            let reservation = match reservations.rule() {
+                SweepRule::Reserve => shard.plan_reservation(source),
+                SweepRule::Leave => None,
+                SweepRule::Pass => return Reserved::NeedsPass,
+            };
+            let Some(reservation) = reservation else { break };
+            let entry = self.global.spare_reservations.fill(reservation);
+            // The pass that has made the commit fail may have read an older tail.
+            let Some(reservation) = reservations.commit(entry, self.clock().now()) else {
+                continue;
+            };
+            let Some(last) = reservation.numbers.claim(self.clock()) else { break };
+            source.set_reserved(reservation.end);
+            return Reserved::Claimed(self.finish_claim(Some(last)));
+        }
+        Reserved::Left
+    }
+
+    /// Reads the lane. None if each message has its number, or a pass is due for another reason.
+    fn plan_reservation(&self, source: &LaneState) -> Option<Reservation> {
+        let (start, (end, has_ended)) = (source.numbered(), source.published());
+        // Marks and changes after the tail: those that came before a message take effect before it.
+        let is_pass_due = self.board.marks.has_pending() || self.board.topology.is_pass_due();
+        if end <= start || is_pass_due || has_ended || source.is_closed() {
+            return None;
+        }
+        let (numbers, at) = (RangeCell::new(end - start), self.timestamp());
+        Some(Reservation { source: source.id()?, end, at, numbers })
+    }
+
+    /// Announces a sweep to the shard or its successor. Returns that if it is free. Otherwise its holder runs a pass.
+    fn open_reservations(&self) -> Option<&Self> {
+        let mut shard = self.live();
+        loop {
+            shard.board.reservations.open();
+            if shard.dispatcher.is_free_or_request() {
+                return Some(shard);
+            }
+            if !shard.dispatcher.is_retired() {
+                return None;
+            }
+            shard = shard.live();
+        }
+    }
+}
