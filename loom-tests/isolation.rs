@@ -18,17 +18,18 @@ use crate::promises::engine;
 use crate::shards::used_channel;
 
 models! {
-    a_suspended_sender_stops_no_other_channel, 1, 20;
-    a_suspended_receiver_stops_no_other_channel, 1, 20;
-    a_suspended_join_or_end_stops_no_other_channel, 1, 20;
-    a_suspended_broadcaster_stops_no_other_channel, 1, 20;
-    a_suspended_outbox_stops_no_other_channel, 1, 20;
-    a_suspended_marker_stops_no_other_channel, 1, 20;
-    a_suspended_publisher_stops_no_other_channel, 1, 20;
-    a_suspended_reply_stops_no_other_channel, 1, 20;
-    a_suspended_waiter_for_the_clock_stops_no_other_channel, 1, 20;
-    a_suspended_sweep_stops_no_group_or_outbox, 1, 20;
-    a_suspended_waker_keeps_no_message_from_a_waiter, 1, 20;
+    a_suspended_sender_stops_no_other_channel, 1, 100;
+    a_suspended_receiver_stops_no_other_channel, 1, 100;
+    a_suspended_join_or_end_stops_no_other_channel, 1, 100;
+    a_suspended_broadcaster_stops_no_other_channel, 1, 100;
+    a_suspended_outbox_stops_no_other_channel, 1, 100;
+    a_suspended_marker_stops_no_other_channel, 1, 100;
+    a_suspended_notice_stops_no_other_channel, 1, 100;
+    a_suspended_publisher_stops_no_other_channel, 1, 100;
+    a_suspended_reply_stops_no_other_channel, 1, 100;
+    a_suspended_waiter_for_the_clock_stops_no_other_channel, 1, 100;
+    a_suspended_sweep_stops_no_group_or_outbox, 1, 100;
+    a_suspended_waker_keeps_no_message_from_a_waiter, 1, 50;
 }
 
 /// What the thread that is suspended shares with the one that goes on.
@@ -71,7 +72,10 @@ impl Suspension {
 fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
     let engine = engine(2, 2);
     let (work, mut others) = (prepare(&engine), Others::new(&engine));
-    while_suspended(work, || others.go_on(&engine));
+    while_suspended(work, || {
+        others.go_on(&engine);
+        assert_eq!(engine.stats().clock, engine.clock().now());
+    });
 }
 
 /// Runs `work` on a thread, and suspends that at one site until `meanwhile` has returned. Fails unless loom has tried every site.
@@ -152,7 +156,6 @@ impl Others {
         let mark = engine.marker().mark().unwrap();
         assert!(engine.clock().read().seq >= mark);
         assert!(matches!(self.rx.try_recv_event(), Ok(Event::Clock(clock)) if clock >= mark));
-        assert!(engine.stats().clock >= mark);
     }
 
     fn wake_a_parked_task(&mut self) {
@@ -244,15 +247,25 @@ fn a_suspended_outbox_stops_no_other_channel() {
 
 fn a_suspended_marker_stops_no_other_channel() {
     beside(|engine| {
-        let (marker, (tx, rx), (other, _rx)) =
+        let (marker, (tx, rx), (other, other_rx)) =
             (engine.marker(), engine.channel::<u8>(), engine.channel::<u8>());
         move || {
             marker.mark().unwrap();
             marker.submit_then(|_| ()).wait().unwrap();
-            marker.notify(&rx.address(), Notice::new(1)).unwrap().wait().unwrap();
             marker.fence(&[tx.source(), other.source()]).unwrap().wait().unwrap();
+            drop((rx, other_rx));
         }
     });
+}
+
+/// A notice gets its number under a lock of its receiver. `Engine::stats` takes that lock, so it is left out here.
+fn a_suspended_notice_stops_no_other_channel() {
+    let engine = engine(2, 2);
+    let (marker, rx, mut others) = (engine.marker(), engine.receiver::<u8>(), Others::new(&engine));
+    while_suspended(
+        move || assert!(marker.notify(&rx.address(), Notice::new(1)).unwrap().wait().is_ok()),
+        || others.go_on(&engine),
+    );
 }
 
 fn a_suspended_publisher_stops_no_other_channel() {
