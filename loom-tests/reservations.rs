@@ -1,9 +1,10 @@
 //! A sweep claims numbers for the unread messages of another shard, while the threads of that shard are at work.
 
 use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 
 use loom::thread;
-use mainspring::parts::{ClockCell, RangeCell, sweep};
+use mainspring::parts::{ClockCell, RangeCell, hold_shard, sweep};
 use mainspring::{Engine, Event, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -18,6 +19,7 @@ models! {
     a_sweep_beside_a_pass_forgets_no_message, 2, 100;
     a_swept_broadcast_reaches_the_members_of_its_number, 2, 100;
     a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 100;
+    a_sweep_passes_no_mark_that_a_pass_has_queued, 2, 100;
     a_sweep_may_meet_the_move_of_its_shard, 2, 100;
     a_waiter_for_progress_ends_beside_a_sweep, 2, 100;
 }
@@ -133,6 +135,42 @@ fn a_sweep_keeps_a_mark_of_an_outbox_in_its_place() {
     sweeper.join().unwrap();
     assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((Seq::new(2), 1)), Ok((Seq::new(4), 2))]);
     assert_eq!(mark.seq(), Some(Seq::new(3)));
+}
+
+/// A pass reads the tail, and then takes two marks. The messages before the second are not in that tail.
+fn a_sweep_passes_no_mark_that_a_pass_has_queued() {
+    let engine = engine(4, 4);
+    let (mut out, mut rx) = (engine.outbox(), engine.receiver());
+    let (target, address) = (out.add(&rx.address()).unwrap(), rx.address());
+    out.send(target, 0_u64).unwrap();
+    rx.recv().unwrap();
+
+    // The pass wakes this task, whose waker sweeps before the next pass.
+    let waker = Waker::from(Arc::new(Sweeps(engine.clone())));
+    let mut receiving = std::pin::pin!(rx.recv_async());
+    assert!(receiving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+    let author = hold_shard(&address, || {
+        out.send(target, 1).unwrap();
+        let first = out.submit();
+        thread::spawn(move || {
+            out.send(target, 2).unwrap();
+            let second = out.submit();
+            out.send(target, 3).unwrap();
+            (first, second, out)
+        })
+    });
+    let (first, second, _out) = author.join().unwrap();
+    assert_eq!([first.seq(), second.seq()], [Some(Seq::new(3)), Some(Seq::new(5))]);
+    assert_eq!(engine.clock().wait_for(Seq::new(6)), Ok(Seq::new(6)));
+}
+
+/// A waker that sweeps.
+struct Sweeps(Engine);
+
+impl Wake for Sweeps {
+    fn wake(self: Arc<Self>) {
+        sweep(&self.0);
+    }
 }
 
 fn a_sweep_may_meet_the_move_of_its_shard() {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use mainspring::{Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
+use mainspring::{Drive, Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
 
 use crate::support::{repeats, seq, to_the_end};
 
@@ -318,4 +318,17 @@ mod signals {
             [busy, echo].into_iter().for_each(|thread| thread.join().unwrap());
         });
     }
+}
+
+/// While the holder of a shard is suspended, more changes can gather than one pass applies.
+#[test]
+fn a_sender_that_joins_behind_many_changes_is_served() {
+    let engine = Engine::builder().drive(Drive::manual(|| ())).build().unwrap();
+    let (tx, _rx) = engine.channel();
+    let _clones: Vec<_> = (0..300).map(|_| tx.clone()).collect();
+    engine.pass();
+    let mut late = tx.clone();
+    late.send(1).unwrap();
+    while engine.pass() {}
+    assert_eq!(engine.clock().now(), seq(1));
 }

@@ -68,10 +68,29 @@ fn a_swept_outbox_keeps_its_order_and_the_progress_of_its_other_targets() {
     let passes = parts::shard_passes(&rx[0].address());
     (3..=7).for_each(|number| out.send(targets[number as usize % 2], number).unwrap());
     assert_eq!(sweep(&engine), 7);
+    assert_eq!([idle.now(), rx[2].caught_up_to(), rx[1].caught_up_to()], [seq(7), seq(7), seq(2)]);
+    engine.stats();
     assert_eq!(parts::shard_passes(&rx[0].address()), passes);
-    assert_eq!(idle.now(), seq(7));
     assert_eq!(received(&mut rx[0]), [(4, 4), (6, 6)]);
     assert_eq!(received(&mut rx[1]), [(3, 3), (5, 5), (7, 7)]);
+}
+
+#[test]
+fn a_receiver_ends_at_the_clock_beside_a_swept_one() {
+    for is_stage in [false, true] {
+        let engine = Engine::new();
+        let (mut out, mut unread, mut idle) =
+            (engine.outbox(), engine.receiver(), engine.receiver::<u64>());
+        let target = out.add(&unread.address()).unwrap();
+        out.add(&idle.address()).unwrap();
+        let progress = if is_stage { idle.stage() } else { idle.progress() };
+        out.send(target, 1).unwrap();
+        unread.recv().unwrap();
+        out.send(target, 2).unwrap();
+        assert_eq!(sweep(&engine), 2);
+        drop(idle);
+        assert_eq!(progress.handled(), seq(2));
+    }
 }
 
 /// A channel with one unread message, which has its number by a sweep.
@@ -98,12 +117,14 @@ fn a_swept_message_comes_before_those_of_other_lanes() {
 
 #[test]
 fn reports_count_a_swept_message_as_numbered() {
-    let engine = Engine::builder().timestamps(true).build().unwrap();
-    let (_tx, rx) = swept_channel(&engine);
-    let stats = engine.stats();
-    let own = stats.receivers.iter().find(|stats| stats.id == rx.address().id()).unwrap();
-    assert_eq!((own.lag, own.lanes[0].unnumbered), (1, 0));
-    assert!(own.lag_time.is_some());
+    for timestamps in [false, true] {
+        let engine = Engine::builder().timestamps(timestamps).build().unwrap();
+        let (_tx, rx) = swept_channel(&engine);
+        let stats = engine.stats();
+        let own = stats.receivers.iter().find(|stats| stats.id == rx.address().id()).unwrap();
+        assert_eq!((own.lag, own.lanes[0].unnumbered), (1, 0));
+        assert_eq!(own.lag_time.is_some_and(|age| !age.is_zero()), timestamps);
+    }
 }
 
 #[test]

@@ -94,6 +94,10 @@ impl OutboxTurn<'_> {
             source.state().publish_head(source.assigned);
             self.sources.wake_writer(id);
         }
+        if step == Step::Done && self.sources[id].outbox().marks.first().is_some() {
+            // The messages before the mark were published after this pass read the tail. No sweep may take them.
+            self.sources.request_pass();
+        }
         let source = &self.sources[id];
         if source.ended && source.assigned == source.tail && step == Step::Done {
             for index in 0..source.outbox().targets.len() {

@@ -144,7 +144,8 @@ impl Dispatcher {
     /// Applies the changes that were listed, up to the limit of a pass.
     pub(super) fn apply_changes(&mut self) {
         let changes = &mut self.changes;
-        if changes.pending.is_empty() {
+        let is_rest = !changes.pending.is_empty();
+        if !is_rest {
             changes.pending_generation = self.board.topology.take(&mut changes.pending);
         }
         for _ in 0..CHANGES_MAX {
@@ -153,7 +154,9 @@ impl Dispatcher {
         }
         if self.changes.pending.is_empty() {
             self.changes.generation = self.changes.pending_generation;
-        } else {
+        }
+        // A pass that finishes an earlier list has used up the requests for the changes that came since.
+        if !self.changes.pending.is_empty() || is_rest && !self.is_current() {
             self.sources.request_pass();
         }
     }

@@ -4,7 +4,7 @@ use super::Shared;
 use super::claims::Deferred;
 use crate::engine::clock::RangeCell;
 use crate::engine::lane::LaneState;
-use crate::engine::shared::{Reservation, SweepRule};
+use crate::engine::shared::{Backlog, Reservation};
 
 /// What has become of an attempt to reserve numbers.
 pub(super) enum Reserved {
@@ -21,12 +21,16 @@ impl Shared {
     pub(super) fn reserve(&self, source: &LaneState) -> Reserved {
         while let Some(shard) = self.open_reservations() {
             let reservations = &shard.board.reservations;
-            let reservation = match reservations.rule() {
-                SweepRule::Reserve => shard.plan_reservation(source),
-                SweepRule::Leave => None,
-                SweepRule::Pass => return Reserved::NeedsPass,
-            };
-            let Some(reservation) = reservation else { break };
+            // The source of a group with an owner waits at no inbox.
+            let can_wait = source.tally.get().is_none();
+            match reservations.backlog() {
+                Backlog::Work => break,
+                Backlog::OnlyInbox if can_wait => break,
+                Backlog::SomeInbox if can_wait => return Reserved::NeedsPass,
+                _ => {}
+            }
+
+            let Some(reservation) = shard.plan_reservation(source) else { break };
             let entry = self.global.spare_reservations.fill(reservation);
             // The pass that has made the commit fail may have read an older tail.
             let Some(reservation) = reservations.commit(entry, self.clock().now()) else {
@@ -37,6 +41,13 @@ impl Shared {
             return Reserved::Claimed(self.finish_claim(Some(last)));
         }
         Reserved::Left
+    }
+
+    /// Requests a pass if a sweep may have reserved numbers.
+    pub(crate) fn request_pass_for_reserved(&self) {
+        if self.live().board.reservations.is_open() {
+            self.request_pass();
+        }
     }
 
     /// Reads the lane. None if each message has its number, or a pass is due for another reason.

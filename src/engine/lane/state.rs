@@ -50,7 +50,7 @@ pub(crate) struct LaneState {
     id: AtomicU32,
     /// Whether the sweeper has this source in its list: see `driver/sweep.rs`.
     is_listed: AtomicBool,
-    /// Sweeps have reserved numbers up to this position. Read and written by the holder of the sweeper's list.
+    /// Sweeps have reserved numbers up to this position. Written by the holder of the sweeper's list.
     reserved: AtomicU64,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
@@ -405,7 +405,7 @@ impl LaneState {
     pub(crate) fn counts(&self) -> LaneCounts {
         // Relaxed, all: a report. From the last to the first, so no count is behind the next.
         let received = self.head.load(Relaxed);
-        let assigned = self.assigned.count.load(Relaxed);
+        let assigned = self.assigned.count.load(Relaxed).max(self.reserved.load(Relaxed));
         let sent = self.sender.tail.load(Relaxed) & !ENDED;
         // A revoked sender takes back what lies beyond its end.
         let sent = self.revoked_at().map_or(sent, |end| sent.min(end));

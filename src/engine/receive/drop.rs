@@ -11,6 +11,7 @@
 
 use super::{IncomingLane, Receiver};
 use crate::engine::lane::drain;
+use crate::engine::shared::AnyReceiver;
 use crate::engine::shared::Change;
 use crate::engine::trace::{self, Participant};
 use crate::sync::{drop_catching, resume_panic};
@@ -43,6 +44,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// Ends the receiver. Passes the unread messages of its own lanes to `take`, which does not panic.
     fn leave_lanes(&mut self, are_discarded: bool, mut take: impl FnMut(T)) {
         self.end_stage();
+        let handed_out = self.shared.handed_out_to(|| self.endpoint.has_unassigned());
         let incoming = self.endpoint.leave();
         let depth = |incoming: &IncomingLane<T>| incoming.counts().depth();
         let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
@@ -68,7 +70,7 @@ impl<T: Send + 'static> Receiver<T> {
             lane.state().parker().wake();
         }
         if let Some(dependencies) = &mut self.events.dependencies {
-            dependencies.leave(self.shared.handed_out());
+            dependencies.leave(handed_out);
         }
         let inbox = self.endpoint.inbox.clone();
         self.shared.submit_change(Change::RemoveReceiver { inbox });

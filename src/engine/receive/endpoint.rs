@@ -307,14 +307,25 @@ impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
         state.lanes.iter().all(|(_, incoming)| incoming.counts().depth() == 0) && is_done()
     }
 
+    #[cold]
+    fn has_unassigned(&self) -> bool {
+        let state = self.state.lock();
+        let mut lanes = state.lanes.iter().map(|(_, incoming)| incoming.lane.state());
+        state.has_left || lanes.any(|lane| lane.assigned() < lane.published().0)
+    }
+
     fn report(
         &self,
         asks_shard: bool,
         outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
     ) -> Option<ReceiverStats> {
         let shard = self.shard.upgrade()?;
+        if asks_shard && shard.time_origin().is_some() {
+            // A message has an age only when it is handed out.
+            shard.request_pass_for_reserved();
+        }
         // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
-        let clock = if asks_shard { shard.handed_out_with_reserved() } else { shard.handed_out() };
+        let clock = shard.handed_out_to(|| self.has_unassigned());
         let (inbox_len, inbox_capacity) = self.inbox.occupancy();
         let state = self.state.lock();
         if state.has_left {

@@ -154,6 +154,9 @@ pub(crate) trait AnyReceiver: Send + Sync {
     /// have handled everything.
     fn is_drained(&self) -> bool;
 
+    /// Whether a lane to the receiver has a message that no pass has handed out. True if the receiver has gone.
+    fn has_unassigned(&self) -> bool;
+
     /// The report. None if the receiver has gone. `outbox_index` finds the index of an outbox in the report.
     ///
     /// With `asks_shard`, the call waits for the shard's lock if the engine has timestamps.

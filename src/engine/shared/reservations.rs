@@ -18,14 +18,15 @@
 //! finds the reservation, and settles its claim (`clock/range_cell.rs`).
 //!
 //! **No receiver passes over a reserved message.** `above` limits the clock of the shard's receivers, as the floor does.
-//! It is written before the claim, and the floor takes its place until the runs are written.
+//! It is written before the claim, and the floor takes its place until the runs are written. A receiver whose lanes have
+//! no message without a run may ignore it.
 //!
 //! Only the holder of the sweeper's list reserves. A reservation has at least one message of a lane, so the capacities
 //! of the lanes bound the list.
 
 use crate::engine::clock::RangeCell;
 use crate::engine::wait::{Node, Stack};
-use crate::sync::atomic::{AtomicU8, AtomicU64};
+use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// In `above`: no sweep has come since the last pass began.
@@ -36,8 +37,10 @@ const OPEN: u64 = NONE - 1;
 /// See the module's documentation.
 pub(crate) struct Reservations {
     above: AtomicU64,
-    /// A [`SweepRule`]. Written by the holder of the shard.
-    rule: AtomicU8,
+    /// A [`Backlog`]. Written by the holder of the shard, as is the next field.
+    backlog: AtomicU8,
+    /// Whether a reservation may concern only some of the shard's receivers.
+    has_several_receivers: AtomicBool,
     list: Stack<Arc<Reservation>>,
 }
 
@@ -57,21 +60,24 @@ pub(crate) struct Reservation {
     pub(crate) numbers: RangeCell,
 }
 
-/// What a sweep does for an unread message, as of the shard's last pass.
+/// What a shard's last pass has left, as far as a sweep has to know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SweepRule {
-    Reserve,
-    /// Nothing. Another pass follows anyway; or the only inbox is full, and its receiver requests one.
-    Leave,
-    /// A pass. Sources wait at one of several inboxes, and only a pass knows whether the message waits behind them.
-    Pass,
+pub(crate) enum Backlog {
+    None,
+    /// Another pass follows.
+    Work,
+    /// Sources wait at the shard's only inbox. Its receiver requests a pass when it reads.
+    OnlyInbox,
+    /// Sources wait at one of several inboxes. Only a pass knows whether a message has to wait behind them.
+    SomeInbox,
 }
 
 impl Default for Reservations {
     fn default() -> Self {
         Self {
             above: AtomicU64::new(NONE),
-            rule: AtomicU8::new(SweepRule::Reserve as u8),
+            backlog: AtomicU8::new(Backlog::None as u8),
+            has_several_receivers: AtomicBool::new(false),
             list: Stack::default(),
         }
     }
@@ -87,11 +93,10 @@ impl Reservations {
         if above < OPEN { clock.min(above) } else { clock }
     }
 
-    /// Whether numbers up to a clock that the caller has read may be reserved, and not handed out.
-    #[inline]
-    pub(crate) fn is_committed(&self) -> bool {
-        // Relaxed: the commit is before the claim that the caller has seen.
-        self.above.load(Relaxed) < OPEN
+    /// Whether a reservation that limits the [`cap`](Self::cap) may concern only some of the shard's receivers.
+    pub(crate) fn has_several_receivers(&self) -> bool {
+        // Relaxed: written before the sweep found the shard free. An old value only keeps the cap.
+        self.has_several_receivers.load(Relaxed)
     }
 
     // The sweep's side.
@@ -102,13 +107,10 @@ impl Reservations {
         self.above.fetch_min(OPEN, Relaxed);
     }
 
-    pub(crate) fn rule(&self) -> SweepRule {
+    pub(crate) fn backlog(&self) -> Backlog {
         // Relaxed: the caller has found the shard free. If a pass has begun since, the commit fails.
-        match self.rule.load(Relaxed) {
-            rule if rule == SweepRule::Reserve as u8 => SweepRule::Reserve,
-            rule if rule == SweepRule::Leave as u8 => SweepRule::Leave,
-            _ => SweepRule::Pass,
-        }
+        [Backlog::None, Backlog::Work, Backlog::OnlyInbox, Backlog::SomeInbox]
+            [usize::from(self.backlog.load(Relaxed))]
     }
 
     /// Lists a reservation whose numbers will be above `clock`. The caller may claim them if it gets the reservation
@@ -146,9 +148,11 @@ impl Reservations {
         }
     }
 
-    pub(crate) fn set_rule(&self, rule: SweepRule) {
-        // Relaxed: the release of the shard publishes it.
-        self.rule.store(rule as u8, Relaxed);
+    /// Tells the sweeper what a pass has left.
+    pub(crate) fn describe_shard(&self, backlog: Backlog, has_several_receivers: bool) {
+        // Relaxed, both: the release of the shard publishes them.
+        self.backlog.store(backlog as u8, Relaxed);
+        self.has_several_receivers.store(has_several_receivers, Relaxed);
     }
 }
 

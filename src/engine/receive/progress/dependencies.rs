@@ -318,7 +318,7 @@ impl<T: Send + 'static> Receiver<T> {
             endpoint.set_progress(&cell);
             cell
         });
-        Progress::of(shared.clone(), cell.clone())
+        Progress::of(shared.clone(), endpoint, cell.clone())
     }
 
     /// Puts this receiver behind others: it receives a message only after each of them has handled everything up to it.

@@ -12,6 +12,7 @@
 use super::Progress;
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
+use crate::engine::shared::AnyReceiver;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Makes this receiver a stage, which says itself what it has handled. Returns its [progress](Progress).
@@ -67,7 +68,7 @@ impl<T: Send + 'static> Receiver<T> {
         }
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.is_closed() || self.shared.is_poisoned());
-        let clock = self.shared.handed_out();
+        let clock = self.shared.handed_out_to(|| self.endpoint.has_unassigned());
         self.events.publish_handled();
         if let Some(dependencies) = &mut self.events.dependencies
             && (has_sources || self.endpoint.depth() > 0 || dependencies.has_undeclared())

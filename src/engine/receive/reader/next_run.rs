@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::RunReader;
 use crate::engine::lane::Run;
+use crate::engine::shared::AnyReceiver;
 
 impl<T: Send + 'static> RunReader<T> {
     /// Begins the next run, or finds the notice that comes before it. False if there is neither.
@@ -73,7 +74,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Returns the number up to which everything for the receiver is handed out, and no less than before. The
     /// look that follows finds each run and each notice up to there.
     pub(in crate::engine::receive) fn handed_out(&mut self) -> u64 {
-        self.note_handed_out(self.shared.handed_out());
+        self.note_handed_out(self.shared.handed_out_to(|| self.endpoint.has_unassigned()));
         self.handed_out
     }
 
