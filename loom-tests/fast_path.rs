@@ -71,6 +71,8 @@ fn o5_on_the_fast_path() {
             (tx, elsewhere)
         }
     });
+    // The sender begins. A receiver that has parked takes no fast path.
+    thread::yield_now();
     let mut told = Seq::new(1);
     loop {
         let (seq, done) = match rx.recv_event().unwrap() {

@@ -30,7 +30,7 @@ use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
 
 use crate::sync::atomic::AtomicU8;
-use crate::sync::{Ordering::Relaxed, UnsafeCell};
+use crate::sync::{Ordering::Relaxed, READS_BEFORE_LOCKING, UnsafeCell};
 
 const FREE: u8 = 0;
 const HELD: u8 = 1;
@@ -69,7 +69,8 @@ impl<C> CombiningLock<C> {
     #[inline]
     pub fn try_lock(&self) -> Option<CombiningGuard<'_, C>> {
         // Read first: a failing CAS would take the cache line from the holder. Relaxed: the CAS decides.
-        if self.word.load(Relaxed) == FREE { self.try_lock_at_once() } else { None }
+        let seems_held = READS_BEFORE_LOCKING && self.word.load(Relaxed) != FREE;
+        if seems_held { None } else { self.try_lock_at_once() }
     }
 
     /// Locks the value if it is free, for a caller that expects so: the cache line comes in one step, not in two.
