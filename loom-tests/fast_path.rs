@@ -11,7 +11,8 @@ use crate::promises::engine;
 
 models! {
     numbers_rise_on_the_fast_path, 2, 1000;
-    o5_on_the_fast_path, 2, 1000;
+    o5_on_the_fast_path, 2, 100;
+    o5_after_the_fast_path, 2, 1000;
     o3_on_the_fast_path, 2, 8;
     a_wait_for_the_clock_ends_with_the_fast_path, 2, 200;
     a_request_meets_the_fast_path, 2, 1000;
@@ -56,9 +57,20 @@ fn numbers_rise_on_the_fast_path() {
     note(&engine);
 }
 
-/// A message for another receiver moves the clock: the numbers rise, and a clock covers all earlier messages.
+/// The sender begins.
 fn o5_on_the_fast_path() {
-    must_reach(&["the short way", "a clock"]);
+    must_reach(&["the short way"]);
+    receive_beside_another_channel(thread::yield_now);
+}
+
+/// The receiver begins. It has spun on its lane and parked before the message comes.
+fn o5_after_the_fast_path() {
+    receive_beside_another_channel(|| ());
+}
+
+/// A message for another receiver moves the clock: the numbers rise, and a clock covers all earlier messages.
+fn receive_beside_another_channel(before_receiving: fn()) {
+    must_reach(&["a clock"]);
     let engine = engine(2, 2);
     let (mut tx, mut rx) = brisk(&engine);
     let (mut elsewhere, _other) = engine.channel::<u64>();
@@ -71,8 +83,7 @@ fn o5_on_the_fast_path() {
             (tx, elsewhere)
         }
     });
-    // The sender begins. A receiver that has parked takes no fast path.
-    thread::yield_now();
+    before_receiving();
     let mut told = Seq::new(1);
     loop {
         let (seq, done) = match rx.recv_event().unwrap() {

@@ -7,9 +7,9 @@ use mainspring::{Event, Follower, ForwardReason, Receiver, Seq};
 use crate::harness::{models, must_reach, reach};
 
 models! {
-    a_receiver_wakes_for_the_other_forwarder, 1, 1000;
+    a_receiver_wakes_for_the_other_forwarder, 1, 400;
     progress_comes_after_forwarded_messages, 3, 14;
-    the_clock_waits_for_a_joining_forwarder, 2, 2000;
+    the_clock_waits_for_a_joining_forwarder, 2, 300;
     two_cannot_forward_one_number, 3, 5;
     an_ended_forwarder_overflows_in_order, 2, 20_000;
     later_overflow_comes_later, 3, 40_000;

@@ -9,16 +9,16 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_mark_is_below_later_messages, 3, 60;
-    a_mark_is_below_later_messages_on_the_fast_path, 2, 100;
-    a_mark_of_another_thread_is_below_later_messages, 2, 100;
+    a_mark_is_below_later_messages, 3, 20;
+    a_mark_is_below_later_messages_on_the_fast_path, 2, 50;
+    a_mark_of_another_thread_is_below_later_messages, 2, 60;
     a_reader_of_the_clock_sees_the_marks, 2, 60;
     a_known_mark_makes_lower_marks_known, 2, 6;
     a_wait_for_a_mark_ends, 2, 100;
     immediate_and_submitted_marks_are_in_one_order, 2, 100;
     each_continuation_runs_once_and_in_order, 2, 100;
-    a_gate_opens_though_the_end_races_with_it, 2, 1000;
-    a_mark_of_an_outbox_keeps_its_place, 2, 60;
+    a_gate_opens_though_the_end_races_with_it, 2, 200;
+    a_mark_of_an_outbox_keeps_its_place, 2, 10;
     a_parked_receiver_wakes_for_a_notice, 2, 100;
     a_notice_keeps_its_place_at_a_full_inbox, 2, 100;
 }

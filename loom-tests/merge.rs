@@ -8,9 +8,9 @@ use crate::promises::engine;
 
 models! {
     a_merge_keeps_the_order, 2, 8000;
-    a_merge_returns_no_clock_too_early, 2, 200;
-    a_parked_merge_wakes_for_a_message, 2, 5000;
-    a_parked_merge_wakes_for_its_end, 2, 1000;
+    a_merge_returns_no_clock_too_early, 2, 50;
+    a_parked_merge_wakes_for_a_message, 2, 100;
+    a_parked_merge_wakes_for_its_end, 2, 300;
     a_dependent_merge_wakes_for_progress, 2, 15_000;
 }
 

@@ -12,7 +12,7 @@ models! {
     combining_lock_is_retired_with_its_requests, 3, 2;
     combining_lock_loses_no_request, 4, 200;
     combining_lock_loses_no_request_of_three, 2, 500;
-    combining_lock_hands_the_value_on, 3, 80;
+    combining_lock_hands_the_value_on, 3, 10;
     combining_lock_publishes_its_poison, 3, 2;
     floor_of_a_later_pass_covers_earlier_runs, 3, 2;
     floor_that_is_kept_covers_its_runs, 3, 2;

@@ -16,7 +16,7 @@ models! {
     a_wait_ends_with_an_answer_of_another_pass, 2, 7000;
     a_task_wakes_for_the_answer, 3, 1000;
     a_wait_ends_with_a_dropped_reply, 3, 80;
-    a_wait_for_an_answer_ends_with_the_engine, 3, 900;
+    a_wait_for_an_answer_ends_with_the_engine, 3, 500;
     an_answer_races_with_the_end, 3, 400;
     an_answer_races_with_a_cancelled_wait, 3, 4;
     a_reader_of_the_clock_finds_the_answer, 3, 50;

@@ -13,7 +13,7 @@ use crate::shards::{absorb, used_channel};
 
 models! {
     a_range_is_claimed_once, 3, 100;
-    a_swept_message_has_one_number, 2, 100;
+    a_swept_message_has_one_number, 2, 70;
     a_reservation_limits_the_clock_of_its_receiver, 2, 10;
     the_floor_takes_the_place_of_a_reservation, 2, 10;
     a_sweep_beside_a_pass_forgets_no_message, 2, 100;

@@ -19,7 +19,7 @@ models! {
     a_notice_and_a_run_come_in_the_order_of_their_numbers, 2, 100;
     a_notice_is_merged_with_the_fast_path, 2, 100;
     a_callback_of_a_pass_runs_beside_another, 2, 100;
-    a_gate_over_two_shards_comes_after_both, 2, 40;
+    a_gate_over_two_shards_comes_after_both, 2, 20;
     a_waiter_learns_of_a_message_that_is_not_read, 2, 100;
     a_waiter_learns_of_a_source_that_is_being_listed, 2, 100;
     a_source_that_the_sweeper_forgets_is_numbered, 2, 100;

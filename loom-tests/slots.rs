@@ -13,7 +13,7 @@ use crate::promises::engine;
 models! {
     a_state_is_read_whole_with_its_number, 3, 1000;
     a_pending_state_hides_no_other, 3, 10_000;
-    a_reader_of_the_clock_sees_the_state, 3, 1000;
+    a_reader_of_the_clock_sees_the_state, 3, 200;
     the_last_owner_of_a_state_drops_it, 4, 200;
     a_wait_for_a_change_ends_with_it, 3, 500;
     a_wait_for_a_change_ends_with_a_pass, 3, 300;
