@@ -169,7 +169,7 @@ impl<T: Identity> Membership<T> {
     pub fn handle_data(
         &mut self,
         data: &[u8],
-        runtime: &mut impl Runtime<T>,
+        runtime: &mut (impl Runtime<T> + ?Sized),
     ) -> Result<(), DataError> {
         self.call(runtime, |this, runtime| this.receive(data, runtime)).unwrap_or(Ok(()))
     }
@@ -177,7 +177,7 @@ impl<T: Identity> Membership<T> {
     /// Handles a timer that this member has asked for by [`Runtime::submit_after`].
     ///
     /// After a pause of the process, handle what has arrived first, and then the timers.
-    pub fn handle_timer(&mut self, timer: Timer<T>, runtime: &mut impl Runtime<T>) {
+    pub fn handle_timer(&mut self, timer: Timer<T>, runtime: &mut (impl Runtime<T> + ?Sized)) {
         self.timers.take_timer(timer.number);
         self.call(runtime, |this, runtime| {
             while !this.presence.has_ended()
@@ -194,7 +194,7 @@ impl<T: Identity> Membership<T> {
     /// this member has joined. Now and then it goes on to ask the named ones that are not there.
     ///
     /// Only [`Runtime::send_to`] and [`Runtime::send_stream`] use `other`: what they do not need can be a placeholder.
-    pub fn announce(&mut self, other: T, runtime: &mut impl Runtime<T>) {
+    pub fn announce(&mut self, other: T, runtime: &mut (impl Runtime<T> + ?Sized)) {
         self.call(runtime, |this, runtime| {
             if this.members.add_contact(&other) {
                 this.outgoing(runtime).send_state(Kind::StateRequest, other);
@@ -208,7 +208,7 @@ impl<T: Identity> Membership<T> {
     /// [`Event::Left`] and [`Notification::Defunct`] tell that some other members know, or that
     /// [`Config::leave_timeout`] is over. Go on handling data and timers until then.
     /// After it, this member does nothing more. A process comes back as a new [`Membership`].
-    pub fn leave(&mut self, runtime: &mut impl Runtime<T>) {
+    pub fn leave(&mut self, runtime: &mut (impl Runtime<T> + ?Sized)) {
         self.call(runtime, |this, runtime| {
             if !this.presence.is_leaving() {
                 this.presence.begin_leave(this.timers.now() + this.config.leave_timeout);
@@ -237,7 +237,7 @@ impl<T: Identity> Membership<T> {
         key: u64,
         version: u64,
         data: &[u8],
-        runtime: &mut impl Runtime<T>,
+        runtime: &mut (impl Runtime<T> + ?Sized),
     ) -> Result<bool, TooLarge> {
         if data.len() > BROADCAST_MAX {
             return Err(TooLarge { len: data.len(), max: BROADCAST_MAX });
@@ -271,7 +271,7 @@ impl<T: Identity> Membership<T> {
     pub fn set_metadata(
         &mut self,
         data: &[u8],
-        runtime: &mut impl Runtime<T>,
+        runtime: &mut (impl Runtime<T> + ?Sized),
     ) -> Result<(), TooLarge> {
         if data.len() > METADATA_MAX {
             return Err(TooLarge { len: data.len(), max: METADATA_MAX });
@@ -341,7 +341,7 @@ impl<T: Identity> Membership<T> {
     /// any more.
     fn call<R>(
         &mut self,
-        runtime: &mut dyn Runtime<T>,
+        mut runtime: impl Runtime<T>,
         work: impl FnOnce(&mut Self, &mut dyn Runtime<T>) -> R,
     ) -> Option<R> {
         if self.presence.has_ended() {
@@ -352,7 +352,7 @@ impl<T: Identity> Membership<T> {
             self.plan_first_tasks();
         }
 
-        let result = work(self, runtime);
+        let result = work(self, &mut runtime);
 
         if !self.presence.has_ended()
             && let Some((timer, after)) = self.timers.next_timer()

@@ -18,6 +18,8 @@ pub(super) fn microseconds_since_1970() -> u64 {
 /// The first three functions are needed. They are those of foca's `Runtime`, so an implementation for foca is one for
 /// this crate. The functions return at once: one that has to wait hands its work to a thread or a task.
 ///
+/// A mutable reference to a runtime is a runtime, too. Each call of a membership also takes a `&mut dyn Runtime`.
+///
 /// ```
 /// use std::time::Duration;
 /// use mainspring::cluster::{Notification, Runtime, Timer};
@@ -72,8 +74,37 @@ pub trait Runtime<T: Identity> {
     }
 }
 
+impl<T: Identity, R: Runtime<T> + ?Sized> Runtime<T> for &mut R {
+    fn notify(&mut self, notification: Notification<'_, T>) {
+        R::notify(self, notification);
+    }
+
+    fn send_to(&mut self, to: T, data: &[u8]) {
+        R::send_to(self, to, data);
+    }
+
+    fn submit_after(&mut self, timer: Timer<T>, after: Duration) {
+        R::submit_after(self, timer, after);
+    }
+
+    fn now(&self) -> Instant {
+        R::now(self)
+    }
+
+    fn send_stream(&mut self, to: T, data: &[u8]) {
+        R::send_stream(self, to, data);
+    }
+
+    fn notify_more(&mut self, event: Event<'_, T>) {
+        R::notify_more(self, event);
+    }
+}
+
 /// Something has changed in the cluster. The variants are those of foca.
+///
+/// With the feature `serde`, a serialized notification can be read as an [`OwnedNotification`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub enum Notification<'a, T> {
     /// There is a new member, or one that was down is back.
     MemberUp(&'a T),
@@ -110,6 +141,7 @@ impl<T: Clone> Notification<'_, T> {
 
 /// A [`Notification`] that can be kept. The variants are the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[expect(missing_docs, reason = "see the variants of `Notification`")]
 pub enum OwnedNotification<T> {
     MemberUp(T),
@@ -185,9 +217,11 @@ pub enum Cause {
 ///
 /// A timer that comes late, twice or out of order does no harm.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Timer<T> {
     at: Duration,
     pub(super) number: u32,
+    #[cfg_attr(feature = "serde", serde(skip))]
     member: PhantomData<fn() -> T>,
 }
 
