@@ -15,10 +15,12 @@ use std::fmt;
 use std::ops::Deref;
 use std::task::{self, Poll, Waker, ready};
 
+use super::device::Line;
+use super::handler;
 use super::panic::catch;
 use super::rules::Change;
 use super::tree::Context;
-use super::wait::Signal;
+use super::wait::{Signal, until};
 use crate::engine::Outcome;
 use crate::sync::{Arc, Mutex, block_on};
 use crate::{Event, Notice, Receiver, RecvError, Sender, Seq};
@@ -93,7 +95,7 @@ pub struct KeptStats {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LendError {
-    /// The child [should return](super::Line::is_stopping).
+    /// The child [should return](super::Line::is_stopping), and has no message left to [drain](Kept::drain_at_stop).
     Stopping,
     /// The receiver has closed, and is empty.
     Closed,
@@ -114,6 +116,7 @@ struct Queue<T: Send + 'static> {
     /// Messages with their repeats. There are never more than there were loans at one time.
     returned: BTreeMap<Seq, (u32, T)>,
     repeats_max: u32,
+    drains_at_stop: bool,
     stats: KeptStats,
     /// The messages that are lent or returned, the oldest first. None if the receiver publishes no progress.
     open: Option<VecDeque<Seq>>,
@@ -143,6 +146,7 @@ impl<T: Send + 'static> Kept<T> {
             receiver,
             returned: BTreeMap::new(),
             repeats_max: 1,
+            drains_at_stop: false,
             stats: KeptStats::default(),
         });
         let readers = Arc::<Signal>::default();
@@ -156,6 +160,30 @@ impl<T: Send + 'static> Kept<T> {
     #[must_use]
     pub fn redeliver(self, times: u32) -> Self {
         self.0.queue.lock().repeats_max = times;
+        self
+    }
+
+    /// Goes on lending to a child that is asked to stop, until no message is left. The default is to lend no more.
+    ///
+    /// The child still has only its [`stop_within`](super::Child::stop_within), so stop the senders first. A child that
+    /// is killed, or whose supervisor is, gets no further message. A child that waits for a restart is not started.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (mut lines, inbox) = Engine::new().channel();
+    /// let inbox = Kept::new(inbox).drain_at_stop();
+    /// let lender = inbox.clone();
+    /// let writer = Child::thread("writer", move |cx| lender.serve(&cx, |_, _: &u32| Ok::<_, String>(())));
+    /// let app = Supervisor::builder("app").child(writer).start_blocking()?;
+    ///
+    /// lines.send_batch(0..100)?;
+    /// assert!(app.stop().wait().failures().is_empty());
+    /// assert_eq!(inbox.stats().handled, 100);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn drain_at_stop(self) -> Self {
+        self.0.queue.lock().drains_at_stop = true;
         self
     }
 
@@ -230,6 +258,21 @@ impl<T: Send + 'static> Kept<T> {
     /// Passes each message to an async `handler`, until the child should stop or the receiver closes. Skips notices.
     ///
     /// The handler takes two arguments: the sequence number, and a reference to the message. `Ok` counts as handled.
+    /// The handler can borrow the child's local variables.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// # let inbox = Kept::new(Engine::new().channel::<String>().1);
+    /// let counter = Child::task_once("counter", |cx| async move {
+    ///     let mut bytes = 0;
+    ///     let count = async |_, line: &String| {
+    ///         smol::future::yield_now().await;
+    ///         bytes += line.len();
+    ///         Ok::<_, String>(())
+    ///     };
+    ///     inbox.serve_async(&cx, count).await
+    /// });
+    /// ```
     ///
     /// # Cancel safety
     ///
@@ -246,7 +289,7 @@ impl<T: Send + 'static> Kept<T> {
         loop {
             match self.lend_async(cx).await {
                 Ok(loan) => {
-                    handler(loan.seq, &loan).await?;
+                    handler::call(&mut handler, loan.seq, &*loan).await?;
                     loan.done();
                 }
                 Err(LendError::Notice(..)) => {}
@@ -297,8 +340,12 @@ impl<T: Send + 'static> Kept<T> {
     /// If the child should stop, the receiver has closed, or a notice comes next.
     pub async fn lend_async<'a>(&'a self, cx: &'a Context) -> Result<Loan<'a, T>, LendError> {
         cx.ready();
-        let next = self.0.readers.wait(|| self.0.poll_loan(cx));
-        let found = cx.until_stopping(next).await;
+        let next = || self.0.readers.wait(|| self.0.poll_loan(cx));
+        let mut found = cx.until_stopping(next()).await;
+        if found.is_none() {
+            // A message to drain may have to wait for a pass.
+            found = until(cx.wait_until(Line::is_interrupted), next()).await;
+        }
         // A receiver that has found something has no waker any more. Another reader has to register it again.
         self.0.readers.wake_all();
         found.unwrap_or(Err(LendError::Stopping))
@@ -310,15 +357,19 @@ impl<T: Send + 'static> Lender<T> {
         let loan = |seq, repeats, it| Loan { lender: self, cx, seq, repeats, message: Some(it) };
         let mut queue = self.queue.lock();
         // Under the lock: an overdue life takes no message after its successor has taken one.
-        if cx.is_stopping() {
+        let is_stopping = cx.is_stopping();
+        if is_stopping && (!queue.drains_at_stop || cx.is_interrupted()) {
             return Poll::Ready(Err(LendError::Stopping));
         }
         if let Some((seq, (repeats, message))) = queue.returned.pop_first() {
             queue.stats.repeated += 1;
             return Poll::Ready(Ok(loan(seq, repeats, message)));
         }
-        let found = ready!(queue.receiver.poll_message(&task::Context::from_waker(&self.waker)));
-        Poll::Ready(match found {
+        let found = queue.receiver.poll_message(&task::Context::from_waker(&self.waker));
+        if found.is_pending() && is_stopping && queue.receiver.is_empty() {
+            return Poll::Ready(Err(LendError::Stopping));
+        }
+        Poll::Ready(match ready!(found) {
             Ok((seq, message)) => {
                 if let Some(open) = &mut queue.open {
                     open.push_back(seq);
@@ -375,7 +426,7 @@ impl<T: Send + 'static> Drop for Loan<'_, T> {
         let Some(message) = self.message.take() else { return };
         let mut queue = self.lender.queue.lock();
         // The successor of an overdue life has gone on with later messages.
-        if self.repeats < queue.repeats_max && !self.cx.is_over() {
+        if self.repeats < queue.repeats_max && !self.cx.is_abandoned() {
             queue.returned.insert(self.seq, (self.repeats + 1, message));
             drop(queue);
             self.lender.readers.wake_all();

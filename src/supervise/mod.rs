@@ -5,12 +5,13 @@
 //! ```
 //!
 //! The source, in reading order: `panic` and `report` (why a device has ended), `wait` and `spawner` (threads, tasks
-//! and time), `device` (links), `rules` (a supervisor as a state machine), `tree` (the shell around it), and `kept`
-//! (receivers that outlive their reader).
+//! and time), `device` (links), `rules` (a supervisor as a state machine), `tree` (the shell around it), and
+//! `handler` and `kept` (receivers that outlive their reader).
 //!
 #![doc = include_str!(concat!(env!("OUT_DIR"), "/supervise.md"))]
 
 mod device;
+mod handler;
 mod kept;
 mod panic;
 mod report;
@@ -22,7 +23,7 @@ mod wait;
 pub use device::{Crash, Device, Line, LinkMode, Message, Monitor, OwnError, Watched};
 pub use kept::{DeadLetter, Kept, KeptStats, LendError, Loan};
 pub use panic::{Panic, chain_panic_hook};
-pub use report::{DeviceID, Reason, Report};
+pub use report::{ChildFailure, DeviceID, Reason, Report};
 pub use rules::{AutoShutdown, Backoff, Change, Restart, State, Strategy};
 #[cfg(feature = "smol")]
 pub use spawner::Smol;

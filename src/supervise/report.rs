@@ -1,13 +1,20 @@
 //! Which device has ended, and why.
 
+use std::any::Any;
 use std::cell::Cell;
-use std::fmt;
+use std::error::Error;
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::{fmt, io, iter};
 
 use super::panic::{Panic, catch, shorten};
 use crate::Seq;
 use crate::sync::unique_id;
+
+/// How many causes of an error a report keeps. A chain of sources can be a circle.
+const CAUSES_MAX: usize = 32;
+/// How many failures the text of a report names.
+const FAILURES_SHOWN: usize = 8;
 
 /// Names a device. A process never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -22,13 +29,34 @@ pub struct Report {
     /// The device that has ended.
     pub device: DeviceID,
     /// A thin pointer, because each device has space for its report.
-    pub(super) name: Option<Arc<String>>,
+    #[cfg_attr(feature = "serde", serde(rename = "name"))]
+    pub(super) summary: Option<Arc<Summary>>,
     /// Why it has ended.
     pub reason: Reason,
     /// The sequence number of the end: above every message of the senders that the device [owned](super::Line::owns).
     ///
     /// `None` if the device never owned a sender, or if the engine was closed.
     pub seq: Option<Seq>,
+}
+
+/// What only the report of a supervisor has. It is compared and serialized as its name.
+#[derive(Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(transparent))]
+pub(super) struct Summary {
+    pub(super) name: Arc<str>,
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(super) failures: Vec<ChildFailure>,
+}
+
+/// A child that has ended with a fault while its supervisor was ending: see [`Report::failures`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct ChildFailure {
+    /// The names from the supervisor's own child down to this one, with `/` between them.
+    pub child: Arc<str>,
+    /// Why the child has ended.
+    pub reason: Reason,
 }
 
 /// Why a device has ended. Every reason but `Returned` and `Stopped` is a *fault*.
@@ -41,7 +69,7 @@ pub enum Reason {
     Returned,
     /// The work was asked to stop, and stopped in time.
     Stopped,
-    /// The work returned an error. This is the first 4 KiB of its text.
+    /// The work returned an error. This is the first 4 KiB of its text and its [causes](crate::supervise#errors).
     Error(Arc<str>),
     /// The work or its destructor panicked.
     Panic(Panic),
@@ -91,7 +119,27 @@ impl DeviceID {
 impl Report {
     /// Returns the name of the device, if it is a supervisor.
     pub fn name(&self) -> Option<&str> {
-        self.name.as_deref().map(String::as_str)
+        self.summary.as_ref().map(|summary| &*summary.name)
+    }
+
+    /// Returns the children, on all levels, that failed, were killed or were overdue while this supervisor was ending.
+    ///
+    /// These failures do not change the supervisor's own [`reason`](Self::reason). `==` and `serde` leave them out of a
+    /// report; the list can be serialized by itself.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let writer = Child::task("writer", |cx| async move {
+    ///     cx.stopping().await;
+    ///     Err("disk full") // in its last flush
+    /// });
+    /// let end = Supervisor::builder("app").child(writer).start_blocking()?.stop().wait();
+    /// assert_eq!(end.failures()[0].reason, Reason::error("disk full"));
+    /// assert_eq!(end.to_string(), r#""app" stopped; "writer" failed: disk full"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn failures(&self) -> &[ChildFailure] {
+        self.summary.as_ref().map_or(&[], |summary| &summary.failures)
     }
 
     /// Returns the end that began the cascade. Without a cascade, that is this report.
@@ -127,8 +175,56 @@ impl Report {
 
 impl Reason {
     /// Returns [`Error`](Self::Error) with the text of `error`, or [`Panic`](Self::Panic) if formatting it panics.
+    ///
+    /// The text is that of `{:#}`, in which the errors of anyhow and eyre name their causes.
     pub fn error(error: impl fmt::Display) -> Self {
-        catch(|| shorten(&error.to_string())).map_or_else(Self::Panic, Self::Error)
+        catch(|| shorten(&format!("{error:#}"))).map_or_else(Self::Panic, Self::Error)
+    }
+
+    /// Returns [`Error`](Self::Error) with the texts of `error` and of its [sources](Error::source), joined by colons.
+    ///
+    /// A source is left out if the text so far ends with it. If formatting panics, the result is
+    /// [`Panic`](Self::Panic).
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// let error = std::ffi::CString::new([0xff])?.into_string().unwrap_err();
+    /// let reason = Reason::error_with_causes(&error);
+    /// assert_eq!(reason, Reason::error(format!("{error}: {}", error.utf8_error())));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn error_with_causes(error: &dyn Error) -> Self {
+        Self::error(fmt::from_fn(|f| {
+            let mut text = error.to_string();
+            for cause in iter::successors(error.source(), |&it| it.source()).take(CAUSES_MAX) {
+                let cause = cause.to_string();
+                if !text.ends_with(&cause) {
+                    text = format!("{text}: {cause}");
+                }
+            }
+            f.write_str(&text)
+        }))
+    }
+
+    /// Describes a boxed error or an `io::Error`, alone or in a `Result`, with its causes. None for any other value.
+    ///
+    /// Work may return any error that has a text, so only the type tells whether the error has sources.
+    #[inline]
+    pub(super) fn of_std_error(value: &dyn Any) -> Option<Self> {
+        #[inline]
+        fn find<E: 'static>(value: &dyn Any) -> Option<&E> {
+            value.downcast_ref().or_else(|| value.downcast_ref::<Result<(), E>>()?.as_ref().err())
+        }
+
+        if let Some(error) = find::<Box<dyn Error + Send + Sync>>(value) {
+            Some(Self::error_with_causes(&**error))
+        } else if let Some(error) = find::<Box<dyn Error + Send>>(value) {
+            Some(Self::error_with_causes(&**error))
+        } else if let Some(error) = find::<Box<dyn Error>>(value) {
+            Some(Self::error_with_causes(&**error))
+        } else {
+            find::<io::Error>(value).map(|error| Self::error_with_causes(error))
+        }
     }
 
     /// Returns whether this reason ends the managed devices that monitor the device.
@@ -136,6 +232,14 @@ impl Reason {
         !matches!(self, Self::Returned | Self::Stopped)
     }
 }
+
+impl PartialEq for Summary {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Summary {}
 
 impl From<DeviceID> for u64 {
     fn from(id: DeviceID) -> Self {
@@ -151,10 +255,23 @@ impl fmt::Display for DeviceID {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.name {
-            Some(name) => write!(f, "{name:?} {}", self.reason),
-            None => write!(f, "{} {}", self.device, self.reason),
+        match self.name() {
+            Some(name) => write!(f, "{name:?} {}", self.reason)?,
+            None => write!(f, "{} {}", self.device, self.reason)?,
         }
+        for failure in self.failures().iter().take(FAILURES_SHOWN) {
+            write!(f, "; {failure}")?;
+        }
+        match self.failures().len().saturating_sub(FAILURES_SHOWN) {
+            0 => Ok(()),
+            more => write!(f, "; and {more} more"),
+        }
+    }
+}
+
+impl fmt::Display for ChildFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {}", self.child, self.reason)
     }
 }
 

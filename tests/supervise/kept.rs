@@ -9,7 +9,7 @@ use mainspring::supervise::{Change, Child, Device, Kept, LendError, Spawner, Sup
 use mainspring::{Engine, Seq};
 
 use crate::stage::{Defer, Exit, Stage, crash, now, root, secs};
-use crate::support::{repeats, to_the_end, until};
+use crate::support::{by_hand, repeats, to_the_end, until};
 
 /// A task that passes each message to `handler`, after an `.await` at which it can be killed.
 fn reader<T: Send + Sync + 'static>(
@@ -94,6 +94,81 @@ fn a_reader_learns_of_notices_the_close_and_the_stop() {
     assert_eq!(kept.lend(&cx).unwrap_err(), LendError::Closed);
     cx.stop();
     assert_eq!(kept.lend(&cx).unwrap_err(), LendError::Stopping);
+}
+
+#[test]
+fn an_async_handler_borrows_the_state_of_its_child() {
+    let (stage, (mut tx, rx), (note, sums)) =
+        (Stage::new(), Engine::new().channel::<String>(), mpsc::channel());
+    let kept = Kept::new(rx);
+    let child = Child::task_once("adder", |cx| async move {
+        let (mut sum, weight) = (0, String::from("ab"));
+        let add = async |_, text: &String| {
+            smol::future::yield_now().await;
+            sum += text.len() * weight.len();
+            Exit::Ok(())
+        };
+        kept.serve_async(&cx, add).await.unwrap();
+        note.send(sum)
+    });
+    tx.send_batch(["one", "three"].map(String::from)).unwrap();
+    drop(tx);
+    let _tree = stage.start(root(OneForOne, [child]));
+    assert_eq!(sums.try_recv(), Ok(16));
+}
+
+#[test]
+fn a_stop_drains_what_was_sent_if_it_is_asked_to() {
+    for (drains, handled) in [(true, 500), (false, 0)] {
+        let (stage, engine) = (Stage::new(), by_hand());
+        let (mut tx, rx) = engine.options().capacity(512).channel().unwrap();
+        let kept = if drains { Kept::new(rx).drain_at_stop() } else { Kept::new(rx) };
+        let tree = stage.start(root(OneForOne, [reader(&kept, |_, _| Ok(()))]));
+        (0..500).for_each(|number| tx.try_send(number).unwrap());
+        let stopped = tree.stop();
+        stage.run();
+        engine.run_until_idle();
+        assert_eq!(stage.finish(stopped).to_string(), r#""root" stopped"#);
+        assert_eq!(kept.stats().handled, handled);
+    }
+}
+
+#[test]
+fn a_kill_ends_the_wait_for_a_message_to_drain() {
+    let (stage, engine) = (Stage::new(), by_hand());
+    let (mut tx, rx) = engine.channel();
+    let _tree = stage.start(root(OneForOne, [stage.deaf("a")]));
+    let (kept, cx) = (Kept::new(rx).drain_at_stop(), stage.life("a").unwrap());
+    tx.try_send(7).unwrap();
+    cx.stop();
+    let mut lending = Box::pin(kept.lend_async(&cx));
+    assert!(now(&mut lending).is_none());
+    cx.kill();
+    engine.run_until_idle();
+    assert_eq!(now(lending).unwrap().unwrap_err(), LendError::Stopping);
+}
+
+#[test]
+fn the_message_of_a_killed_thread_goes_to_the_next_life() {
+    to_the_end(|| {
+        let ((mut tx, rx), (note, seen)) = (Engine::new().channel(), mpsc::channel());
+        let kept = Kept::new(rx);
+        let child = Child::thread("reader", move |cx| {
+            kept.serve(&cx, |_, &message| {
+                note.send(message).unwrap();
+                if cx.restarts() > 0 {
+                    return Ok(());
+                }
+                cx.stopping().wait();
+                Err("interrupted")
+            })
+        });
+        let tree = root(OneForOne, [child.stop_within(Duration::MAX)]).start_blocking().unwrap();
+        tx.send_batch([1, 2]).unwrap();
+        assert_eq!(seen.recv(), Ok(1));
+        tree.child("reader").unwrap().kill();
+        assert_eq!([seen.recv(), seen.recv()], [Ok(1), Ok(2)]);
+    });
 }
 
 #[test]

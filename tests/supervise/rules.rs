@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use mainspring::supervise::Strategy::{OneForAll, OneForOne, RestForOne};
 use mainspring::supervise::{
-    AutoShutdown, Backoff, Change, Child, Error, Outcome, Reason, Restart, State, Supervisor,
+    AutoShutdown, Backoff, Builder, Change, Child, Error, Outcome, Reason, Restart, State,
+    Supervisor,
 };
 
 use crate::stage::{Stage, crash, now, root, secs};
-use crate::support::by_hand;
+use crate::support::{by_hand, to_the_end, until};
 
 fn fixed(seconds: u64) -> Backoff {
     Backoff::exponential(secs(seconds)..=secs(seconds))
@@ -33,12 +34,42 @@ fn s1_children_start_in_order_and_a_failure_stops_the_earlier_ones() {
 }
 
 #[test]
-fn a_child_that_ends_while_later_ones_start_is_restarted_after_them() {
+fn a_child_that_ends_while_dependent_ones_start_is_restarted_after_them() {
     let stage = Stage::new();
     let started =
-        root(OneForOne, [stage.child("a"), stage.child("b").ready_within(secs(1))]).start(&stage);
-    assert_eq!([stage.run(), stage.fail("a"), stage.ready("b")], ["+a +b", "-a", "+a"]);
+        root(RestForOne, [stage.child("a"), stage.child("b").ready_within(secs(1))]).start(&stage);
+    assert_eq!([stage.run(), stage.fail("a"), stage.ready("b")], ["+a +b", "-a", "-b +a +b"]);
     assert!(stage.finish(started).is_ok());
+}
+
+#[test]
+fn a_slow_first_start_delays_no_independent_restart() {
+    let stage = Stage::new();
+    let children = [stage.child("a"), stage.child("b").ready_within(secs(99)), stage.child("c")];
+    let mut started = root(OneForOne, children).intensity(3, secs(9)).start(&stage);
+    assert_eq!([stage.run(), stage.fail("a")], ["+a +b", "-a +a"]);
+    stage.fail_starts("a", 1);
+    assert_eq!(stage.fail("a"), "-a !a +a");
+
+    // Beyond the intensity, the end waits for the start, which does not fail because of it.
+    assert_eq!((&*stage.fail("a"), now(&mut started).is_none()), ("-a", true));
+    assert_eq!(stage.ready("b"), "+c -c -b");
+    let tree = stage.finish(started).unwrap();
+    assert!(matches!(end_of(&tree), Some(Reason::GaveUp { child, .. }) if &*child == "a"));
+}
+
+#[test]
+fn a_slow_restart_delays_no_independent_start() {
+    let stage = Stage::new();
+    let slow = |name| stage.child(name).ready_within(secs(99));
+    let started = root(OneForOne, [stage.child("a"), slow("b"), stage.child("c")]).start(&stage);
+    assert_eq!([stage.run(), stage.ready("b")], ["+a +b", "+c"]);
+    let tree = stage.finish(started).unwrap();
+    assert_eq!(["b", "a", "c"].map(|name| stage.fail(name)), ["-b +b", "-a +a", "-c +c"]);
+
+    // Added children keep their order among themselves.
+    drop((tree.add(slow("d")), tree.add(stage.child("e"))));
+    assert_eq!([stage.run(), stage.fail("c"), stage.ready("d")], ["+d", "-c +c", "+e"]);
 }
 
 #[test]
@@ -99,9 +130,16 @@ fn s4_children_end_with_a_supervisor_whose_task_is_stuck() {
     let tree = stage.start(root(OneForOne, [stage.deaf("a")]));
     let leaf = stage.life("a").unwrap();
     stage.freeze("root");
-    let end = tree.line().stop_within(secs(0)).wait();
+    let mut ending = tree.line().stop_within(secs(0));
+    let end = to_the_end(move || {
+        until(|| {
+            stage.step(0);
+            now(&mut ending).is_some()
+        });
+        tree.line().report().unwrap()
+    });
     assert_eq!(end.reason, Reason::Overdue);
-    assert_eq!(stage.finish(leaf.ended()).first_cause(), &end);
+    assert_eq!(leaf.report().unwrap().first_cause(), &end);
 }
 
 #[test]
@@ -148,17 +186,50 @@ fn s8_ends_within_a_group_start_nothing_and_a_new_crash_extends_it() {
 }
 
 #[test]
-fn s9_a_stop_drops_pending_restarts_and_lets_a_start_finish() {
+fn s9_a_stop_drops_pending_restarts_and_reaches_a_start() {
     let stage = Stage::new();
     let tree = stage.start(root(OneForOne, [stage.child("a").backoff(fixed(1)), stage.child("b")]));
     let (begun, queued) =
         (tree.add(stage.child("c").ready_within(secs(9))), tree.add(stage.child("d")));
     assert_eq!([stage.run(), stage.fail("a")], ["+c", "-a"]);
-    drop(tree.stop());
-    assert_eq!([stage.pass(2), stage.ready("c")], ["", "-c -b"]);
-    assert!(
-        stage.finish(begun).is_ok() && stage.finish(queued).is_err() && end_of(&tree).is_some()
-    );
+    let stopped = tree.stop();
+    assert_eq!([stage.run(), stage.pass(2)], ["-c -b", ""]);
+    for added in [begun, queued] {
+        assert!(matches!(now(added), Some(Err(Error::Start { reason: Reason::Stopped, .. }))));
+    }
+    assert_eq!(now(stopped).unwrap().to_string(), r#""root" stopped"#);
+}
+
+#[test]
+fn a_stop_reaches_the_first_starts_of_nested_supervisors_and_pools() {
+    let stage = Stage::new();
+    let pool = Supervisor::pool("pool", 2, stage.deaf("w").ready_within(secs(99)));
+    let started = root(OneForOne, [stage.child("a"), Child::supervisor(pool)]).start(&stage);
+    assert_eq!(stage.run(), "+a +w-0 +w-1");
+    drop(started);
+    assert_eq!([stage.pass(4), stage.pass(1)], ["", "-w-0 -w-1 -a"]);
+}
+
+#[test]
+fn a_command_reaches_a_start_which_may_still_succeed() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, []));
+    let added = tree.add(stage.deaf("a").ready_within(secs(99)));
+    assert_eq!(stage.run(), "+a");
+    let removed = tree.remove("a");
+    assert_eq!([stage.ready("a"), stage.pass(5)], ["", "-a"]);
+    assert!(stage.finish(added).is_ok() && stage.finish(removed).is_ok());
+}
+
+#[test]
+fn a_restart_of_the_group_reaches_a_start_whose_caller_waits_for_the_next() {
+    let stage = Stage::new();
+    let tree = stage.start(root(RestForOne, [stage.child("a")]));
+    let mut added = tree.add(stage.child("b").ready_within(secs(99)));
+    assert_eq!([stage.run(), stage.fail("a")], ["+b", "-a -b +a +b"]);
+    assert!(now(&mut added).is_none());
+    stage.ready("b");
+    assert!(stage.finish(added).is_ok());
 }
 
 #[test]
@@ -170,6 +241,29 @@ fn s10_a_parent_deals_with_the_end_of_a_supervisor() {
     stage.finish(tree.supervisor("inner").unwrap().add(stage.child("x"))).unwrap();
     assert_eq!([stage.fail("a"), stage.fail("a")], ["+x -a -x -b +a +b", "-a -b"]);
     assert_eq!(stage.finish(tree.ended()).first_cause().reason, Reason::error("failure"));
+}
+
+#[test]
+fn the_handle_of_a_nested_supervisor_follows_its_restarts() {
+    let stage = Stage::new();
+    let middle =
+        Supervisor::builder("middle").child(Child::supervisor(Supervisor::builder("inner")));
+    let tree = stage.start(root(OneForOne, [Child::supervisor(middle)]));
+    let middle = tree.supervisor("middle").unwrap();
+    let inner = middle.supervisor("inner").unwrap();
+    for killed in [&inner, &middle, &inner] {
+        let life = inner.line();
+        killed.line().kill();
+        stage.run();
+        assert!(life.report().is_some() && inner.line().report().is_none());
+        stage.finish(inner.add(stage.child("a"))).unwrap();
+        assert_eq!(inner.tree().children, tree.tree().children[0].children[0].children);
+    }
+
+    // Another child of the same name is another supervisor.
+    stage.finish(middle.remove("inner")).unwrap();
+    stage.finish(middle.add(Child::supervisor(Supervisor::builder("inner")))).unwrap();
+    assert!(matches!(now(inner.add(stage.child("b"))), Some(Err(Error::NotRunning))));
 }
 
 #[test]
@@ -220,6 +314,28 @@ fn s14_days_of_backoff_pass_in_the_time_of_the_spawner() {
         stage.pass(healthy);
         assert_eq!([stage.fail("a"), stage.pass(days * DAY - 1), stage.pass(1)], ["-a", "", "+a"]);
     }
+}
+
+/// Fails all children once a second, for ten minutes. Returns whether the supervisor still runs.
+fn survives_an_outage(backoff: Backoff, settings: impl FnOnce(Builder) -> Builder) -> bool {
+    let stage = Stage::new();
+    let tree =
+        stage.start(settings(Supervisor::pool("pool", 5, stage.child("w").backoff(backoff))));
+    for _ in 0..600 {
+        (0..5).for_each(|number| stage.tell(&format!("w-{number}"), Err("no database")));
+        stage.pass(1);
+    }
+    end_of(&tree).is_none()
+}
+
+#[test]
+fn the_default_intensity_spares_a_long_backoff() {
+    let up_to = |longest| Backoff::exponential(Duration::from_millis(100)..=secs(longest));
+    assert!(survives_an_outage(up_to(30), |it| it));
+    assert!(survives_an_outage(up_to(2).jitter(0.5), |it| it));
+    assert!(!survives_an_outage(up_to(1), |it| it));
+    assert!(!survives_an_outage(Backoff::exponential(secs(0)..=secs(30)), |it| it));
+    assert!(!survives_an_outage(up_to(30), |it| it.intensity(3, secs(5))));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! What only a supervisor has is here, too, so that other devices need no space for it.
 
-use crate::supervise::report::Report;
+use crate::supervise::report::{Reason, Report, Summary};
 use crate::sync::{Arc, Mutex};
 use crate::{Marker, Notice, Sender, Seq, Source};
 
@@ -10,17 +10,26 @@ use crate::{Marker, Notice, Sender, Seq, Source};
 pub(super) struct Attachment {
     /// Makes the device count as observed. The end drops the attachment, and so breaks this cycle.
     pub(super) device: Option<Arc<dyn Send + Sync>>,
-    pub(super) name: Option<Arc<String>>,
-    pub(super) supervisor: Option<Arc<dyn EndHook>>,
+    pub(super) summary: Option<Arc<Summary>>,
+    pub(super) subtree: Option<Arc<dyn Subtree>>,
     pub(super) owned: Option<Owned>,
     monitors: Vec<Arc<dyn IdleSender>>,
 }
 
-/// A part of a supervision tree that learns of the end of its own device. That costs less than a link.
+/// The life of a child, which learns of the end of its own device. That costs less than a link.
 pub(crate) trait EndHook: Send + Sync {
-    /// Called without a lock, before the watchers get the report. If the report of a life has to wait for a fence, a
-    /// call without `has_report` comes first.
+    /// Called without a lock, after the watchers have got the report. If the report of a life has to wait for a fence,
+    /// a call without `has_report` comes first.
     fn handle_end(&self, has_report: bool);
+}
+
+/// The children of a supervisor's device. The report of the device waits for them. Both calls come without a lock.
+pub(crate) trait Subtree: Send + Sync {
+    /// The end of the device has begun. Ends the children that still run, and then calls `Line::end_supervisor`.
+    fn wind_down(self: Arc<Self>, reason: Reason);
+
+    /// Ends the children for which the report still waits as overdue.
+    fn abandon(&self);
 }
 
 /// Senders of one engine.
@@ -57,7 +66,6 @@ impl Attachment {
         for monitor in &self.monitors {
             monitor.end(Some(notice.get_or_insert_with(|| Notice::new(report.clone())).clone()));
         }
-        self.supervisor.as_ref().inspect(|supervisor| supervisor.handle_end(true));
     }
 }
 

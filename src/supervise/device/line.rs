@@ -14,11 +14,11 @@ use std::hash::{Hash, Hasher};
 use std::mem::take;
 use std::task::{Context, Waker};
 
-use super::attachment::{Attachment, EndHook};
+use super::attachment::{Attachment, EndHook, Subtree};
 use super::table::Table;
 use super::targets::Targets;
 use crate::Seq;
-use crate::supervise::report::{DeviceID, Reason, Report};
+use crate::supervise::report::{DeviceID, Reason, Report, Summary};
 use crate::supervise::wait::Signal;
 use crate::sync::{Arc, Guard, Mutex, wake_task};
 
@@ -71,7 +71,7 @@ pub(super) struct DeviceState {
     pub(super) request: Option<Request>,
     /// The owner has received `Message::Shutdown`.
     pub(super) knows_request: bool,
-    /// The end has begun. The report follows when the owned senders are fenced.
+    /// The end has begun. The report follows when the children have ended, and the owned senders are fenced.
     pub(super) is_over: bool,
     pub(super) report: Option<Report>,
     /// The waker of the device's owner.
@@ -107,6 +107,15 @@ impl Line {
     pub(crate) fn new() -> Self {
         // `Arc::new` would build the state on the stack, and copy it.
         Self(Arc::default())
+    }
+
+    /// Makes a line that stands in for a device whose report is not out yet. A link to it yields `report` at once.
+    pub(crate) fn reporting(report: Report) -> Self {
+        let line = Self::new();
+        let mut state = line.lock();
+        (state.is_over, state.report) = (true, Some(report));
+        drop(state);
+        line
     }
 
     /// Returns the id of the device.
@@ -147,7 +156,7 @@ impl Line {
             if is_new && end.is_none() {
                 watched.watchers.insert(watcher.device_id(), watcher.clone());
             }
-            end.is_some_and(|end| watching.deliver(end.device, end.reason.is_fault()))
+            end.is_some_and(|end| watching.deliver(target.device_id(), end.reason.is_fault()))
         });
     }
 
@@ -198,14 +207,12 @@ impl Line {
         (state.runner, state.life) = (Runner::Future, Some(life));
     }
 
-    /// Makes the device that of a supervisor, whose name its report will have.
-    pub(crate) fn set_supervisor(&self, name: &str, supervisor: Arc<dyn EndHook>) {
+    /// Makes the device that of a supervisor.
+    pub(crate) fn set_supervisor(&self, subtree: Arc<dyn Subtree>) {
         let mut state = self.lock();
         state.runner = Runner::Supervisor;
         if !state.is_over {
-            let attachment = self.attach(&mut state);
-            attachment.name = Some(Arc::new(name.to_owned()));
-            attachment.supervisor = Some(supervisor);
+            self.attach(&mut state).subtree = Some(subtree);
         }
     }
 
@@ -228,6 +235,38 @@ impl Line {
             // An overdue owner leaves no waker behind: a watcher can drop the last line under its lock.
             return unlock_and_wake(state);
         }
+        let Some(attachment) = &state.attachment else { return self.publish(state, reason, None) };
+        match attachment.subtree.clone() {
+            Some(subtree) => {
+                unlock_and_wake(state);
+                subtree.wind_down(reason);
+            }
+            None => self.revoke_and_publish(state, reason),
+        }
+    }
+
+    /// Goes on with the end of a supervisor whose children have ended.
+    pub(in crate::supervise) fn end_supervisor(&self, reason: Reason, summary: Summary) {
+        let mut state = self.lock();
+        self.attach(&mut state).summary = Some(Arc::new(summary));
+        self.revoke_and_publish(state, reason);
+    }
+
+    /// Ends the device as overdue. A supervisor that is ending already passes that on to its children.
+    pub(crate) fn abandon(&self) {
+        let state = self.lock();
+        let ending = state.attachment.as_ref().filter(|_| state.is_over);
+        let subtree = ending.and_then(|it| it.subtree.clone());
+        drop(state);
+        match subtree {
+            Some(subtree) => subtree.abandon(),
+            None => self.end(Reason::Overdue),
+        }
+    }
+
+    /// Fences the owned senders, and then delivers the report.
+    #[inline(never)]
+    fn revoke_and_publish(&self, mut state: Guard<'_, DeviceState>, reason: Reason) {
         let Some(owned) = state.attachment.as_mut().and_then(|it| it.owned.take()) else {
             return self.publish(state, reason, None);
         };
@@ -241,16 +280,16 @@ impl Line {
     #[inline(always)]
     fn publish(&self, mut state: Guard<'_, DeviceState>, reason: Reason, seq: Option<Seq>) {
         let (mut attachment, life) = (state.attachment.take(), state.life.take());
-        let (device, name) = (self.device_id(), attachment.as_mut().and_then(|it| it.name.take()));
+        let device = self.device_id();
+        let summary = attachment.as_mut().and_then(|it| it.summary.take());
         let (is_fault, has_waiters) = (reason.is_fault(), state.has_waiters());
-        state.report = Some(Report { device, name, reason, seq });
+        state.report = Some(Report { device, summary, reason, seq });
         let (watchers, targets) = (take(&mut state.watchers), take(&mut state.targets));
         drop(state);
         // Receivers first: what a watcher sends because of the report comes after their notices.
         if let Some(attachment) = attachment {
             attachment.notify(&self.clone().into_report());
         }
-        life.inspect(|life| life.handle_end(true));
         targets.for_each(|target| drop(target.lock().watchers.remove(device)));
         watchers.for_each(|watcher| {
             let mut state = watcher.lock();
@@ -259,6 +298,8 @@ impl Line {
             }
         });
         has_waiters.then(|| self.wake());
+        // The supervisor last: a watcher of both gets the report of a child before that of its supervisor.
+        life.inspect(|life| life.handle_end(true));
     }
 
     /// Wakes the owner of the device.

@@ -15,7 +15,7 @@ mod stop;
 mod table;
 mod targets;
 
-pub(super) use attachment::EndHook;
+pub(super) use attachment::{EndHook, Subtree};
 pub(super) use line::Request;
 pub use line::{Line, LinkMode};
 pub use order::{Monitor, OwnError};

@@ -101,6 +101,36 @@ impl Device {
         self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, Crash<E>>> {
+        self.manage_with(work, describe)
+    }
+
+    /// Runs a future, drops it, and then ends the device. If the work fails, `describe` gives the reason of the end.
+    ///
+    /// The error needs no `Display`. With [`Reason::error_with_causes`], the report keeps the sources of an error.
+    ///
+    /// ```
+    /// # use mainspring::supervise::*;
+    /// # smol::block_on(async {
+    /// let device = Device::new();
+    /// let ended = device.ended();
+    /// let result = device.manage_with(async { Err::<u8, ()>(()) }, |()| Reason::error("no value")).await;
+    /// assert_eq!(result, Err(Crash::Error(())));
+    /// assert_eq!(ended.await.reason, Reason::error("no value"));
+    /// # });
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the returned future drops the work, and then ends the device as [`Cancelled`](Reason::Cancelled).
+    ///
+    /// # Errors
+    ///
+    /// If the work fails or panics, a monitored device ends with a fault, or the device is stopped or killed.
+    pub fn manage_with<T, E>(
+        self,
+        work: impl Future<Output = Result<T, E>>,
+        describe: impl FnOnce(&E) -> Reason,
+    ) -> impl Future<Output = Result<T, Crash<E>>> {
         self.lock().runner = Runner::Future;
         self.run(Box::pin(work), |device, result| device.finish(result, describe))
     }
@@ -126,6 +156,25 @@ impl Device {
     pub fn part_manage<T, E: fmt::Display>(
         self,
         work: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<(Self, T), Crash<E>>> {
+        self.part_manage_with(work, describe)
+    }
+
+    /// Runs a future, and returns the device with its value. If the work fails, `describe` gives the reason of the end.
+    ///
+    /// The error needs no `Display`.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the returned future drops the work, and then ends the device as [`Cancelled`](Reason::Cancelled).
+    ///
+    /// # Errors
+    ///
+    /// If the work fails or panics, a monitored device ends with a fault, or the device is stopped or killed.
+    pub fn part_manage_with<T, E>(
+        self,
+        work: impl Future<Output = Result<T, E>>,
+        describe: impl FnOnce(&E) -> Reason,
     ) -> impl Future<Output = Result<(Self, T), Crash<E>>> {
         self.lock().runner = Runner::Future;
         self.run(Box::pin(work), |device, result| match device.settle(result, Runner::Owner) {
@@ -179,14 +228,22 @@ impl Device {
         name: &str,
         work: impl FnOnce(&Line) -> Result<T, E> + Send + 'static,
     ) -> io::Result<JoinHandle<Result<T, Crash<E>>>> {
-        self.start_thread(name, work, describe)
+        let describe = |error: &E| Reason::of_std_error(error).unwrap_or_else(|| describe(error));
+        self.run_thread_with(name, work, describe)
     }
 
-    pub(crate) fn start_thread<T: Send + 'static, E: Send + 'static>(
+    /// Runs a closure on a new thread, and then ends the device. If the work fails, `describe` gives the reason.
+    ///
+    /// The error needs no `Display`. The closure should return when [`Line::is_stopping`] is true.
+    ///
+    /// # Errors
+    ///
+    /// If the system has no thread left, or the name contains a zero byte. The device ends as cancelled then.
+    pub fn run_thread_with<T: Send + 'static, E: Send + 'static>(
         self,
         name: &str,
         work: impl FnOnce(&Line) -> Result<T, E> + Send + 'static,
-        describe: fn(&E) -> Reason,
+        describe: impl FnOnce(&E) -> Reason + Send + 'static,
     ) -> io::Result<JoinHandle<Result<T, Crash<E>>>> {
         self.lock().runner = Runner::Thread;
         let unstarted = Unstarted { work, device: self };
@@ -245,7 +302,7 @@ impl Device {
     fn finish<T, E>(
         self,
         result: Result<T, Crash<E>>,
-        describe: fn(&E) -> Reason,
+        describe: impl FnOnce(&E) -> Reason,
     ) -> Result<T, Crash<E>> {
         // The work is gone, so a kill from now on must not call it overdue.
         match self.settle(result, Runner::Future) {
@@ -269,7 +326,7 @@ impl Device {
         result.and_then(|value| fault.map(Interruption::into_crash).map_or(Ok(value), Err))
     }
 
-    fn crash<E>(self, crash: Crash<E>, describe: fn(&E) -> Reason) -> Crash<E> {
+    fn crash<E>(self, crash: Crash<E>, describe: impl FnOnce(&E) -> Reason) -> Crash<E> {
         self.disconnect(crash.reason(describe));
         crash
     }
@@ -311,9 +368,9 @@ fn describe<E: fmt::Display>(error: &E) -> Reason {
 }
 
 impl<E> Crash<E> {
-    fn reason(&self, describe: fn(&E) -> Reason) -> Reason {
+    fn reason(&self, describe: impl FnOnce(&E) -> Reason) -> Reason {
         match self {
-            Self::Error(error) => describe(error),
+            Self::Error(error) => catch(|| describe(error)).unwrap_or_else(Reason::Panic),
             Self::Panic(panic) => Reason::Panic(panic.clone()),
             Self::Cascade(report) => report.cascade(),
             Self::PowerOff => Reason::Stopped,

@@ -41,7 +41,8 @@ impl Line {
 
     /// Asks the work to return by itself, and [kills](Self::kill) it after `time`. The result is the device's report.
     ///
-    /// A killed future that has not been dropped after one more second is [`Overdue`](Reason::Overdue).
+    /// A killed future that has not been dropped after one more second is [`Overdue`](Reason::Overdue). So are the
+    /// children of a killed supervisor that still run then.
     ///
     /// ```
     /// # use {mainspring::supervise::*, std::time::Duration};
@@ -69,7 +70,7 @@ impl Line {
             if let Some(report) = within(KILL_GRACE, &mut ended).await {
                 return report;
             }
-            line.end(Reason::Overdue);
+            line.abandon();
             ended.await
         })
     }
@@ -78,6 +79,9 @@ impl Line {
     ///
     /// A managed future is dropped at its next `.await`, and is [`Killed`](Reason::Killed). Other work cannot be
     /// dropped from outside: it is asked to stop, and its device ends at once as [`Overdue`](Reason::Overdue).
+    ///
+    /// The report of a killed supervisor waits for its children. A supervisor waits for a killed thread to return
+    /// before it starts the next life. [Both waits](crate::supervise#lives-do-not-overlap) have a deadline.
     ///
     /// ```
     /// # use mainspring::supervise::*;
@@ -109,8 +113,22 @@ impl Line {
 
     /// Waits until [`is_stopping`](Self::is_stopping) is true.
     pub fn stopping(&self) -> Completion<()> {
+        self.wait_until(Self::is_stopping)
+    }
+
+    /// Whether the work has to return without finishing what it can: it is killed or overdue, or a target has failed.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        let mut state = self.lock();
+        state.request == Some(Request::Kill) || state.is_over || state.has_fault()
+    }
+
+    /// Waits for a condition. It is checked at each wake-up of the device: a request, a fault, the end, or `wake`.
+    pub(crate) fn wait_until(
+        &self,
+        holds: impl Fn(&Self) -> bool + Send + 'static,
+    ) -> Completion<()> {
         let (line, signal) = (self.clone(), self.lock().stopping.get_or_insert_default().clone());
-        let check = move || if line.is_stopping() { Poll::Ready(()) } else { Poll::Pending };
+        let check = move || if holds(&line) { Poll::Ready(()) } else { Poll::Pending };
         Completion::new(async move { signal.wait(check).await })
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::policy::{Policy, Restart};
 use crate::Seq;
 use crate::base::RetryPauses;
-use crate::supervise::report::{Reason, Report};
+use crate::supervise::report::{ChildFailure, Reason, Report};
 
 /// What a child or a supervisor is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -65,10 +65,12 @@ pub(crate) struct Entry<C, W> {
     pub(crate) state: State,
     pub(crate) starts: u64,
     pub(crate) last: Option<Report>,
-    pub(super) policy: Policy,
+    pub(crate) policy: Policy,
     pub(super) life: Life,
     /// The delays of the next restarts, without jitter.
     pub(super) delays: RetryPauses,
+    /// The intensity counts the restart at the end of the current backoff.
+    pub(super) is_backoff_counted: bool,
     /// The caller that has asked for the next start, and what follows if that start fails.
     pub(super) start_waiter: Option<(W, Then)>,
     pub(super) stop_waiters: Vec<W>,
@@ -80,6 +82,10 @@ pub(super) struct Life {
     pub(super) ready_at: Option<Duration>,
     /// Set when the supervisor has decided to stop this life.
     pub(super) then: Option<Then>,
+    /// It was not ready at its deadline.
+    pub(super) is_late: bool,
+    /// The supervisor has decided to stop it, and has asked before it was ready. That is no failed start.
+    pub(super) is_cut_short: bool,
     pub(super) is_killed: bool,
 }
 
@@ -94,6 +100,7 @@ impl<C, W> Entry<C, W> {
             policy,
             life: Life::default(),
             delays: policy.backoff.delays(),
+            is_backoff_counted: true,
             start_waiter: None,
             stop_waiters: Vec::new(),
         }
@@ -107,8 +114,7 @@ impl<C, W> Entry<C, W> {
     pub(super) fn end_life(&mut self, now: Duration, report: &mut Report) -> Life {
         let returned_early = !report.reason.is_fault() && self.policy.restart == Restart::Permanent;
         match self.life.ready_at {
-            // Only its deadline stops a child that is not ready.
-            None if self.state == State::Stopping || returned_early => {
+            None if self.life.is_late || returned_early && !self.life.is_cut_short => {
                 report.reason = Reason::NotReady;
             }
             Some(since) if now.saturating_sub(since) >= self.policy.backoff.reset_after => {
@@ -122,6 +128,17 @@ impl<C, W> Entry<C, W> {
 
     pub(super) fn needs_restart(&self) -> bool {
         self.last.as_ref().is_some_and(|last| self.policy.restart.applies_to(&last.reason))
+    }
+
+    /// The faults of the last end: those below this child first, and then its own.
+    pub(super) fn failures(&self) -> Vec<ChildFailure> {
+        let Some(last) = &self.last else { return Vec::new() };
+        let below = last.failures().iter().map(|failure| ChildFailure {
+            child: format!("{}/{}", self.name, failure.child).into(),
+            reason: failure.reason.clone(),
+        });
+        let own = || ChildFailure { child: self.name.clone(), reason: last.reason.clone() };
+        below.chain(last.reason.is_fault().then(own)).collect()
     }
 
     /// The name and the last end, for the reason of a supervisor that ends because of this child.

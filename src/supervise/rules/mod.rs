@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::device::KILL_GRACE;
-use super::report::{Reason, Report};
+use super::report::{ChildFailure, Reason, Report};
 use crate::base::Deadlines;
 
 /// Names a child. Keys rise in the order of adding, and are not reused.
@@ -55,7 +55,7 @@ pub(super) enum Output<C, W> {
 }
 
 enum Phase {
-    /// As in OTP, children that end after they were ready are dealt with when all children have started.
+    /// An end that can affect siblings or the supervisor is dealt with when all children have started, as in OTP.
     Starting {
         ended: Vec<Key>,
     },
@@ -78,13 +78,15 @@ pub(super) struct Machine<C, W> {
     /// Each waiting child is in one of these two.
     to_start: BTreeSet<Key>,
     in_backoff: BTreeSet<Key>,
-    /// How many live children have not been ready.
-    unready: usize,
+    /// The live children that have not been ready, and that start in order: later siblings wait for them.
+    unready: BTreeSet<Key>,
     /// When the state of a child times out.
     timers: Deadlines<Duration, Key>,
     /// The times of the restarts within the period: `restarts_max` at most.
     restarts: VecDeque<Duration>,
     chance: fastrand::Rng,
+    /// For the supervisor's report. Nothing starts once it is ending, so each child adds to this once at most.
+    pub(super) failures: Vec<ChildFailure>,
     /// The shell takes these two. It logs the changes before it performs the outputs.
     pub(super) changes: Vec<(Arc<str>, Change)>,
     pub(super) outputs: VecDeque<Output<C, W>>,
@@ -103,10 +105,11 @@ impl<C, W> Machine<C, W> {
             to_stop: BTreeSet::new(),
             to_start: BTreeSet::new(),
             in_backoff: BTreeSet::new(),
-            unready: 0,
+            unready: BTreeSet::new(),
             timers: Deadlines::new(),
             restarts: VecDeque::new(),
             chance: fastrand::Rng::with_seed(seed),
+            failures: Vec::new(),
             changes: Vec::new(),
             outputs: VecDeque::new(),
         }
@@ -116,16 +119,26 @@ impl<C, W> Machine<C, W> {
     pub(super) fn handle_ready(&mut self, now: Duration, key: Key) {
         self.set_time(now);
         let entry = self.entry(key);
-        if entry.state != State::Starting {
+        if entry.life.ready_at.is_some() || entry.life.is_late {
             return;
         }
-        (entry.state, entry.life.ready_at) = (State::Running, Some(now));
-        self.unready -= 1;
-        self.timers.clear(key);
+        entry.life.ready_at = Some(now);
+        if entry.state == State::Starting {
+            entry.state = State::Running;
+            self.timers.clear(key);
+        }
+        self.unready.remove(&key);
         self.emit(key, Change::Ready);
         self.answer_start(key, Reason::Returned);
-        self.stop_if_unordered(key);
         self.advance();
+    }
+
+    /// The thread of a live child was killed from outside, and has not returned. It gets its time to stop.
+    pub(super) fn handle_lingering(&mut self, now: Duration, key: Key) {
+        self.set_time(now);
+        if self.entry(key).state != State::Stopping {
+            self.ask_to_stop(key);
+        }
     }
 
     /// A live child has ended.
@@ -134,20 +147,31 @@ impl<C, W> Machine<C, W> {
         let life = self.entry(key).end_life(now, &mut report);
         let was_ready = life.ready_at.is_some();
         let failure = (!was_ready && report.reason.is_fault()).then(|| report.reason.clone());
-        self.unready -= usize::from(!was_ready);
+        let was_in_order = self.unready.remove(&key);
         self.to_stop.remove(&key);
         self.timers.clear(key);
         self.emit(key, Change::Ended(report));
+        if let Phase::Stopping(_) = self.phase {
+            self.note_failures(key);
+        }
 
+        // A caller whose start was cut short waits for the next start, if there is one.
         let has_failed = failure.is_some();
-        let after_failure = self.answer_start(key, failure.unwrap_or(Reason::Returned));
+        let result = failure.unwrap_or(Reason::Returned);
+        let after_failure = if life.is_cut_short { None } else { self.answer_start(key, result) };
+
+        let is_independent = self.settings.strategy == Strategy::OneForOne;
         match (after_failure.filter(|_| has_failed).max(life.then), &mut self.phase) {
             (Some(then), _) => self.settle(key, then),
-            (None, Phase::Starting { .. }) if has_failed => {
+            (None, Phase::Starting { .. }) if has_failed && was_in_order => {
                 let (child, cause) = self.entry(key).blame();
                 self.shut_down(Err(Reason::StartFailed { child, cause }));
             }
-            (None, Phase::Starting { ended }) => ended.push(key),
+            (None, Phase::Starting { ended })
+                if !(is_independent && self.entries[&key].needs_restart()) =>
+            {
+                ended.push(key);
+            }
             (None, _) => self.react_to_end(key),
         }
         self.advance();
@@ -159,8 +183,12 @@ impl<C, W> Machine<C, W> {
         while let Some(key) = self.timers.take_due(now) {
             let entry = self.entry(key);
             match entry.state {
-                State::Waiting => self.count_restart(key),
-                State::Starting => self.ask_to_stop(key),
+                State::Waiting if entry.is_backoff_counted => self.count_restart(key),
+                State::Waiting => self.settle(key, Then::Start),
+                State::Starting => {
+                    entry.life.is_late = true;
+                    self.ask_to_stop(key);
+                }
                 State::Stopping if entry.life.is_killed => {
                     self.outputs.push_back(Output::Abandon(key));
                 }
@@ -182,16 +210,25 @@ impl<C, W> Machine<C, W> {
         self.advance();
     }
 
-    /// The shell is gone. Returns the outputs that are left, with an answer for every caller.
-    pub(super) fn close(&mut self) -> VecDeque<Output<C, W>> {
+    /// The supervisor has ended, perhaps without an exit. Answers every caller.
+    ///
+    /// The only further input is `handle_end_after_close`, for each child that `runs`.
+    pub(super) fn close(&mut self, runs: impl Fn(&C) -> bool) {
         self.phase = Phase::Ended;
         for entry in self.entries.values_mut() {
-            entry.state = State::Ended;
+            entry.state = if runs(&entry.child) { State::Stopping } else { State::Ended };
             let starter = entry.start_waiter.take().map(|(waiter, _)| waiter);
             let waiters = entry.stop_waiters.drain(..).chain(starter);
             self.outputs.extend(waiters.map(|waiter| Output::Answer(waiter, Reason::Cancelled)));
         }
-        std::mem::take(&mut self.outputs)
+    }
+
+    /// A child that still ran at `close` has ended.
+    pub(super) fn handle_end_after_close(&mut self, key: Key, report: Report) {
+        let entry = self.entry(key);
+        (entry.state, entry.last) = (State::Ended, Some(report.clone()));
+        self.emit(key, Change::Ended(report));
+        self.note_failures(key);
     }
 
     /// When `handle_time` has something to do.

@@ -44,6 +44,9 @@ pub enum AutoShutdown {
 
 /// How long a child waits for its restart. The default is not to wait.
 ///
+/// The default [intensity](crate::supervise::Builder::intensity) lets a backoff grow to its longest delay. If that is
+/// 2 seconds or more, the child is restarted without a limit.
+///
 /// ```
 /// # use {mainspring::supervise::*, std::time::Duration};
 /// let backoff = Backoff::exponential(Duration::from_millis(1)..=Duration::from_secs(3600));
@@ -72,6 +75,8 @@ pub(crate) struct Settings {
     pub(crate) strategy: Strategy,
     pub(crate) restarts_max: u32,
     pub(crate) period: Duration,
+    /// The user has not set `restarts_max` and `period`.
+    pub(crate) has_default_intensity: bool,
     pub(crate) auto_shutdown: AutoShutdown,
     pub(crate) children_max: usize,
     /// The children start and stop all at once, and are removed when they have ended for good.
@@ -86,6 +91,16 @@ pub(crate) struct Policy {
     pub(crate) is_significant: bool,
     pub(crate) ready_within: Duration,
     pub(crate) stop_within: Duration,
+}
+
+impl Settings {
+    /// Whether the intensity counts a restart after this delay of a backoff, without its jitter.
+    ///
+    /// The default spares a delay that still grows, and one that is too long to exceed the default by itself.
+    pub(super) fn counts(&self, backoff: &Backoff, delay: Duration) -> bool {
+        let is_slow = delay.saturating_mul(self.restarts_max) > self.period;
+        !self.has_default_intensity || delay == backoff.longest && !is_slow
+    }
 }
 
 impl Restart {

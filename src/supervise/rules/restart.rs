@@ -11,13 +11,21 @@ impl<C, W> Machine<C, W> {
         if self.entry(key).needs_restart() {
             return self.plan_restart(key);
         }
+        // The supervisor may end because of this child, which `settle` may remove.
         let policy = self.entry(key).policy;
+        let failures = if policy.is_significant { self.entry(key).failures() } else { Vec::new() };
         self.settle(key, Then::Stay);
         let goes_on = |it: &Entry<C, W>| it.policy.is_significant && it.state != State::Ended;
         let needs_all = self.settings.auto_shutdown == AutoShutdown::AllSignificant;
         if policy.is_significant && !(needs_all && self.entries.values().any(goes_on)) {
+            self.failures = failures;
             self.shut_down(Ok(()));
         }
+    }
+
+    /// Keeps the faults of a child's last end for the supervisor's report.
+    pub(super) fn note_failures(&mut self, key: Key) {
+        self.failures.extend(self.entries[&key].failures());
     }
 
     fn plan_restart(&mut self, key: Key) {
@@ -32,6 +40,7 @@ impl<C, W> Machine<C, W> {
         if delay.is_zero() {
             return self.count_restart(key);
         }
+        self.entry(key).is_backoff_counted = self.settings.counts(&backoff, delay);
         let delay = backoff.shorten(delay, self.chance.f64());
         self.in_backoff.insert(key);
         self.set_timer(key, delay);
@@ -55,6 +64,13 @@ impl<C, W> Machine<C, W> {
         if self.restarts.len() < self.settings.restarts_max as usize {
             self.restarts.push_back(self.now);
             return self.settle(key, Then::Start);
+        }
+        if let Phase::Starting { ended } = &mut self.phase {
+            // The crashes of a child that was ready do not fail the supervisor's start.
+            ended.push(key);
+            self.in_backoff.remove(&key);
+            self.entry(key).state = State::Ended;
+            return;
         }
         self.emit(key, Change::GaveUp);
         let (child, cause) = self.entry(key).blame();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::entry::{Change, State, Then};
-use super::policy::Restart;
+use super::policy::{Restart, Strategy};
 use super::{Key, Machine, Output, Phase};
 use crate::supervise::report::Reason;
 
@@ -11,8 +11,7 @@ impl<C, W> Machine<C, W> {
     /// Takes every step that need not wait for another input.
     pub(super) fn advance(&mut self) {
         if let Some(&last) = self.to_stop.last() {
-            // A start that has begun is finished first.
-            if self.entry(last).state == State::Running {
+            if self.entry(last).state != State::Stopping {
                 self.ask_to_stop(last);
             }
             return;
@@ -21,7 +20,7 @@ impl<C, W> Machine<C, W> {
             self.start(key);
         }
         match &mut self.phase {
-            Phase::Starting { ended } if self.unready == 0 => {
+            Phase::Starting { ended } if self.unready.is_empty() => {
                 let ended = std::mem::take(ended);
                 self.finish_starting(ended);
             }
@@ -48,19 +47,29 @@ impl<C, W> Machine<C, W> {
         self.advance();
     }
 
-    /// A child waits for the start before it, and for the backoff of its group.
+    /// A child waits for the starts of earlier siblings, and for the backoff of its group.
     fn may_start(&self, key: Key) -> bool {
         let delayed = self.in_backoff.first().and_then(|&first| self.first_of_group(first));
-        (self.unready == 0 || self.settings.is_pool) && delayed.is_none_or(|first| key < first)
+        let is_behind = self.unready.first().is_some_and(|&first| first < key);
+        let waits =
+            is_behind && !self.settings.is_pool && self.is_in_order(self.entries[&key].starts);
+        !waits && delayed.is_none_or(|first| key < first)
+    }
+
+    /// Whether a child that had so many starts has its next one in order. With `OneForOne`, a restart is independent.
+    fn is_in_order(&self, starts: u64) -> bool {
+        starts == 0 || self.settings.strategy != Strategy::OneForOne
     }
 
     fn start(&mut self, key: Key) {
         self.to_start.remove(&key);
-        self.unready += 1;
         let entry = self.entry(key);
+        let (starts, time) = (entry.starts, entry.policy.ready_within);
         entry.state = State::Starting;
         entry.starts += 1;
-        let time = entry.policy.ready_within;
+        if self.is_in_order(starts) {
+            self.unready.insert(key);
+        }
         self.set_timer(key, time);
         self.emit(key, Change::Starting);
         self.outputs.push_back(Output::Spawn(key));
@@ -69,26 +78,20 @@ impl<C, W> Machine<C, W> {
     /// Decides that a child's life, if it has one, is to end, and what follows.
     pub(super) fn retire(&mut self, key: Key, then: Then) {
         let entry = self.entry(key);
-        if entry.is_live() {
-            entry.life.then = entry.life.then.max(Some(then));
-            self.stop_if_unordered(key);
-        } else {
-            self.answer_start(key, Reason::Stopped);
-            self.settle(key, then);
+        if !entry.is_live() {
+            return self.settle(key, then);
         }
-    }
-
-    /// Asks a retired child to stop, unless it has to wait for later siblings.
-    pub(super) fn stop_if_unordered(&mut self, key: Key) {
-        let is_unordered = self.settings.is_pool || !self.to_stop.contains(&key);
-        let entry = self.entry(key);
-        if is_unordered && entry.state == State::Running && entry.life.then.is_some() {
+        entry.life.then = entry.life.then.max(Some(then));
+        let is_asked = entry.state == State::Stopping;
+        // Otherwise the child waits for the ends of later siblings.
+        if !is_asked && (self.settings.is_pool || !self.to_stop.contains(&key)) {
             self.ask_to_stop(key);
         }
     }
 
     pub(super) fn ask_to_stop(&mut self, key: Key) {
         let entry = self.entry(key);
+        entry.life.is_cut_short = entry.state == State::Starting && entry.life.then.is_some();
         entry.state = State::Stopping;
         let time = entry.policy.stop_within;
         self.set_timer(key, time);
@@ -105,6 +108,7 @@ impl<C, W> Machine<C, W> {
         let entry = self.entry(key);
         let waiters = std::mem::take(&mut entry.stop_waiters);
         if then == Then::Remove || leaves_pool || entry.policy.restart == Restart::Temporary {
+            self.answer_start(key, Reason::Stopped);
             self.emit(key, Change::Removed);
             let entry = self.entries.remove(&key).expect("the entry was just there");
             self.keys.remove(&entry.name);
@@ -114,6 +118,7 @@ impl<C, W> Machine<C, W> {
             self.to_start.insert(key);
         } else {
             entry.state = State::Ended;
+            self.answer_start(key, Reason::Stopped);
         }
         for waiter in waiters {
             self.outputs.push_back(Output::Answer(waiter, Reason::Returned));

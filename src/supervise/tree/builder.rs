@@ -25,6 +25,7 @@ impl Supervisor {
             strategy: Strategy::default(),
             restarts_max: 3,
             period: Duration::from_secs(5),
+            has_default_intensity: true,
             auto_shutdown: AutoShutdown::default(),
             children_max: usize::MAX,
             is_pool: false,
@@ -93,6 +94,9 @@ impl Builder {
     /// In place of one more restart, the supervisor stops its children and ends with [`GaveUp`](Reason::GaveUp). With
     /// 0, that happens in place of the first.
     ///
+    /// An intensity that is set here counts every restart. The default does not count a restart after a
+    /// [backoff](Child::backoff) that still grows, or that is longer than a third of its 5 seconds.
+    ///
     /// ```
     /// # use {mainspring::supervise::*, std::time::Duration};
     /// let app = Supervisor::builder("app")
@@ -104,6 +108,7 @@ impl Builder {
     /// ```
     pub fn intensity(mut self, restarts: u32, period: Duration) -> Self {
         (self.0.settings.restarts_max, self.0.settings.period) = (restarts, period);
+        self.0.settings.has_default_intensity = false;
         self
     }
 

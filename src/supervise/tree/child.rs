@@ -11,7 +11,7 @@ use super::context::Context;
 use crate::supervise::panic::{catch, poll_catching};
 use crate::supervise::report::Reason;
 use crate::supervise::rules::{Backoff, Policy, Restart, Settings};
-use crate::sync::Ordering::Relaxed;
+use crate::sync::{Mutex, Ordering::Relaxed};
 
 /// Describes a child: its name, how each of its lives is made, and when it is restarted. Clones share the factory.
 #[derive(Clone)]
@@ -22,9 +22,13 @@ pub struct Child {
     pub(super) work: Work,
     /// The child calls `Context::ready` itself.
     pub(super) tells_readiness: bool,
+    /// Of a child that runs once, shared by its clones: whether that life was started.
+    pub(super) has_run: Option<Arc<Mutex<bool>>>,
 }
 
 /// What a child returns: `()`, or a `Result` whose error has a text.
+///
+/// The report keeps the [causes](crate::supervise#errors) of a `Box<dyn Error>`, among others.
 pub trait Outcome {
     /// Returns the reason of a failure as the error.
     fn into_result(self) -> Result<(), Reason>;
@@ -42,10 +46,42 @@ pub(super) trait ChildFuture: Send {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Result<(), Reason>>;
 }
 
-impl<F: Future<Output: Outcome> + Send> ChildFuture for F {
+impl<F: Future<Output: Outcome> + Send + 'static> ChildFuture for F {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Result<(), Reason>> {
         let polled = poll_catching(self, cx).map_err(Reason::Panic)?;
-        polled.map(|outcome| catch(|| outcome.into_result()).map_err(Reason::Panic)?)
+        polled.map(|outcome| catch(|| result_of(outcome)).map_err(Reason::Panic)?)
+    }
+}
+
+/// The closure of a thread. As an associated type of a `'static` closure, its outcome is known to be `'static`, too.
+trait ThreadWork: 'static {
+    type Outcome: Outcome;
+
+    fn call(&self, cx: Context) -> Self::Outcome;
+
+    fn run(&self, cx: Context) -> Result<(), Reason> {
+        result_of(self.call(cx))
+    }
+}
+
+impl<W: Fn(Context) -> O + 'static, O: Outcome> ThreadWork for W {
+    type Outcome = O;
+
+    fn call(&self, cx: Context) -> O {
+        self(cx)
+    }
+}
+
+fn result_of(outcome: impl Outcome + 'static) -> Result<(), Reason> {
+    Reason::of_std_error(&outcome).map_or_else(|| outcome.into_result(), Err)
+}
+
+/// Makes a closure that runs once look like one that can run again. `Child::claim_life` prevents a second call.
+fn once<R>(work: impl FnOnce(Context) -> R + Send) -> impl Fn(Context) -> R + Send + Sync {
+    let work = Mutex::new(Some(work));
+    move |cx| {
+        let work = work.lock().take().expect("the child has one life");
+        work(cx)
     }
 }
 
@@ -93,7 +129,52 @@ impl Child {
         name: impl Into<Arc<str>>,
         work: impl Fn(Context) -> O + Send + Sync + 'static,
     ) -> Self {
-        Self::new(name.into(), Work::Thread(Arc::new(move |cx| work(cx).into_result())))
+        Self::new(name.into(), Work::Thread(Arc::new(move |cx| work.run(cx))))
+    }
+
+    /// Describes a task with one life, whose factory can move a value into the future, such as a connection.
+    ///
+    /// The child is [temporary](Restart::Temporary). A restarted supervisor leaves it out if it has run. Clones share
+    /// the one life, so the start of a second clone fails.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, supervise::*};
+    /// let (mut connection, mut client) = Engine::new().channel();
+    /// let sessions = Supervisor::builder("sessions").start_blocking()?;
+    /// let session = Child::task_once("ada", |_| async move { connection.send_async("hello").await });
+    /// sessions.add(session).wait()?;
+    /// assert_eq!(client.messages().count(), 1); // the connection has ended with the child
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn task_once<F: Future<Output: Outcome> + Send + 'static>(
+        name: impl Into<Arc<str>>,
+        factory: impl FnOnce(Context) -> F + Send + 'static,
+    ) -> Self {
+        Self::task(name, once(factory)).with_one_life()
+    }
+
+    /// Describes a thread with one life, whose closure can consume a value, such as a connection.
+    ///
+    /// The child is [temporary](Restart::Temporary). A restarted supervisor leaves it out if it has run. Clones share
+    /// the one life, so the start of a second clone fails.
+    pub fn thread_once<O: Outcome + 'static>(
+        name: impl Into<Arc<str>>,
+        work: impl FnOnce(Context) -> O + Send + 'static,
+    ) -> Self {
+        Self::thread(name, once(work)).with_one_life()
+    }
+
+    fn with_one_life(self) -> Self {
+        Self { has_run: Some(Arc::default()), ..self.restart(Restart::Temporary) }
+    }
+
+    /// Returns whether the child may have one more life, and counts that life.
+    pub(super) fn claim_life(&self) -> bool {
+        self.has_run.as_ref().is_none_or(|has_run| !std::mem::replace(&mut *has_run.lock(), true))
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.has_run.as_ref().is_some_and(|has_run| *has_run.lock())
     }
 
     pub(super) fn new(name: Arc<str>, work: Work) -> Self {
@@ -104,7 +185,7 @@ impl Child {
             ready_within: Duration::from_secs(30),
             stop_within: Duration::from_secs(5),
         };
-        Self { name, policy, work, tells_readiness: false }
+        Self { name, policy, work, tells_readiness: false, has_run: None }
     }
 
     /// Returns the name of the child.
@@ -156,7 +237,8 @@ impl Child {
 
     /// Sets how long the child has to return when it is asked to, before it is [killed](crate::supervise::Line::kill).
     ///
-    /// The default is 5 seconds. `Duration::ZERO` kills at once, and `Duration::MAX` never.
+    /// The default is 5 seconds. `Duration::ZERO` kills at once, and `Duration::MAX` never. A thread that has not
+    /// returned by then is [overdue](crate::supervise#lives-do-not-overlap), and the next life starts beside it.
     ///
     /// ```
     /// # use {mainspring::supervise::*, std::time::Duration};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::events::Log;
 use crate::supervise::device::{EndHook, Line};
-use crate::supervise::report::Report;
+use crate::supervise::report::{Reason, Report};
 use crate::supervise::rules::{Change, Key};
 use crate::sync::{Mutex, Ordering::Relaxed, atomic::AtomicBool};
 
@@ -19,6 +19,8 @@ pub struct Context(pub(super) Arc<Facts>);
 
 pub(super) struct Facts {
     pub(super) line: Line,
+    /// Of a thread, whose `line` a kill ends at once: ends when the thread returns, or the supervisor gives up on it.
+    pub(super) thread: Option<Line>,
     pub(super) key: Key,
     pub(super) name: Arc<str>,
     pub(super) restarts: u64,
@@ -33,16 +35,29 @@ pub(super) struct Parent {
     pub(super) line: Line,
     pub(super) path: Arc<str>,
     pub(super) log: Arc<Log>,
-    /// The children that may be ready or have ended since the supervisor's last poll: three entries a life at most.
+    /// The children that may be ready or have ended since the supervisor's last poll: four entries a life at most.
     pub(super) news: Mutex<Vec<(Key, News)>>,
 }
 
 pub(super) enum News {
     Ready,
+    /// The `line` or the `thread` of a life has ended.
     Ended,
 }
 
 impl Facts {
+    /// Kills the life at its deadline.
+    pub(super) fn kill(&self) {
+        self.line.kill();
+        self.thread.iter().for_each(|thread| thread.end(Reason::Overdue));
+    }
+
+    /// Ends the life as overdue.
+    pub(super) fn abandon(&self) {
+        self.line.abandon();
+        self.thread.iter().for_each(|thread| thread.end(Reason::Overdue));
+    }
+
     fn tell_supervisor(&self, news: News) {
         self.parent.news.lock().push((self.key, news));
         self.parent.line.wake();
@@ -78,6 +93,11 @@ impl Context {
     /// Returns the end of the previous life.
     pub fn last_end(&self) -> Option<&Report> {
         self.0.last.as_ref()
+    }
+
+    /// Whether the supervisor has stopped waiting for this life, so that the next one may run.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.0.thread.as_ref().unwrap_or(&self.0.line).is_over()
     }
 
     pub(crate) fn emit(&self, change: Change) {

@@ -33,6 +33,8 @@ pub enum Error {
     NoPool,
     /// The supervisor is still starting, is stopping, or has ended.
     NotRunning,
+    /// This child [runs once](Child::task_once), but it is not temporary.
+    RunsOnce(Box<Child>),
 }
 
 impl Error {
@@ -65,6 +67,9 @@ impl Child {
         if self.policy.is_significant && has_no_effect {
             return Err(Error::Significant(self.clone().into()));
         }
+        if self.has_run.is_some() && self.policy.restart != Restart::Temporary {
+            return Err(Error::RunsOnce(self.clone().into()));
+        }
         if let Work::Supervisor(plan) = &self.work { plan.check() } else { Ok(()) }
     }
 }
@@ -84,6 +89,7 @@ impl fmt::Display for Error {
             Self::Start { name, reason } => write!(f, "{name:?} did not start: it {reason}"),
             Self::NoPool => f.write_str("the supervisor is no pool"),
             Self::NotRunning => f.write_str("the supervisor is not running"),
+            Self::RunsOnce(child) => write!(f, "{:?} runs once: it must be temporary", child.name),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::child::Child;
 use super::error::Error;
 use super::events::Events;
-use super::shell::{Rules, Shared};
+use super::shell::{Latest, Rules, Shared};
 use super::view::Tree;
 use crate::supervise::device::{Device, Line};
 use crate::supervise::report::{Reason, Report};
@@ -45,7 +45,7 @@ use crate::supervise::wait::Completion;
 #[derive(Clone)]
 #[must_use = "dropping the last handle stops the supervisor"]
 pub struct Supervisor {
-    shared: Arc<Shared>,
+    latest: Latest,
     _root: Option<Arc<StopOnDrop>>,
 }
 
@@ -59,10 +59,12 @@ impl Drop for StopOnDrop {
 
 impl Supervisor {
     pub(super) fn root(shared: Arc<Shared>) -> Self {
-        Self { _root: Some(Arc::new(StopOnDrop(shared.line.clone()))), shared }
+        Self { _root: Some(Arc::new(StopOnDrop(shared.line.clone()))), latest: Latest::new(shared) }
     }
 
     /// Stops the children in reverse order, each within its deadline, and then the supervisor.
+    ///
+    /// [`Report::failures`] names the children that failed or were killed on the way.
     ///
     /// ```
     /// # use mainspring::supervise::*;
@@ -76,13 +78,14 @@ impl Supervisor {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn stop(&self) -> Completion<Report> {
-        self.shared.line.stop();
-        self.ended()
+        let line = self.line();
+        line.stop();
+        line.ended()
     }
 
-    /// Waits for the end of the supervisor.
+    /// Waits for the end of the supervisor's latest life. The report comes after the ends of its children.
     pub fn ended(&self) -> Completion<Report> {
-        self.shared.line.ended()
+        self.line().ended()
     }
 
     /// Appends a child, and starts it. Completes when the child is ready.
@@ -102,20 +105,7 @@ impl Supervisor {
     ///
     /// If the child is refused, or the supervisor is not running. If the start fails, the child is removed.
     pub fn add(&self, child: Child) -> Completion<Result<(), Error>> {
-        let answer = self.command(|machine, now, waiter| {
-            child.check(&self.shared.settings)?;
-            if machine.state() != State::Running {
-                return Err(Error::NotRunning);
-            } else if machine.find(&child.name).is_some() {
-                return Err(Error::Duplicate(child.clone().into()));
-            } else if machine.is_full() {
-                return Err(Error::Full(child.clone().into()));
-            }
-            let key = machine.insert_child(child.clone());
-            machine.handle_add(now, key, waiter);
-            Ok(())
-        });
-        started(child.name, answer)
+        self.latest.get().add(child)
     }
 
     /// Adds one more child to a [pool](Self::pool). Completes with its name when the child is ready.
@@ -131,12 +121,13 @@ impl Supervisor {
     ///
     /// If the supervisor is no pool, is full or is not running, or if the start fails.
     pub fn grow(&self) -> Completion<Result<Arc<str>, Error>> {
-        let child = self.shared.template.lock().as_mut().map(|(template, next)| {
+        let shared = self.latest.get();
+        let child = shared.template.lock().as_mut().map(|(template, next)| {
             *next += 1;
             template.numbered(*next - 1)
         });
-        let refusal = if self.shared.settings.is_pool { Error::NotRunning } else { Error::NoPool };
-        let adding = child.map(|child| (child.name.clone(), self.add(child)));
+        let refusal = if shared.settings.is_pool { Error::NotRunning } else { Error::NoPool };
+        let adding = child.map(|child| (child.name.clone(), shared.add(child)));
         Completion::new(async {
             let (name, added) = adding.ok_or(refusal)?;
             added.await.map(|()| name)
@@ -146,7 +137,7 @@ impl Supervisor {
     /// Stops a child, or cancels its pending restart. Completes when the child has ended.
     ///
     /// The child keeps its place, unless it is temporary or in a pool. It starts again by [`restart`](Self::restart),
-    /// or with its siblings.
+    /// or with its siblings. To learn how the child has ended, take its [line](Self::child) first, and read its report.
     ///
     /// ```
     /// # use mainspring::supervise::*;
@@ -202,40 +193,43 @@ impl Supervisor {
     ///
     /// If the child is running or unknown, or the supervisor is not running. If the start fails, the child stays ended.
     pub fn restart(&self, name: &str) -> Completion<Result<(), Error>> {
-        let answer = self.command(|machine, now, waiter| {
+        let answer = self.latest.get().command(|machine, now, waiter| {
             machine.handle_restart(now, name, waiter).map_err(|why| Error::refused(why, name))
         });
         started(name.into(), answer)
     }
 
-    /// Returns the line of the supervisor itself.
+    /// Returns the line of the supervisor's latest life.
     pub fn line(&self) -> Line {
-        self.shared.line.clone()
+        self.latest.get().line.clone()
     }
 
     /// Returns the line of a child's current life, if the child runs.
     pub fn child(&self, name: &str) -> Option<Line> {
-        self.shared.machine.lock().find(name)?.child.life.as_deref().cloned()
+        self.latest.get().machine.lock().find(name)?.child.life.as_deref().cloned()
     }
 
-    /// Returns a handle for the latest life of a child that is a supervisor. Dropping this handle stops nothing.
+    /// Returns a handle for a child that is a supervisor, and has been started. Dropping this handle stops nothing.
+    ///
+    /// Each call of the handle goes to the child's latest life, also after a restart of a supervisor above it. During a
+    /// restart, commands fail with [`Error::NotRunning`]. To stay with one life, take its [`line`](Self::line).
     pub fn supervisor(&self, name: &str) -> Option<Self> {
-        let shared = self.shared.machine.lock().find(name)?.child.nested.clone()?;
-        Some(Self { shared, _root: None })
+        let latest = self.latest.get().machine.lock().find(name)?.child.nested.clone()?;
+        Some(Self { latest, _root: None })
     }
 
     /// Returns a snapshot of this supervisor and everything below it.
     pub fn tree(&self) -> Tree {
-        Tree::of(&self.shared)
+        Tree::of(&self.latest.get())
     }
 
     /// Returns a new reader of the events of the whole tree to which this supervisor belongs.
     pub fn events(&self) -> Events {
-        self.shared.parent.log.read()
+        self.latest.get().parent.log.read()
     }
 
     fn retire(&self, name: &str, then: Then) -> Completion<Result<(), Error>> {
-        let answer = self.command(|machine, now, waiter| {
+        let answer = self.latest.get().command(|machine, now, waiter| {
             machine
                 .handle_terminate(now, name, then, waiter)
                 .map_err(|why| Error::refused(why, name))
@@ -244,18 +238,37 @@ impl Supervisor {
             if answer?.await.reason.is_fault() { Err(Error::NotRunning) } else { Ok(()) }
         })
     }
+}
+
+impl Shared {
+    fn add(&self, child: Child) -> Completion<Result<(), Error>> {
+        let answer = self.command(|machine, now, waiter| {
+            child.check(&self.settings)?;
+            if machine.state() != State::Running {
+                return Err(Error::NotRunning);
+            } else if machine.find(&child.name).is_some() {
+                return Err(Error::Duplicate(child.clone().into()));
+            } else if machine.is_full() {
+                return Err(Error::Full(child.clone().into()));
+            }
+            let key = machine.insert_child(child.clone());
+            machine.handle_add(now, key, waiter);
+            Ok(())
+        });
+        started(child.name, answer)
+    }
 
     fn command(
         &self,
         input: impl FnOnce(&mut Rules, Duration, Device) -> Result<(), Error>,
     ) -> Result<Completion<Report>, Error> {
-        let (now, waiter) = (self.shared.now(), Device::new());
+        let (now, waiter) = (self.now(), Device::new());
         let answer = waiter.ended();
-        if self.shared.line.is_stopping() {
+        if self.line.is_stopping() {
             return Err(Error::NotRunning);
         }
-        input(&mut self.shared.machine.lock(), now, waiter)?;
-        self.shared.line.wake();
+        input(&mut self.machine.lock(), now, waiter)?;
+        self.line.wake();
         Ok(answer)
     }
 }
@@ -274,6 +287,6 @@ fn started(
 
 impl fmt::Debug for Supervisor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Supervisor").field("name", &self.shared.name).finish_non_exhaustive()
+        f.debug_struct("Supervisor").field("name", &self.latest.get().name).finish_non_exhaustive()
     }
 }

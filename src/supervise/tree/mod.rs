@@ -9,6 +9,7 @@
 //! - `events`, `context`: the log of a tree, and what a child gets.
 //! - `child`, `error`: what a supervisor is to run, and what it refuses.
 //! - `shell`: the task of a supervisor.
+//! - `wind_down`: from the end of that task to the supervisor's report.
 //! - `view`, `handle`, `builder`: seeing, commanding and starting it.
 
 mod builder;
@@ -19,6 +20,7 @@ mod events;
 mod handle;
 mod shell;
 mod view;
+mod wind_down;
 
 pub use builder::Builder;
 pub use child::{Child, Outcome};

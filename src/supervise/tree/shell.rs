@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::mem::swap;
+use std::mem::{replace, swap, take};
 use std::pin::Pin;
 use std::sync::Weak;
 use std::task::{self, Poll};
@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 
 use super::child::{Child, Plan, Work};
 use super::context::{Context, Facts, News, Parent};
-use crate::supervise::device::{Device, EndHook, Line, LinkMode, Request};
+use crate::supervise::device::{Device, Line, Request};
 use crate::supervise::panic::catch;
 use crate::supervise::report::{Reason, Report};
-use crate::supervise::rules::{Change, Key, Machine, Output, Settings};
+use crate::supervise::rules::{Change, Key, Machine, Output, Settings, State};
 use crate::supervise::spawner::{Spawner, Task};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
@@ -33,9 +33,14 @@ pub(super) struct Shared {
     pub(super) template: Mutex<Option<(Child, usize)>>,
     /// This supervisor, as its children see it.
     pub(super) parent: Arc<Parent>,
+    pub(super) is_root: bool,
     spawner: Arc<dyn Spawner>,
     began: Instant,
 }
+
+/// The latest life of a supervisor, which its handles follow.
+#[derive(Clone)]
+pub(super) struct Latest(Arc<Mutex<Arc<Shared>>>);
 
 /// A child's place in the tree, over all its lives.
 #[derive(Default)]
@@ -45,17 +50,18 @@ pub(super) struct Place {
     /// Counts the owners of `child`. The work of each life is one, also after it was reported as overdue.
     pub(super) holders: Weak<Child>,
     pub(super) life: Option<Context>,
+    /// How many `News::Ended` of the life are still to come.
+    ends_due: u8,
     /// Why the life could not be spawned. Its device only knows that it was dropped.
     spawn_failure: Option<Reason>,
-    /// The latest life of a child that is a supervisor.
-    pub(super) nested: Option<Arc<Shared>>,
+    /// Of a child that is a supervisor, from its first start on.
+    pub(super) nested: Option<Latest>,
 }
 
 pub(super) struct Shell {
     pub(super) shared: Arc<Shared>,
     /// Called when the first children are ready.
     on_start: Box<dyn Fn() + Send>,
-    is_root: bool,
     /// Both are taken from the machine, to be dealt with without its lock.
     changes: Vec<(Arc<str>, Change)>,
     outputs: VecDeque<Output<Place, Device>>,
@@ -67,17 +73,41 @@ impl Shared {
         self.spawner.now().saturating_duration_since(self.began)
     }
 
-    /// Makes the children that still run end with the supervisor: without an exit, its end is a fault.
-    fn link_children(&self) {
-        let lives: Vec<_> = self.machine.lock().entries().map(|it| it.child.life.clone()).collect();
-        lives.iter().flatten().for_each(|life| life.link(&self.line, LinkMode::Monitor));
+    /// Lets the handles of the supervisors below the previous life follow those below this one.
+    fn inherit(&self, previous: &Self) {
+        let previous = previous.machine.lock();
+        for entry in self.machine.lock().entries() {
+            let work = entry.child.child.as_ref().map(|child| &child.work);
+            if let Some(Work::Supervisor(_)) = work {
+                entry.child.nested =
+                    previous.find(&entry.name).and_then(|it| it.child.nested.clone());
+            }
+        }
     }
 }
 
-/// The device of an overdue supervisor ends before its task is dropped.
-impl EndHook for Shared {
-    fn handle_end(&self, _has_report: bool) {
-        self.link_children();
+impl Latest {
+    pub(super) fn new(life: Arc<Shared>) -> Self {
+        Self(Arc::new(Mutex::new(life)))
+    }
+
+    pub(super) fn get(&self) -> Arc<Shared> {
+        self.0.lock().clone()
+    }
+}
+
+impl Place {
+    /// Counts one `News::Ended`. After the last one, forgets the life and returns its report.
+    pub(super) fn count_end(&mut self) -> Option<Report> {
+        self.ends_due -= 1;
+        let life = self.life.take_if(|_| self.ends_due == 0)?;
+        let report = life.report().expect("the life has ended");
+        Some(Report { reason: self.spawn_failure.take().unwrap_or(report.reason), ..report })
+    }
+
+    /// Whether the life is a thread that has not returned.
+    fn has_thread(&self) -> bool {
+        self.life.as_ref().and_then(|it| it.0.thread.as_ref()).is_some_and(|it| !it.is_over())
     }
 }
 
@@ -96,9 +126,11 @@ impl Rules {
         }
         if let News::Ended = news {
             let place = &mut self.entry(key).child;
-            let report = place.life.take().and_then(|it| it.report()).expect("the life has ended");
-            let reason = place.spawn_failure.take().unwrap_or(report.reason);
-            self.handle_end(now, key, Report { reason, ..report });
+            match place.count_end() {
+                Some(report) => self.handle_end(now, key, report),
+                None if place.has_thread() => self.handle_lingering(now, key),
+                None => {}
+            }
         }
     }
 }
@@ -124,15 +156,16 @@ impl Shell {
         let (machine, began) = (Mutex::new(machine), spawner.now());
         let is_root = parent.is_none();
         let parent = Arc::new(Parent { line: line.clone(), path, log, news: Mutex::default() });
-        let shared = Shared { name, line, settings, machine, template, parent, spawner, began };
+        let shared =
+            Shared { name, line, settings, machine, template, parent, is_root, spawner, began };
         let (changes, outputs) = (Vec::new(), VecDeque::new());
-        Self { shared: Arc::new(shared), on_start, is_root, changes, outputs, timer: None }
+        Self { shared: Arc::new(shared), on_start, changes, outputs, timer: None }
     }
 
     /// Runs the supervisor under its device.
     pub(super) fn spawn(self, device: Device) -> io::Result<()> {
         let shared = self.shared.clone();
-        device.set_supervisor(&shared.name, shared.clone());
+        device.set_supervisor(shared.clone());
         shared.spawner.spawn(&shared.name, device.into_task(self))
     }
 
@@ -141,9 +174,9 @@ impl Shell {
         while let Some(output) = self.outputs.pop_front() {
             match output {
                 Output::Spawn(key) => self.start_life(key),
-                Output::AskToStop(key) => self.tell(key, |line| _ = line.request(Request::Finish)),
-                Output::Kill(key) => self.tell(key, Line::kill),
-                Output::Abandon(key) => self.tell(key, |line| line.end(Reason::Overdue)),
+                Output::AskToStop(key) => self.tell(key, |it| _ = it.line.request(Request::Finish)),
+                Output::Kill(key) => self.tell(key, Facts::kill),
+                Output::Abandon(key) => self.tell(key, Facts::abandon),
                 Output::Release(place) => release(place),
                 Output::Answer(waiter, result) => waiter.disconnect(result),
                 Output::Started => (self.on_start)(),
@@ -154,18 +187,25 @@ impl Shell {
     }
 
     /// Acts on the life of a child, unless the child has ended since the machine's output.
-    fn tell(&self, key: Key, act: impl FnOnce(&Line)) {
+    fn tell(&self, key: Key, act: impl FnOnce(&Facts)) {
         let life = self.shared.machine.lock().get(key).and_then(|it| it.child.life.clone());
         if let Some(life) = life {
-            act(&life);
+            act(&life.0);
         }
     }
 
     fn start_life(&self, key: Key) {
         let (device, mut machine) = (Device::new(), self.shared.machine.lock());
+        if machine.state() == State::Ended {
+            // The supervisor became overdue during this poll, and its report would not wait for a new life.
+            return;
+        }
         let entry = machine.entry(key);
+        let child = entry.child.child.clone().expect("the supervisor runs");
+        let thread = matches!(child.work, Work::Thread(_)).then(Device::new);
         let cx = Context(Arc::new(Facts {
             line: device.line(),
+            thread: thread.as_ref().map(Device::line),
             key,
             name: entry.name.clone(),
             restarts: entry.starts - 1,
@@ -174,30 +214,60 @@ impl Shell {
             is_ready: false.into(),
         }));
         device.set_life(cx.0.clone());
+        thread.iter().for_each(|thread| thread.set_life(cx.0.clone()));
         entry.child.life = Some(cx.clone());
-        let child = entry.child.child.clone().expect("the supervisor runs");
+        entry.child.ends_due = 1 + u8::from(thread.is_some());
         drop(machine);
-        if let Err(reason) = self.spawn_work(child, device, cx).map_err(Reason::error) {
+        if let Err(reason) = self.spawn_work(child, device, thread, cx).map_err(Reason::error) {
             self.shared.machine.lock().entry(key).child.spawn_failure = Some(reason);
         }
     }
 
-    fn spawn_work(&self, child: Arc<Child>, device: Device, cx: Context) -> io::Result<()> {
-        let (shared, name, key) = (&self.shared, child.name.clone(), cx.0.key);
+    fn spawn_work(
+        &self,
+        child: Arc<Child>,
+        device: Device,
+        thread: Option<Device>,
+        cx: Context,
+    ) -> io::Result<()> {
+        if !child.claim_life() {
+            return Err(io::Error::other("the child runs once, and has run"));
+        }
+        let name = child.name.clone();
         match &child.work {
-            Work::Task(_) => shared.spawner.spawn(&name, device.into_task(child.run_task(cx))),
+            Work::Task(_) => self.shared.spawner.spawn(&name, device.into_task(child.run_task(cx))),
             Work::Thread(_) => {
-                device.start_thread(&name, move |_| child.run_thread(cx), Reason::clone).map(drop)
+                let work = move |_: &Line| {
+                    // Variables are dropped in reverse order: the thread's device last.
+                    let _thread = thread;
+                    let child = child;
+                    child.run_thread(cx)
+                };
+                device.run_thread_with(&name, work, Reason::clone).map(drop)
             }
             Work::Supervisor(plan) => {
-                let plan = Plan { name, ..Plan::clone(plan) };
-                let (on_start, spawner) = (Box::new(move || cx.ready()), shared.spawner.clone());
-                let shell = Self::new(plan, device.line(), on_start, spawner, Some(&shared.parent));
-                let nested = shell.shared.clone();
-                let _previous = shared.machine.lock().entry(key).child.nested.replace(nested);
-                shell.spawn(device)
+                self.spawn_nested(Plan { name, ..Plan::clone(plan) }, device, cx)
             }
         }
+    }
+
+    fn spawn_nested(&self, mut plan: Plan, device: Device, cx: Context) -> io::Result<()> {
+        plan.children.retain(|child| !child.is_spent());
+        let (shared, key) = (&self.shared, cx.0.key);
+        let (on_start, spawner) = (Box::new(move || cx.ready()), shared.spawner.clone());
+        let shell = Self::new(plan, device.line(), on_start, spawner, Some(&shared.parent));
+
+        let mut machine = shared.machine.lock();
+        let nested = &mut machine.entry(key).child.nested;
+        let _previous = if let Some(latest) = nested {
+            shell.shared.inherit(&latest.get());
+            Some(replace(&mut *latest.0.lock(), shell.shared.clone()))
+        } else {
+            *nested = Some(Latest::new(shell.shared.clone()));
+            None
+        };
+        drop(machine);
+        shell.spawn(device)
     }
 
     /// Has the task woken at the machine's deadline. An earlier timer stays: most deadlines are never reached.
@@ -218,10 +288,15 @@ impl Future for Shell {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let shell = self.get_mut();
         let now = shell.shared.now();
-        if shell.shared.line.is_stopping() {
-            shell.shared.machine.lock().handle_stop(now);
-        }
+        let is_stopping = shell.shared.line.is_stopping();
         let (parent, mut machine) = (&shell.shared.parent, shell.shared.machine.lock());
+        if machine.state() == State::Ended {
+            // The supervisor became overdue just now, and `wind_down` has closed the machine.
+            return Poll::Ready(Err(Reason::Overdue));
+        }
+        if is_stopping {
+            machine.handle_stop(now);
+        }
         parent.news.lock().drain(..).for_each(|(key, news)| machine.handle_news(now, key, news));
         machine.handle_time(now);
         swap(&mut machine.changes, &mut shell.changes);
@@ -241,19 +316,15 @@ impl Future for Shell {
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        self.shared.link_children();
         let mut machine = self.shared.machine.lock();
-        let outputs = machine.close();
-        let take = |place: &mut Place| (place.child.take(), place.life.take());
-        let children: Vec<_> = machine.entries().map(|entry| take(&mut entry.child)).collect();
+        machine.close(|place| place.life.is_some());
+        let outputs = take(&mut machine.outputs);
+        let children: Vec<_> = machine.entries().map(|entry| entry.child.child.take()).collect();
         drop(machine);
         let template = self.shared.template.lock().take();
         release(template);
         children.into_iter().for_each(release);
         outputs.into_iter().for_each(release);
-        if self.is_root {
-            self.shared.parent.log.close();
-        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::shell::{Place, Shared};
+use super::shell::{Latest, Place, Shared};
 use crate::supervise::device::Device;
 use crate::supervise::report::Reason;
 use crate::supervise::rules::{Entry, State};
@@ -35,19 +35,22 @@ impl Tree {
         // Locks are taken from the root down.
         let mut machine = supervisor.machine.lock();
         let children = machine.entries().map(|entry| Self::of_child(entry)).collect();
-        let (name, state) = (supervisor.name.clone(), machine.state());
+        let waits_for_children = machine.state() == State::Ended && last_reason.is_none();
+        let state = if waits_for_children { State::Stopping } else { machine.state() };
+        let name = supervisor.name.clone();
         Self { name, state, restarts: 0, last_reason, overdue: 0, children }
     }
 
     fn of_child(entry: &Entry<Place, Device>) -> Self {
         let Place { life, nested, child, holders, .. } = &entry.child;
+        let nested = nested.as_ref().map(Latest::get);
         Self {
             name: entry.name.clone(),
             state: entry.state,
             restarts: entry.starts.saturating_sub(1),
             last_reason: entry.last.as_ref().map(|report| report.reason.clone()),
             overdue: holders.strong_count().saturating_sub(child.iter().len() + life.iter().len()),
-            children: nested.as_ref().map_or_else(Vec::new, |nested| Self::of(nested).children),
+            children: nested.map_or_else(Vec::new, |nested| Self::of(&nested).children),
         }
     }
 

@@ -1,11 +1,13 @@
 //! Waiting without a runtime. Every wait is written once, as a future; a thread runs it with
 //! [`block_on`](crate::sync::block_on).
 //!
-//! `signal` wakes many waiters, and `timer` wakes a waiter at a time.
+//! `signal` wakes many waiters, `timer` wakes a waiter at a time, and `in_place` runs a future without any executor.
 
+mod in_place;
 mod signal;
 mod timer;
 
+pub(super) use in_place::run_in_place;
 pub(super) use signal::{Listener, Signal};
 pub(super) use timer::Sleep;
 
