@@ -53,6 +53,7 @@ pub(crate) enum Suite {
     Engine,
     Loom,
     Histories,
+    Supervise,
 }
 
 #[derive(Deserialize)]
@@ -145,6 +146,7 @@ impl Test {
             Suite::Engine => "engine",
             Suite::Loom => "loom",
             Suite::Histories => "histories",
+            Suite::Supervise => "supervise",
         }
     }
 
@@ -181,6 +183,9 @@ impl TryFrom<String> for Test {
             }
             Some(("histories", test)) if !test.is_empty() => {
                 Ok(Self { suite: Suite::Histories, name: test.to_owned() })
+            }
+            Some(("supervise", test)) if !test.is_empty() => {
+                Ok(Self { suite: Suite::Supervise, name: test.to_owned() })
             }
             Some((file, test)) if !file.is_empty() && !test.is_empty() => {
                 Ok(Self { suite: Suite::Engine, name: text })
