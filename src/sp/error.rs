@@ -19,7 +19,7 @@ pub enum Error {
     NothingAsked,
     /// A send came before a request or survey was received.
     NothingToAnswer,
-    /// The pipe of the request has ended, and resending is switched off.
+    /// The pipe of the request has ended, and `ReqResendIvl` or `ReqLossesMax` allows no resend.
     RequestLost,
     /// The socket has no such subscription.
     NotSubscribed,
@@ -45,10 +45,12 @@ pub enum Error {
     },
     /// A certificate or a key cannot be used, for this reason.
     Tls(String),
-    /// The socket closed before this many queued bytes were written.
+    /// At least this many bytes had not reached their peer's system when their pipe ended.
     Unsent(u64),
     /// The system refused a thread or a file descriptor for the session.
     System(io::Error),
+    /// The reply to the request is above `RecvMaxSize`. The request is not repeated.
+    ReplyTooLarge,
 }
 
 impl Error {
@@ -82,6 +84,7 @@ impl fmt::Display for Error {
             Self::Tls(reason) => write!(f, "TLS: {reason}"),
             Self::Unsent(bytes) => write!(f, "the socket closed with {bytes} bytes unsent"),
             Self::System(source) => write!(f, "the session cannot start: {source}"),
+            Self::ReplyTooLarge => f.write_str("the reply is above the size limit"),
         }
     }
 }
@@ -126,7 +129,7 @@ pub enum Fault {
     Malformed,
     /// The handshake took too long.
     HandshakeTimeout,
-    /// A message took too long from its first byte to its last.
+    /// An incomplete message made too little progress.
     FrameTimeout,
     /// The process has no file descriptor left.
     NoDescriptors,
@@ -138,6 +141,10 @@ pub enum Fault {
     Tls(&'static str),
     /// The system reported another error.
     Io(ErrorKind),
+    /// The web page of a WebSocket client has an origin that is not allowed.
+    Origin,
+    /// A third or later pipe has ended under one request. This is counted beside the cause of that end.
+    RequestRepeats,
 }
 
 impl From<io::Error> for Fault {
@@ -169,6 +176,10 @@ impl fmt::Display for Fault {
             Self::TooMany => "too many peers",
             Self::NoDescriptors => "no file descriptor is left",
             Self::Unresolved => "the host's name has no address",
+            Self::Origin => "the origin of a web page is not allowed",
+            Self::RequestRepeats => {
+                "a request ends its connection each time: it may be above the peer's size limit"
+            }
             Self::Tls(reason) => return write!(f, "TLS: {reason}"),
             Self::Io(kind) => return kind.fmt(f),
         })

@@ -1,5 +1,6 @@
 //! The options of a socket: one table gives the setter's enum, the getter's struct and the defaults.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::error::Error;
@@ -41,6 +42,8 @@ macro_rules! options {
 }
 
 pub(super) const PRIORITY_DEFAULT: u8 = 8;
+/// What Linux accepts for the times of keepalive.
+const KEEP_ALIVE_SECONDS: RangeInclusive<u64> = 1..=32_767;
 
 options! {
     /// The name of the socket's queue in the engine's statistics, if set before the first message. Default: `sp`.
@@ -79,12 +82,27 @@ options! {
     MaxTtl max_ttl: u8 = 8;
     /// How long connecting and the handshake may take. Per endpoint. Default: 5 s.
     HandshakeTimeout handshake_timeout: Duration = Duration::from_secs(5);
-    /// How long a message may take from its first byte to its last. Per endpoint. Default: 30 s.
+    /// An incomplete message must grow by 4 KiB, or become complete, within this time. Per endpoint. Default: 30 s.
     FrameTimeout frame_timeout: Duration = Duration::from_secs(30);
     /// With more unfinished handshakes than this, the socket closes the oldest. Default: 1,024.
     MaxHandshakes max_handshakes: usize = 1024;
     /// The socket refuses peers beyond this number. Default: 65,536.
     MaxPipes max_pipes: usize = 1 << 16;
+    /// TCP probes a connection that was idle for this long; `None` never probes. Per endpoint. Default: 15 s.
+    TcpKeepAlive tcp_keep_alive: Option<Duration> = Some(Duration::from_secs(15));
+    /// The time between two unanswered probes of TCP. Per endpoint. Default: 5 s.
+    TcpKeepAliveIvl tcp_keep_alive_ivl: Duration = Duration::from_secs(5);
+    /// A pipe ends after this many unanswered probes, from 1 to 127. Per endpoint. Default: 6.
+    TcpKeepAliveProbes tcp_keep_alive_probes: u8 = 6;
+    /// A request fails when this many pipes have ended under it. Default: no limit.
+    ReqLossesMax req_losses_max: Option<u32> = None;
+    /// A WebSocket listener admits web pages only of these origins, such as `https://example.com`. A client that names
+    /// no origin is no browser, and is admitted. Per endpoint. Default: all origins.
+    WsOrigins ws_origins: Option<Vec<String>> = None;
+    /// The mode of the file that binding to `ipc://` creates, such as `0o660`. Per endpoint. Default: by the umask.
+    IpcPermissions ipc_permissions: Option<u32> = None;
+    /// A lingering pipe with unsent messages gets another `Linger` if its peer took bytes in the last. Default: false.
+    LingerExtends linger_extends: bool = false;
 }
 
 impl Options {
@@ -100,9 +118,20 @@ impl ConfigOption {
             Self::SendPriority(0 | 17..) | Self::RecvPriority(0 | 17..) => {
                 Err("a priority must be from 1 to 16")
             }
-            Self::MaxTtl(0) | Self::MaxHandshakes(0) | Self::MaxPipes(0) => {
-                Err("the limit must be at least 1")
+            Self::MaxTtl(0)
+            | Self::MaxHandshakes(0)
+            | Self::MaxPipes(0)
+            | Self::ReqLossesMax(Some(0)) => Err("the limit must be at least 1"),
+            Self::TcpKeepAlive(Some(time)) | Self::TcpKeepAliveIvl(time)
+                if !KEEP_ALIVE_SECONDS.contains(&time.as_secs()) =>
+            {
+                Err("a time of keepalive must be from 1 to 32,767 seconds")
             }
+            Self::TcpKeepAliveProbes(0 | 128..) => Err("the probes must be from 1 to 127"),
+            Self::WsOrigins(Some(ref origins)) if !origins.iter().all(|it| is_origin(it)) => {
+                Err("an origin has the form scheme://host or scheme://host:port, without a path")
+            }
+            Self::IpcPermissions(Some(0o1000..)) => Err("the mode must be from 0 to 0o777"),
             Self::RetryIvl(Duration::ZERO)
             | Self::ReqResendIvl(Some(Duration::ZERO))
             | Self::SurveyDeadline(Duration::ZERO)
@@ -111,4 +140,10 @@ impl ConfigOption {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns whether a browser could send this text as its `Origin`.
+fn is_origin(text: &str) -> bool {
+    let is_host = |host: &str| !host.is_empty() && !host.contains(['/', '*']);
+    text == "null" || text.split_once("://").is_some_and(|(_, host)| is_host(host))
 }

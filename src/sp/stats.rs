@@ -26,7 +26,7 @@ pub struct Stats {
     pub received: Traffic,
     /// Messages dropped because a pipe or queue was full or gone, an answer was late, or the hops were too many.
     pub dropped: u64,
-    /// Bytes that were still queued when their pipe ended.
+    /// Bytes that had not reached the peer's system when their pipe ended.
     pub unsent_bytes: u64,
     /// Pipes that have completed their handshake and were admitted.
     pub opened: u64,

@@ -82,21 +82,35 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
     vec(action, 0..80)
 }
 
+/// A request without a reply.
+struct Open {
+    context: ContextId,
+    /// The pipe and the time of the transmission that still counts.
+    sent: Option<(PipeId, Instant)>,
+    losses: u32,
+    /// The earliest and the latest end of the pause after the last loss.
+    pause: [Instant; 2],
+}
+
 fn check_requests(actions: Vec<Action>) {
     let mut rig = Rig::<Req>::new();
+    rig.step.options.retry_ivl = PERIOD / 3;
     let mut written: Vec<Message> = Vec::new();
-    // By body: the context, and the pipe and the time of the transmission that still counts.
-    let mut open: BTreeMap<u8, (ContextId, Option<(PipeId, Instant)>)> = BTreeMap::new();
+    // By body.
+    let mut open: BTreeMap<u8, Open> = BTreeMap::new();
     for (number, action) in (0..).zip(actions) {
-        let commands = match action {
+        let mut commands = match action {
             Action::Send(context) if rig.machine.check_send(context, &rig.step).is_ok() => {
-                open.retain(|_, (other, _)| *other != context);
-                open.insert(number, (context, None));
+                open.retain(|_, other| other.context != context);
+                open.insert(
+                    number,
+                    Open { context, sent: None, losses: 0, pause: [rig.step.now; 2] },
+                );
                 rig.handle(Event::Send(context, vec![number].into()))
             }
             Action::Send(_) => continue,
             Action::Leave(context) => {
-                open.retain(|_, (other, _)| *other != context);
+                open.retain(|_, other| other.context != context);
                 rig.handle(Event::Left(context))
             }
             Action::Toggle(pipe) => rig.toggle(pipe),
@@ -104,24 +118,38 @@ fn check_requests(actions: Vec<Action>) {
             Action::Answer(back) => {
                 let Some(reply) = written.iter().nth_back(back) else { continue };
                 let answer =
-                    open.remove(&reply[0]).map(|(to, _)| Command::Answer(to, reply.clone()));
+                    open.remove(&reply[0]).map(|it| Command::Answer(it.context, reply.clone()));
                 assert_eq!(rig.receive(PipeId(0), reply), [answer.unwrap_or(Command::Dropped)]);
                 continue;
             }
         };
-        for (_, sent) in open.values_mut() {
-            sent.take_if(|(pipe, at)| !rig.pipes.contains(pipe) || *at + PERIOD <= rig.step.now);
+
+        let (now, mut reports) = (rig.step.now, 0);
+        for request in open.values_mut() {
+            if request.sent.take_if(|(pipe, _)| !rig.pipes.contains(pipe)).is_some() {
+                request.losses += 1;
+                let pause = PERIOD / 3 * [0, 1, 2, 3][request.losses.min(4) as usize - 1];
+                request.pause = [now + pause * 3 / 4, now + pause];
+                reports += usize::from(request.losses >= 3);
+            }
+            request.sent.take_if(|(_, at)| *at + PERIOD <= now);
         }
+        let reported = commands.extract_if(.., |it| *it == Command::Report(Fault::RequestRepeats));
+        assert_eq!(reported.count(), reports);
+
         for command in commands {
             let Command::Write(pipe, request) = command else { panic!("{command:?}") };
-            let (_, sent) = open.get_mut(&request[0]).expect("only an open request is sent");
-            assert!(rig.pipes.contains(&pipe) && sent.replace((pipe, rig.step.now)).is_none());
+            let Open { sent, pause, .. } =
+                open.get_mut(&request[0]).expect("only an open request is sent");
+            assert!(rig.pipes.contains(&pipe) && sent.replace((pipe, now)).is_none());
+            assert!(pause[0] <= now, "a resend within the pause");
             assert!(
                 written.iter().all(|old| (old.header == request.header) == (old[0] == request[0]))
             );
             written.push(request);
         }
-        assert!(rig.pipes.is_empty() || open.values().all(|(_, sent)| sent.is_some()));
+        let is_in_time = |request: &Open| request.sent.is_some() || now < request.pause[1];
+        assert!(rig.pipes.is_empty() || open.values().all(is_in_time));
     }
 }
 

@@ -7,15 +7,22 @@ mod bad_input;
 mod cat;
 mod decoding;
 mod devices;
+mod ends;
 #[cfg(feature = "cli")]
 mod interop;
 mod machines;
 #[cfg(feature = "cli")]
 mod process;
 mod protocols;
+mod replies;
+#[path = "../skipped/mod.rs"]
+mod skipped;
 mod sockets;
 mod support;
+mod tls;
 mod transports;
+mod wakes;
+mod websocket;
 mod wire;
 
 // `decoding` is also a part of the fuzzer, which has a module of this name.

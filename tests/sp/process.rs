@@ -1,13 +1,11 @@
 //! Programs that a test starts: every wait for them is bounded, and they end with the test.
 
-#[path = "../skipped/mod.rs"]
-mod skipped;
-
 use std::io::{BufRead, BufReader, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 
+use crate::skipped;
 use crate::support::LONG;
 
 pub(crate) const MAINSPRING: &str = env!("CARGO_BIN_EXE_mainspring");

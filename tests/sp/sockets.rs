@@ -64,7 +64,19 @@ fn options_are_checked_and_read_back() {
     let socket = net.with::<Req>([Linger(SHORT), SendPriority(16), TcpNoDelay(false)]);
     let options = socket.context().options();
     assert_eq!((options.linger, options.send_priority, options.tcp_no_delay), (SHORT, 16, false));
-    for bad in [SendPriority(0), RecvPriority(17), MaxTtl(0), RetryIvl(Duration::ZERO)] {
+    for bad in [
+        SendPriority(0),
+        RecvPriority(17),
+        MaxTtl(0),
+        RetryIvl(Duration::ZERO),
+        TcpKeepAlive(Some(SHORT)),
+        TcpKeepAliveIvl(Duration::MAX),
+        TcpKeepAliveProbes(128),
+        ReqLossesMax(Some(0)),
+        WsOrigins(Some(vec!["https://app.example/".into()])),
+        WsOrigins(Some(vec!["app.example".into()])),
+        IpcPermissions(Some(660)),
+    ] {
         assert_fails!(socket.set_option(bad), BadOption(_));
     }
     assert_eq!(socket.options(), options);

@@ -163,6 +163,24 @@ pub(crate) fn stranger(url: &str, bytes: &[u8]) -> TcpStream {
     stream
 }
 
+/// Reads the next frame of `tcp://`.
+pub(crate) fn read_frame(stream: &mut impl Read) -> Vec<u8> {
+    let mut length = [0; 8];
+    stream.read_exact(&mut length).unwrap();
+    let mut payload = vec![0; u64::from_be_bytes(length) as usize];
+    stream.read_exact(&mut payload).unwrap();
+    payload
+}
+
+/// Connects by plain TCP to a new endpoint of the socket, and completes the handshake.
+pub(crate) fn greeted(socket: &mut Socket) -> TcpStream {
+    let (opened, kind) = (socket.stats().opened, socket.kind());
+    let mut stream = stranger(socket.bind(ANY_PORT).unwrap().url(), &greeting(kind.peer_id as u8));
+    stream.read_exact(&mut [0; 8]).unwrap();
+    until(socket, |stats| stats.opened > opened);
+    stream
+}
+
 #[track_caller]
 pub(crate) fn assert_closed(mut stream: impl Read) {
     if let Err(error) = stream.read_to_end(&mut Vec::new()) {

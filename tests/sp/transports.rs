@@ -1,5 +1,6 @@
 //! Every transport carries messages of any size, reconnects, and names what is wrong with an address.
 
+use std::os::unix::fs::PermissionsExt;
 use std::sync::mpsc;
 use std::time::Instant;
 use std::{fs, io, thread};
@@ -146,23 +147,33 @@ fn ipc_replaces_only_a_stale_socket_file_and_removes_its_own() {
 }
 
 #[test]
-fn tls_refuses_what_it_cannot_verify() {
-    let other = certificate(&["other.invalid"]);
-    let trusting = |tls: Tls, (chain, _): &(String, String)| tls.trust(chain.as_bytes()).unwrap();
-    let mutual = trusting(identity(&LOCAL), &LOCAL);
-    for (server, client, refusing, cause) in [
-        (identity(&other), mutual.clone(), 1, "no trusted authority"),
-        (identity(&other), trusting(Tls::default(), &other), 1, "another host"),
-        (mutual.clone(), trusting(Tls::default(), &LOCAL), 0, "no certificate"),
-        (mutual, trusting(identity(&other), &LOCAL), 0, "no trusted authority"),
-    ] {
-        let mut nets = [server, client].map(Net::with_tls);
-        let mut sockets = nets.each_mut().map(Net::socket::<Pair>);
-        sockets[1].connect(sockets[0].bind("tls+tcp://127.0.0.1:0").unwrap().url()).unwrap();
-        let stats = until(&mut sockets[refusing], |stats| !stats.faults.is_empty());
-        assert!(format!("{:?}", stats.faults).contains(cause), "{stats:?}");
-        assert!(sockets.iter().all(|socket| socket.stats().opened == 0));
+fn a_scheme_can_choose_the_version_of_ip() {
+    let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+    let mut net = Net::new();
+    for scheme in ["tcp", "tls+tcp", "ws", "wss"] {
+        let (mut push, mut pull) = (net.socket::<Push>(), net.socket::<Pull>());
+        join(&mut pull, &mut push, &format!("{scheme}4://localhost:0"));
+        assert!(pull.stats().pipes[0].peer.as_ref().unwrap().starts_with("127."));
+        assert_fails!(pull.bind(&format!("{scheme}4://[::1]:0")), BadUrl { .. });
+        assert_fails!(pull.bind(&format!("{scheme}6://127.0.0.1:0")), BadUrl { .. });
     }
-    assert_fails!(Tls::default().trust(b"text"), Tls(_));
-    assert_fails!(Tls::default().identity(LOCAL.0.as_bytes(), other.1.as_bytes()), Tls(_));
+    if has_ipv6 {
+        let (mut push, mut pull) = (net.socket::<Push>(), net.socket::<Pull>());
+        let url = pull.bind("tcp6://*:0").unwrap().url().to_owned();
+        assert!(url.starts_with("tcp6://[::]:"), "{url}");
+        push.connect(&url.replace("[::]", "[::1]")).unwrap();
+        pass(&mut push, &mut pull, "job");
+    }
+}
+
+#[test]
+fn an_ipc_file_has_the_given_permissions() {
+    for mode in [0o600, 0o666] {
+        let mut net = Net::new();
+        let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+        let mut pull = net.with::<Pull>([IpcPermissions(Some(mode))]);
+        join(&mut pull, &mut push, &url);
+        let file = fs::metadata(url.strip_prefix("ipc://").unwrap()).unwrap();
+        assert_eq!(file.permissions().mode() & 0o777, mode);
+    }
 }

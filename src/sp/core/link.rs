@@ -50,6 +50,8 @@ pub(super) struct Link {
     pub(super) writing: Writing,
     /// The end of the handshake, of the incomplete frame, or of the linger.
     pub(super) deadline: Option<Instant>,
+    /// When the deadline was set: how much of the incomplete frame had arrived, or what the linger had yet to send.
+    pub(super) bytes_then: u64,
     /// Whether the pipe is in the rotation of readable pipes.
     pub(super) is_readable: bool,
     /// Whether the pipe is in the rotation of writable pipes.
@@ -75,6 +77,7 @@ impl Link {
             phase: Phase::Handshake { since },
             writing: Writing::Idle,
             deadline: None,
+            bytes_then: 0,
             is_readable: false,
             is_writable: false,
             has_unsent: false,
@@ -115,9 +118,15 @@ impl Link {
             && self.pipe.queued() <= self.origin.options.send_buffer
     }
 
-    /// Returns what is lost if the pipe ends now. It is a lower bound, because TLS has a buffer of its own.
+    /// Returns whether the pipe has no space until its peer reads.
+    pub(super) fn is_full(&self) -> bool {
+        !self.is_writable && self.phase == Phase::Open && self.writing != Writing::Ended
+    }
+
+    /// Returns what may be lost if the pipe ends now. It is a lower bound, because TLS has a buffer of its own.
     pub(super) fn unsent_bytes(&self) -> u64 {
-        if self.has_unsent { self.pipe.queued().max(1) as u64 } else { 0 }
+        let queued = if self.has_unsent { self.pipe.queued().max(1) } else { 0 };
+        (queued + self.pipe.unacknowledged()) as u64
     }
 
     pub(super) fn stats(&self) -> PipeStats {

@@ -11,6 +11,7 @@
 //! - A sender writes its message itself. Only within a burst does it leave small messages to gather, until they fill
 //!   a batch or the I/O thread has woken.
 //! - A receiver that empties the queue refills it from the pipes that still have input.
+//! - A replier does not read a full pipe. A receiver sets the queued requests of that pipe aside until it has space.
 //! - The I/O thread does what has to wait for readiness or for a time, in a *turn* of bounded length.
 //!
 //! In reading order: `waiters`, `schedule` and `queues` stand alone. `link` is one pipe, `pipes` all of them, and
@@ -29,6 +30,7 @@ pub(super) use waiters::Change;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 use std::{fmt, mem};
 
@@ -66,7 +68,7 @@ impl Shared {
     ) -> Self {
         Self(Mutex::new(Core {
             step: Step::new(now()),
-            pipes: Pipes::new(Schedule::new(id, mailbox), protocol.peers_max()),
+            pipes: Pipes::new(Schedule::new(id, mailbox), &*protocol),
             queues: Queues::new(engine, protocol.answers_max()),
             protocol,
             endpoints: BTreeMap::new(),
@@ -74,6 +76,7 @@ impl Shared {
             contexts: 0,
             burst_until: None,
             is_closed: false,
+            unsent_excused: 0,
         }))
     }
 
@@ -109,6 +112,8 @@ pub(super) struct Core {
     contexts: usize,
     burst_until: Option<Instant>,
     is_closed: bool,
+    /// The unsent bytes that `close` does not report: those from before it, if the protocol may drop or repeat.
+    unsent_excused: u64,
 }
 
 impl Core {
@@ -162,7 +167,9 @@ impl Core {
                     self.read();
                 }
             }
-            if self.protocol.take(context, &mut message, &self.step) {
+            if let Some(pipe) = message.pipe.filter(|&pipe| self.pipes.is_held(pipe)) {
+                self.queues.hold(pipe, message);
+            } else if self.protocol.take(context, &mut message, &self.step) {
                 if !self.step.is_raw {
                     message.header.clear();
                 }
@@ -176,6 +183,44 @@ impl Core {
             self.protocol.check_recv(context, &self.step)?;
         }
         Err(Error::WouldBlock)
+    }
+
+    /// Receives, or registers the waker. The caller of a pending receive must poll again, or call `end_recv`.
+    pub(super) fn poll_recv(
+        &mut self,
+        context: ContextId,
+        waker: &Waker,
+    ) -> Poll<Result<Message, Error>> {
+        // A refill must wake other receivers than this one.
+        self.waiters.withdraw(context);
+        match self.recv(context) {
+            Err(Error::WouldBlock) => {
+                self.waiters.add(context.0, &[Change::Takeable, Change::Context(context)], waker);
+                Poll::Pending
+            }
+            result => {
+                self.wake_next_receiver();
+                Poll::Ready(result)
+            }
+        }
+    }
+
+    /// Cancels a pending receive.
+    pub(super) fn end_recv(&mut self, context: ContextId) {
+        self.waiters.withdraw(context);
+        self.wake_next_receiver();
+    }
+
+    /// A receiver that stops waiting may have used up the wake-up of a message that is still there.
+    fn wake_next_receiver(&mut self) {
+        if self.queues.has_shared() {
+            self.waiters.announce();
+        }
+    }
+
+    /// Returns the loss that `close` reports.
+    pub(super) fn unsent_bytes(&self) -> u64 {
+        self.pipes.totals.unsent_bytes - self.unsent_excused
     }
 
     pub(super) fn stats(&self) -> Stats {
@@ -215,6 +260,7 @@ impl Core {
         self.dispatch(Event::Left(context));
         self.settle();
         self.queues.drop_answers(context);
+        self.end_recv(context);
         self.waiters.remove(context.0, context);
         self.contexts -= 1;
         if self.contexts == 0 {
@@ -224,6 +270,9 @@ impl Core {
 
     /// Refuses all further calls, and lets the pipes linger.
     pub(super) fn close(&mut self) {
+        if !self.is_closed && !self.protocol.is_lossless() {
+            self.unsent_excused = self.pipes.totals.unsent_bytes;
+        }
         self.is_closed = true;
         while let Some(&key) = self.endpoints.keys().next() {
             self.close_endpoint(key);
@@ -235,6 +284,7 @@ impl Core {
 
     /// Closes without a linger, and without a call to the protocol or the transports.
     pub(super) fn abort(&mut self) {
+        self.is_closed = true;
         self.endpoints.clear();
         self.pipes.clear();
         self.close();
@@ -318,6 +368,14 @@ impl Core {
             if matches!(event, Event::Opened(_) | Event::Writable(_)) {
                 self.waiters.wake(Change::Writable);
             }
+            if let Event::Writable(pipe) = event {
+                self.pipes.resume(pipe);
+            }
+            if let Event::Writable(pipe) | Event::Closed(pipe) = event
+                && self.queues.release(pipe)
+            {
+                self.waiters.announce();
+            }
             self.dispatch(event);
         }
     }
@@ -337,7 +395,7 @@ impl Core {
                 Command::Broadcast(message) => pipes.broadcast(&message, step),
                 Command::Deliver(message) => {
                     queues.deliver(message, &step.options);
-                    waiters.wake(Change::Delivered);
+                    waiters.announce();
                 }
                 Command::Answer(context, message) => {
                     queues.answer(context, message, &step.options);
@@ -346,6 +404,7 @@ impl Core {
                 Command::Wake(context) => waiters.wake(Change::Context(context)),
                 Command::Alarm(time) => pipes.schedule.at(time),
                 Command::Dropped => queues.dropped += 1,
+                Command::Report(fault) => pipes.totals.count(fault),
                 Command::Close(pipe, fault) => pipes.close(pipe, Some(fault), step),
             }
         }

@@ -12,7 +12,7 @@ use super::schedule::Schedule;
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Key;
 use crate::sp::message::{Message, PipeId};
-use crate::sp::protocol::{Event, Rotation, Step};
+use crate::sp::protocol::{Event, Protocol, Rotation, Step};
 use crate::sp::stats::Stats;
 use crate::sp::transport::{Incoming, Pipe};
 
@@ -20,6 +20,11 @@ use crate::sp::transport::{Incoming, Pipe};
 const BATCH: usize = 64 << 10;
 /// Deadlines of pipes are found by a scan. It is repeated no sooner than this.
 const SCAN_PAUSE: Duration = Duration::from_millis(10);
+/// An incomplete frame gets a new deadline whenever this many more bytes have arrived.
+const FRAME_PROGRESS: u64 = 4 << 10;
+/// A full pipe of a raw replier takes this many more bytes. A raw socket can have any number of unanswered requests,
+/// where a context has one.
+const RAW_REPLIES_MAX: usize = 64 << 20;
 
 pub(super) struct Pipes {
     links: BTreeMap<PipeId, Link>,
@@ -30,6 +35,7 @@ pub(super) struct Pipes {
     gathering: Vec<PipeId>,
     open: usize,
     peers_max: usize,
+    is_replier: bool,
     pub(super) events: VecDeque<Event>,
     /// The endpoint of each pipe that has ended, and whether the pipe was open.
     pub(super) ended: Vec<(Key, bool)>,
@@ -38,14 +44,15 @@ pub(super) struct Pipes {
 }
 
 impl Pipes {
-    pub(super) fn new(schedule: Schedule, peers_max: usize) -> Self {
+    pub(super) fn new(schedule: Schedule, protocol: &dyn Protocol) -> Self {
         Self {
             links: BTreeMap::new(),
             handshakes: BTreeSet::new(),
             readable: Rotation::default(),
             gathering: Vec::new(),
             open: 0,
-            peers_max,
+            peers_max: protocol.peers_max(),
+            is_replier: protocol.is_replier(),
             events: VecDeque::new(),
             ended: Vec::new(),
             totals: Stats::default(),
@@ -116,12 +123,30 @@ impl Pipes {
         self.events.extend(update_writable(link, step));
     }
 
+    /// Returns whether the requests of a pipe must wait until its peer has read some replies.
+    #[inline]
+    pub(super) fn is_held(&self, id: PipeId) -> bool {
+        self.is_replier && self.links.get(&id).is_some_and(Link::is_full)
+    }
+
+    /// Reads a replier's pipe again, which has space now. No readiness reports the input that came meanwhile.
+    pub(super) fn resume(&mut self, id: PipeId) {
+        if self.is_replier
+            && let Some(link) = self.links.get_mut(&id)
+            && !mem::replace(&mut link.is_readable, true)
+        {
+            self.readable.insert(id, link.origin.options.recv_priority);
+        }
+    }
+
     /// Reads once from a readable pipe.
     #[inline]
     pub(super) fn read(&mut self, id: PipeId, step: &mut Step) -> Option<Message> {
         let link = self.links.get_mut(&id)?;
         let is_open = link.phase == Phase::Open;
-        match link.pipe.read() {
+        // A held pipe counts as empty, so the rest of a frame has no deadline either.
+        let is_held = self.is_replier && link.is_full();
+        match if is_held { Ok(Incoming::Blocked { is_partial: false }) } else { link.pipe.read() } {
             Ok(Incoming::Frame(frame)) if is_open => {
                 link.deadline = None;
                 link.received.add(frame.len());
@@ -132,23 +157,30 @@ impl Pipes {
             Ok(Incoming::Blocked { is_partial }) => {
                 link.is_readable = false;
                 self.readable.remove(id);
-                if is_open && is_partial != link.deadline.is_some() {
-                    let timeout = is_partial.then_some(link.origin.options.frame_timeout);
-                    link.deadline = timeout.and_then(|wait| self.schedule.after(step.now, wait));
+                if is_open && is_partial {
+                    watch_progress(link, &mut self.schedule, step.now);
+                } else if is_open {
+                    link.deadline = None;
                 }
             }
-            Err(fault) => self.close(id, Some(fault), step),
+            Err(fault) => {
+                if is_open && fault == Fault::TooLarge {
+                    self.events.push_back(Event::TooLarge(id, link.pipe.refused_head()));
+                }
+                self.close(id, Some(fault), step);
+            }
         }
         None
     }
 
-    /// Queues a message. A full pipe takes it only if it `must`.
+    /// Queues a message. A full pipe takes it only if it `must`, or if it is a reply.
     pub(super) fn write(&mut self, id: PipeId, message: &Message, must: bool, step: &mut Step) {
         let Some(link) = self.links.get_mut(&id).filter(|link| link.phase == Phase::Open) else {
             self.totals.dropped += 1;
             return;
         };
-        if !link.is_writable && !must {
+        let is_taken = link.is_writable || must || (self.is_replier && takes_reply(link, step));
+        if !is_taken {
             link.dropped += 1;
             self.totals.dropped += 1;
             return;
@@ -197,7 +229,15 @@ impl Pipes {
                 // The rest may have arrived: backpressure is not the peer's fault.
                 Phase::Open if link.is_readable => link.deadline = None,
                 Phase::Open => self.close(id, Some(Fault::FrameTimeout), step),
-                Phase::Linger => self.close(id, None, step),
+                Phase::Linger => {
+                    let unsent = link.unsent_bytes();
+                    if step.options.linger_extends && (1..link.bytes_then).contains(&unsent) {
+                        link.bytes_then = unsent;
+                        link.deadline = step.now.checked_add(step.options.linger);
+                    } else {
+                        self.close(id, None, step);
+                    }
+                }
             }
         }
         if let Some(next) = self.links.values().filter_map(|link| link.deadline).min() {
@@ -213,6 +253,7 @@ impl Pipes {
             if link.phase == Phase::Open {
                 link.phase = Phase::Linger;
                 link.deadline = self.schedule.after(step.now, step.options.linger);
+                link.bytes_then = link.unsent_bytes();
                 self.open -= 1;
                 self.events.push_back(Event::Closed(id));
                 self.handle_ready(id, step);
@@ -235,7 +276,7 @@ impl Pipes {
     }
 
     pub(super) fn close(&mut self, id: PipeId, fault: Option<Fault>, step: &mut Step) {
-        let Some(link) = self.links.remove(&id) else { return };
+        let Some(mut link) = self.links.remove(&id) else { return };
         if link.is_readable {
             self.readable.remove(id);
         }
@@ -252,6 +293,7 @@ impl Pipes {
             Phase::Linger => return,
         }
         if let Some(fault) = fault {
+            link.pipe.refuse(fault);
             self.totals.count(fault);
         }
         self.ended.push((link.origin.key, link.phase == Phase::Open));
@@ -259,8 +301,25 @@ impl Pipes {
 
     /// Drops all pipes without a call to them.
     pub(super) fn clear(&mut self) {
+        // Only a pipe knows its amount, so each counts one byte.
+        self.totals.unsent_bytes += self.select(|link| link.has_unsent).len() as u64;
         (self.links, self.handshakes, self.readable, self.events) = Default::default();
     }
+}
+
+/// Sets the deadline of an incomplete frame, and moves it while the frame makes progress.
+fn watch_progress(link: &mut Link, schedule: &mut Schedule, now: Instant) {
+    let arrived = link.pipe.partial_bytes() as u64;
+    if link.deadline.is_none() || arrived.saturating_sub(link.bytes_then) >= FRAME_PROGRESS {
+        link.bytes_then = arrived;
+        link.deadline = schedule.after(now, link.origin.options.frame_timeout);
+    }
+}
+
+/// Returns whether a pipe without space takes the reply to a request that was received before the pipe filled.
+fn takes_reply(link: &Link, step: &Step) -> bool {
+    let excess = link.pipe.queued().saturating_sub(link.origin.options.send_buffer);
+    link.is_full() && (!step.is_raw || excess < RAW_REPLIES_MAX)
 }
 
 /// Keeps a pipe in the rotation exactly while it has space. Returns the event if it has space again.

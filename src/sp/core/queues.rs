@@ -1,8 +1,8 @@
 //! The messages that wait for a receive. Each queue is a channel of the engine, which assigns their sequence numbers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-use crate::sp::message::Message;
+use crate::sp::message::{Message, PipeId};
 use crate::sp::options::Options;
 use crate::sp::protocol::ContextId;
 use crate::{Engine, Receiver, Sender};
@@ -55,6 +55,10 @@ pub(super) struct Queues {
     shared_max: usize,
     /// Set from when the shared queue is full until it is empty, so that reading goes on with a whole batch.
     is_paused: bool,
+    /// The requests of a replier that have left the shared queue while their pipe was full, oldest first.
+    held: BTreeMap<PipeId, Vec<Message>>,
+    /// Requests that were held. They precede the shared queue.
+    released: VecDeque<Message>,
     answers: BTreeMap<ContextId, Queue>,
     answers_max: usize,
     pub(super) dropped: u64,
@@ -62,8 +66,17 @@ pub(super) struct Queues {
 
 impl Queues {
     pub(super) fn new(engine: Engine, answers_max: usize) -> Self {
-        let (shared, answers, is_paused, dropped) = Default::default();
-        Self { engine, shared, shared_max: SHARED_MAX, is_paused, answers, answers_max, dropped }
+        Self {
+            engine,
+            shared: Queue::default(),
+            shared_max: SHARED_MAX,
+            is_paused: false,
+            held: BTreeMap::new(),
+            released: VecDeque::new(),
+            answers: BTreeMap::new(),
+            answers_max,
+            dropped: 0,
+        }
     }
 
     /// Limits the shared queue to one message: a pipe of better priority cannot overtake what is queued.
@@ -73,7 +86,19 @@ impl Queues {
 
     /// Returns whether the socket applies backpressure to its pipes.
     pub(super) fn is_paused(&self) -> bool {
-        self.is_paused
+        // A pipe is read again only when its held requests are gone. Otherwise they would pile up.
+        self.is_paused || !self.released.is_empty()
+    }
+
+    pub(super) fn hold(&mut self, pipe: PipeId, request: Message) {
+        self.held.entry(pipe).or_default().push(request);
+    }
+
+    /// Puts the held requests of a pipe before its later ones. Returns whether there were any.
+    pub(super) fn release(&mut self, pipe: PipeId) -> bool {
+        let Some(held) = self.held.remove(&pipe) else { return false };
+        held.into_iter().rev().for_each(|request| self.released.push_front(request));
+        true
     }
 
     #[inline]
@@ -99,7 +124,7 @@ impl Queues {
     #[inline]
     pub(super) fn pop(&mut self, context: ContextId) -> Option<Message> {
         self.answers.get_mut(&context).and_then(Queue::pop).or_else(|| {
-            let message = self.shared.pop();
+            let message = self.released.pop_front().or_else(|| self.shared.pop());
             self.is_paused &= self.shared.messages > 0;
             message
         })
@@ -110,9 +135,15 @@ impl Queues {
         self.answers.get(&context).is_some_and(|queue| queue.messages > 0)
     }
 
+    /// Returns whether a message waits that any context may take.
+    #[inline]
+    pub(super) fn has_shared(&self) -> bool {
+        self.shared.messages > 0 || !self.released.is_empty()
+    }
+
     #[inline]
     pub(super) fn has_message(&self, context: ContextId) -> bool {
-        self.shared.messages > 0 || self.has_answer(context)
+        self.has_shared() || self.has_answer(context)
     }
 
     pub(super) fn drop_answers(&mut self, context: ContextId) {
@@ -120,6 +151,10 @@ impl Queues {
     }
 
     pub(super) fn clear(&mut self) {
-        (self.shared, self.answers, self.is_paused) = Default::default();
+        self.shared = Queue::default();
+        self.is_paused = false;
+        self.held.clear();
+        self.released.clear();
+        self.answers.clear();
     }
 }

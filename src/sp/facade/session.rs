@@ -15,7 +15,7 @@ use crate::sp::error::Error;
 use crate::sp::mailbox::{Mailbox, Request, SocketId};
 use crate::sp::protocol::Protocol;
 use crate::sp::reactor::{Reactor, Sockets};
-use crate::sp::transport::{Inproc, Ipc, Tcp, Tls, Transport};
+use crate::sp::transport::{Family, Inproc, Ipc, Tcp, Tls, Transport};
 
 /// One I/O thread, and the sockets that it serves.
 ///
@@ -55,8 +55,8 @@ impl Session {
     /// Returns a builder, to choose an engine, certificates or further transports.
     pub fn builder() -> SessionBuilder {
         SessionBuilder { engine: None, transports: Transports::default() }
-            .with("tcp", Tcp::default())
-            .with("ws", Tcp::default().websocket())
+            .with_families("tcp", Tcp::default())
+            .with_families("ws", Tcp::default().websocket())
             .with("ipc", Ipc)
             .with("inproc", Inproc)
             .tls(Tls::default())
@@ -203,7 +203,14 @@ impl SessionBuilder {
     /// Sets the certificates of `tls+tcp://` and `wss://`.
     pub fn tls(self, tls: Tls) -> Self {
         let encrypted = Tcp::default().tls(tls);
-        self.with("tls+tcp", encrypted.clone()).with("wss", encrypted.websocket())
+        self.with_families("tls+tcp", encrypted.clone()).with_families("wss", encrypted.websocket())
+    }
+
+    /// Adds a scheme, and its forms for one version of IP, such as `tcp4` and `tcp6`.
+    fn with_families(self, scheme: &str, tcp: Tcp) -> Self {
+        self.with(&format!("{scheme}4"), tcp.clone().only(Family::V4))
+            .with(&format!("{scheme}6"), tcp.clone().only(Family::V6))
+            .with(scheme, tcp)
     }
 
     /// Adds or replaces the transport of a URL scheme.

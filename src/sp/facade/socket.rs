@@ -1,4 +1,4 @@
-//! A handle of a socket. Each waiting form of a call repeats the form that does not wait.
+//! A handle of a socket, with the calls that users make.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::endpoint::{Endpoint, Transports};
 use super::probe::{PollReq, PollRes};
+use super::waiting::{self, Budget, Receive};
 use crate::sp::core::{Change, Core, Shared, Side};
 use crate::sp::error::Error;
 use crate::sp::message::Message;
@@ -16,9 +17,6 @@ use crate::sp::protocol::{ContextId, Kind, Sub};
 use crate::sp::stats::Stats;
 use crate::sp::wait::poll_until_ready;
 use crate::sync::unique_id;
-
-/// A task yields once in this many polls, so that a busy socket does not starve its executor.
-const BUDGET: u8 = 128;
 
 /// Sends and receives messages by one protocol, over any number of endpoints.
 ///
@@ -46,19 +44,21 @@ const BUDGET: u8 = 128;
 /// - [`Error::Unsupported`] if the protocol does not have the direction.
 /// - [`Error::NothingAsked`] or [`Error::NothingToAnswer`] if the call is out of order.
 ///
+/// The receive of a REQ can also fail with [`Error::RequestLost`] or [`Error::ReplyTooLarge`].
+///
 /// A send that fails drops its message. To try again, send a clone of a [`Message`], which copies no bytes.
 #[derive(Debug)]
 pub struct Socket {
     shared: Arc<Shared>,
     transports: Arc<Transports>,
     context: ContextId,
-    polls: u8,
+    budget: Budget,
 }
 
 impl Socket {
     pub(super) fn new(shared: Arc<Shared>, transports: Arc<Transports>) -> Self {
         shared.with(Core::add_context);
-        Self { shared, transports, context: ContextId(unique_id()), polls: 0 }
+        Self { shared, transports, context: ContextId(unique_id()), budget: Budget::default() }
     }
 
     /// Creates another handle of this socket, with a request, survey or answer of its own.
@@ -186,7 +186,7 @@ impl Socket {
     pub async fn send_async(&mut self, message: impl Into<Message>) -> Result<(), Error> {
         let mut message = Some(message.into());
         poll_fn(|cx| {
-            ready!(self.cooperate(cx.waker()));
+            ready!(self.budget.spend(cx.waker()));
             self.poll_send(&mut message, cx.waker())
         })
         .await
@@ -247,15 +247,17 @@ impl Socket {
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped before it is ready, no message was taken.
+    /// If the future is dropped before it is ready, no message was taken, and another context gets it. A message wakes
+    /// one context, so poll or drop the future when its task is woken.
     ///
     /// # Errors
     ///
     /// [`Error::TimedOut`] at the end of a survey, and [those of every receive](Self#errors).
     pub async fn recv_async(&mut self) -> Result<Message, Error> {
+        let mut receive = Receive::new(&self.shared, self.context);
         poll_fn(|cx| {
-            ready!(self.cooperate(cx.waker()));
-            self.poll_recv(cx.waker())
+            ready!(self.budget.spend(cx.waker()));
+            receive.poll(cx.waker())
         })
         .await
     }
@@ -379,16 +381,17 @@ impl Socket {
     /// # Blocking
     ///
     /// Blocks until the peers that were sent to have disconnected, but no longer than [`Options::linger`].
+    /// [`Options::linger_extends`] gives a slow peer more time.
     ///
     /// # Errors
     ///
-    /// [`Error::Unsent`] if queued messages could not be handed to the system.
+    /// [`Error::Unsent`] if messages have not reached their peer's system by then. PAIR and PUSH also report the
+    /// messages of pipes that had ended before.
     pub fn close(self) -> Result<(), Error> {
-        let before = self.stats().unsent_bytes;
         self.shared.with(Core::close);
         let done = |core: &mut Core| if core.is_done() { Ok(()) } else { Err(Error::WouldBlock) };
         poll_until_ready(None, |waker| self.poll(&[Change::Stats], waker, done))?;
-        match self.stats().unsent_bytes - before {
+        match self.shared.with(|core| core.unsent_bytes()) {
             0 => Ok(()),
             bytes => Err(Error::Unsent(bytes)),
         }
@@ -422,7 +425,8 @@ impl Socket {
             result => return result,
         }
         let timeout = timeout.or_else(|| self.shared.with(|core| core.step.options.recv_timeout));
-        poll_until_ready(timeout, |waker| self.poll_recv(waker))
+        let mut receive = Receive::new(&self.shared, self.context);
+        poll_until_ready(timeout, |waker| receive.poll(waker))
     }
 
     pub(super) fn poll_send(
@@ -433,18 +437,9 @@ impl Socket {
         self.poll(&[Change::Writable], waker, |core| core.send(self.context, message))
     }
 
+    /// Receives for a device, which polls again after each wake-up, or drops the socket.
     pub(super) fn poll_recv(&self, waker: &Waker) -> Poll<Result<Message, Error>> {
-        let mut has_message = false;
-        let polled =
-            self.poll(&[Change::Delivered, Change::Context(self.context)], waker, |core| {
-                core.recv(self.context)
-                    .inspect_err(|_| has_message = core.has_message(self.context))
-            });
-        if has_message {
-            // The message has no sequence number yet: the engine is driven by hand, and its pass is due.
-            waker.wake_by_ref();
-        }
-        polled
+        waiting::poll_recv(&self.shared, self.context, waker)
     }
 
     /// Is ready, with an error, when the socket is closed.
@@ -466,15 +461,6 @@ impl Socket {
             }
             result => Poll::Ready(result),
         })
-    }
-
-    fn cooperate(&mut self, waker: &Waker) -> Poll<()> {
-        self.polls = (self.polls + 1) % BUDGET;
-        if self.polls > 0 {
-            return Poll::Ready(());
-        }
-        waker.wake_by_ref();
-        Poll::Pending
     }
 }
 

@@ -3,6 +3,8 @@
 use std::any::Any;
 use std::time::Instant;
 
+use bytes::Bytes;
+
 use super::rotation::Rotation;
 use crate::sp::error::{Error, Fault};
 use crate::sp::message::{Message, PipeId};
@@ -84,6 +86,20 @@ pub trait Protocol: Any + Send {
     fn answers_max(&self) -> usize {
         1
     }
+
+    /// Returns whether the socket sends only answers to what it has received. By default it does not.
+    ///
+    /// Such a socket takes no messages from a full pipe. In return, a full pipe accepts a [`Command::Offer`].
+    fn is_replier(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the protocol neither drops nor repeats messages. By default it may.
+    ///
+    /// The `close` of such a socket also reports what was lost on pipes that had ended before.
+    fn is_lossless(&self) -> bool {
+        false
+    }
 }
 
 /// The names of a protocol and of its counterpart.
@@ -133,6 +149,9 @@ pub enum Event {
     Left(ContextId),
     /// An alarm may be due. All alarms are cleared: the protocol sets those again that it still needs.
     Alarm,
+    /// A pipe has refused a frame above the size limit, which begins with these bytes. They may be none.
+    /// [`Event::Closed`] follows.
+    TooLarge(PipeId, Bytes),
 }
 
 /// What a protocol asks of its socket.
@@ -141,7 +160,7 @@ pub enum Event {
 pub enum Command {
     /// Queue a message on a pipe of [`Step::writable`].
     Write(PipeId, Message),
-    /// Queue a message on a pipe. Drop it if the pipe is full or gone.
+    /// Queue a message on a pipe. Drop it if the pipe is gone, or full; but see [`Protocol::is_replier`].
     Offer(PipeId, Message),
     /// Offer a message to every pipe but its own [`Message::pipe`].
     Broadcast(Message),
@@ -157,6 +176,8 @@ pub enum Command {
     Dropped,
     /// Close a pipe, and count the fault.
     Close(PipeId, Fault),
+    /// Count a fault.
+    Report(Fault),
 }
 
 /// What a protocol sees of its socket, and where it puts its commands.

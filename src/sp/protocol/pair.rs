@@ -39,6 +39,10 @@ impl Protocol for Pair {
     fn peers_max(&self) -> usize {
         1
     }
+
+    fn is_lossless(&self) -> bool {
+        true
+    }
 }
 
 /// PAIR version 1, which is nng's default: one peer, both directions, and a hop count in each message.
@@ -74,5 +78,9 @@ impl Protocol for Pair1 {
 
     fn peers_max(&self) -> usize {
         1
+    }
+
+    fn is_lossless(&self) -> bool {
+        true
     }
 }

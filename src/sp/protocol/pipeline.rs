@@ -42,6 +42,10 @@ impl Protocol for Push {
     fn check_recv(&mut self, _: ContextId, _: &Step) -> Result<(), Error> {
         Err(Error::Unsupported("receive"))
     }
+
+    fn is_lossless(&self) -> bool {
+        true
+    }
 }
 
 /// Receives from all pushing peers, by priority and then in turn.

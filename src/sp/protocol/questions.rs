@@ -55,6 +55,10 @@ impl<T> Questions<T> {
         self.by_id.get(&tags::top(answer)?)
     }
 
+    pub(super) fn with_id(&mut self, id: u32) -> Option<&mut (ContextId, T)> {
+        self.by_id.get_mut(&id)
+    }
+
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut (ContextId, T)> {
         self.by_id.values_mut()
     }

@@ -19,7 +19,8 @@ pub type Respondent = Replier<true>;
 
 /// The machine of [`Rep`] and [`Respondent`], which differ only in their handshake.
 ///
-/// A send never blocks: the socket drops an answer whose pipe is full or gone.
+/// A send never blocks. While a pipe is full, the socket takes no questions from it. An answer whose pipe is gone is
+/// dropped.
 #[derive(Debug, Default)]
 pub struct Replier<const SURVEYS: bool> {
     /// The tags of each context's unanswered question, with its pipe on top.
@@ -63,6 +64,10 @@ impl<const SURVEYS: bool> Protocol for Replier<SURVEYS> {
         if !step.is_raw {
             self.backtraces.insert(context, question.header.clone());
         }
+        true
+    }
+
+    fn is_replier(&self) -> bool {
         true
     }
 }

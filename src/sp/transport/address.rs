@@ -1,4 +1,4 @@
-//! The address of a TCP endpoint: `[source;]host:port[/path]`.
+//! The address of a TCP endpoint: `[source;]host[:port][/path]`.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -7,6 +7,19 @@ use tungstenite::http::Uri;
 
 use super::traits::bad_address;
 use crate::sp::error::Fault;
+
+/// A version of IP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::sp) enum Family {
+    V4,
+    V6,
+}
+
+impl Family {
+    pub(super) fn has(self, address: SocketAddr) -> bool {
+        address.is_ipv4() == (self == Self::V4)
+    }
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct HostPort {
@@ -19,14 +32,17 @@ pub(super) struct HostPort {
 }
 
 impl HostPort {
-    pub(super) fn parse(address: &str) -> io::Result<Self> {
+    pub(super) fn parse(address: &str, default_port: Option<u16>) -> io::Result<Self> {
         let (rest, path) = address.split_at(address.find('/').unwrap_or(address.len()));
         let (source, rest) = rest.split_once(';').map_or((None, rest), |(a, b)| (Some(a), b));
         let source = source.map(|source| source.trim_matches(['[', ']']).parse()).transpose();
         let source = source.map_err(|_| bad_address("the part before `;` is no IP address"))?;
-        let (host, port) =
-            rest.rsplit_once(':').ok_or_else(|| bad_address("the port is missing"))?;
-        let port = port.parse().map_err(|_| bad_address("the port is no number up to 65535"))?;
+        let (host, port) = match rest.rsplit_once(':').filter(|_| !rest.ends_with(']')) {
+            Some((host, port)) => {
+                (host, port.parse().map_err(|_| bad_address("the port is no number up to 65535"))?)
+            }
+            None => (rest, default_port.ok_or_else(|| bad_address("the port is missing"))?),
+        };
         let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
         let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
             Some(inner) if inner.parse::<Ipv6Addr>().is_ok() => inner,
@@ -47,9 +63,9 @@ impl HostPort {
     }
 
     /// Returns at least one address, those of IPv4 first. Blocks while the system resolves a name.
-    pub(super) fn resolve(&self, ipv4_only: bool) -> Result<Vec<SocketAddr>, Fault> {
+    pub(super) fn resolve(&self, family: Option<Family>) -> Result<Vec<SocketAddr>, Fault> {
         let all = (self.host_or_any(), self.port).to_socket_addrs().into_iter().flatten();
-        let mut found: Vec<_> = all.filter(|address| address.is_ipv4() || !ipv4_only).collect();
+        let mut found: Vec<_> = all.filter(|&it| family.is_none_or(|only| only.has(it))).collect();
         found.sort_by_key(SocketAddr::is_ipv6);
         if found.is_empty() { Err(Fault::Unresolved) } else { Ok(found) }
     }

@@ -1,15 +1,15 @@
 //! A pipe made of a byte stream and a codec.
 
 use std::fmt;
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
-use std::os::fd::AsFd;
-use std::os::unix::net::UnixStream;
+use std::io::{self, ErrorKind};
 use std::task::Waker;
+use std::time::Duration;
 
 use bytes::Bytes;
 use socket2::SockRef;
 
+use super::drain;
+use super::stream::{Stream, Writer};
 use super::traits::{Incoming, Pipe, ready};
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Watcher;
@@ -20,17 +20,10 @@ use crate::sp::wire::{Codec, Input, Output, Prefixed};
 
 /// After this many reads, a handshake goes on in the next turn.
 const HANDSHAKE_READS_MAX: usize = 16;
-
-/// A non-blocking byte stream. A read that fails with `Interrupted` is repeated later.
-pub trait Stream: Read + Write + AsFd + Send + 'static {
-    /// Ends the writing direction. It is called again after `WouldBlock`.
-    fn finish(&mut self) -> io::Result<()> {
-        SockRef::from(&self.as_fd()).shutdown(Shutdown::Write)
-    }
-}
-
-impl Stream for TcpStream {}
-impl Stream for UnixStream {}
+/// How long a peer that takes no bytes can keep the connection of a closed socket open.
+const DRAIN_MESSAGES: Duration = Duration::from_secs(30);
+/// How long a refused peer has to read the reason.
+const DRAIN_REFUSAL: Duration = Duration::from_secs(1);
 
 /// A [`Pipe`] over a byte stream.
 pub struct Framed {
@@ -39,6 +32,12 @@ pub struct Framed {
     input: Input,
     output: Output,
     waker: Waker,
+    /// How many bytes of the codec's own follow the last message. `None` before the first message.
+    trailer: Option<usize>,
+    /// Whether the input is discarded without decoding, so that it cannot end the pipe early.
+    is_finishing: bool,
+    /// Set while the peer may have yet to read the last bytes.
+    drain_for: Option<Duration>,
 }
 
 impl Framed {
@@ -48,12 +47,20 @@ impl Framed {
     }
 
     pub(super) fn with(stream: Box<dyn Stream>, codec: Box<dyn Codec>) -> Self {
-        let (input, output) = Default::default();
-        Self { stream, codec, input, output, waker: Waker::noop().clone() }
+        Self {
+            stream,
+            codec,
+            input: Input::default(),
+            output: Output::default(),
+            waker: Waker::noop().clone(),
+            trailer: None,
+            is_finishing: false,
+            drain_for: None,
+        }
     }
 
     fn is_partial(&self) -> bool {
-        !self.input.is_empty() || self.codec.is_partial()
+        !self.input.is_empty() || self.codec.held().is_some()
     }
 
     /// Reads once. Returns false if the stream has nothing now.
@@ -61,7 +68,7 @@ impl Framed {
         match ready(self.input.fill(&mut self.stream)) {
             Ok(Some(0)) | Err(Fault::Disconnected) if self.is_partial() => Err(Fault::Truncated),
             Ok(Some(0)) => Err(Fault::Disconnected),
-            Err(Fault::Io(io::ErrorKind::Interrupted)) => Ok(true),
+            Err(Fault::Io(ErrorKind::Interrupted)) => Ok(true),
             count => Ok(count?.is_some()),
         }
     }
@@ -70,10 +77,32 @@ impl Framed {
         let queued = self.output.queued();
         let frame = self.codec.decode(&mut self.input, &mut self.output);
         if self.output.queued() > queued {
+            self.count_trailer(queued);
             // The codec has answered. If the stream is broken, a read tells that after the last frame.
             self.flush().ok();
         }
         frame
+    }
+
+    /// Counts what the codec has appended since `queued` bytes were queued.
+    fn count_trailer(&mut self, queued: usize) {
+        if let Some(trailer) = &mut self.trailer {
+            *trailer = trailer.saturating_add(self.output.queued() - queued);
+        }
+    }
+
+    #[cold]
+    fn discard(&mut self) -> Result<Incoming, Fault> {
+        let fault = match ready(self.stream.read(&mut [0; 16 << 10])) {
+            Ok(Some(1..)) | Err(Fault::Io(ErrorKind::Interrupted)) => {
+                return Ok(Incoming::Progress);
+            }
+            Ok(None) => return Ok(Incoming::Blocked { is_partial: false }),
+            Ok(Some(0)) => Fault::Disconnected,
+            Err(fault) => fault,
+        };
+        self.drain_for = None;
+        Err(fault)
     }
 }
 
@@ -103,6 +132,9 @@ impl Pipe for Framed {
     }
 
     fn read(&mut self) -> Result<Incoming, Fault> {
+        if self.is_finishing {
+            return self.discard();
+        }
         let unread = self.input.len();
         if let Some(frame) = self.decode()? {
             Ok(Incoming::Frame(frame))
@@ -117,6 +149,7 @@ impl Pipe for Framed {
 
     fn write(&mut self, message: &Message) {
         self.codec.encode(message, &mut self.output);
+        self.trailer = Some(0);
     }
 
     fn queued(&self) -> usize {
@@ -124,16 +157,49 @@ impl Pipe for Framed {
     }
 
     fn flush(&mut self) -> Result<bool, Fault> {
-        Ok(ready(self.output.drain(&mut self.stream))?.is_some())
+        Ok(ready(self.output.drain(&mut Writer(&mut *self.stream)))?.is_some())
     }
 
     fn finish(&mut self) -> Result<bool, Fault> {
+        self.is_finishing = true;
+        self.drain_for = self.trailer.map(|_| DRAIN_MESSAGES);
+        let queued = self.output.queued();
         self.codec.finish(&mut self.output);
+        self.count_trailer(queued);
         Ok(self.flush()? && ready(self.stream.finish())?.is_some())
     }
 
     fn peer(&self) -> Option<String> {
         Some(SockRef::from(&self.stream).peer_addr().ok()?.as_socket()?.to_string())
+    }
+
+    fn partial_bytes(&self) -> usize {
+        self.input.len() + self.codec.held().unwrap_or(0)
+    }
+
+    fn unacknowledged(&self) -> usize {
+        self.trailer.map_or(0, |trailer| self.stream.unacknowledged().saturating_sub(trailer))
+    }
+
+    fn refused_head(&mut self) -> Bytes {
+        // The last read may have ended right behind the frame's length.
+        self.fill().ok();
+        self.codec.head(&self.input)
+    }
+
+    fn refuse(&mut self, fault: Fault) {
+        if self.codec.refuse(fault, &mut self.output) && self.flush() == Ok(true) {
+            self.stream.finish().ok();
+            self.drain_for = Some(DRAIN_REFUSAL);
+        }
+    }
+}
+
+impl Drop for Framed {
+    fn drop(&mut self) {
+        if let Some(patience) = self.drain_for {
+            drain::start(self.stream.as_fd(), patience).ok(); // otherwise the connection closes now
+        }
     }
 }
 

@@ -159,7 +159,10 @@ impl Pipe for End {
             }
         }
         match self.unread.pop_front() {
-            Some(frame) if frame.len() as u64 > self.size_limit => Err(Fault::TooLarge),
+            Some(frame) if frame.len() as u64 > self.size_limit => {
+                self.unread.push_front(frame);
+                Err(Fault::TooLarge)
+            }
             Some(frame) => Ok(Incoming::Frame(frame)),
             None => Ok(Incoming::Blocked { is_partial: false }),
         }
@@ -203,6 +206,10 @@ impl Pipe for End {
         drop(outward);
         self.inward.lock().close();
         Ok(true)
+    }
+
+    fn refused_head(&mut self) -> Bytes {
+        self.unread.pop_front().unwrap_or_default()
     }
 }
 

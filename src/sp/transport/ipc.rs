@@ -1,10 +1,10 @@
 //! Unix domain sockets, and the files that name them.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::net::UnixStream;
 use std::path::{self, PathBuf};
 
 use socket2::{Domain, SockAddr, Socket, Type};
@@ -48,13 +48,24 @@ impl Transport for Ipc {
         {
             fs::remove_file(path)?;
         }
-        let socket = UnixListener::bind(path)?;
+        let socket = open()?;
+        socket.bind(&place.address)?;
         let inode = fs::metadata(path)?.ino();
         let listener = Listener { socket, place, path: path::absolute(path)?, inode };
-        listener.socket.set_nonblocking(true)?;
+        // No peer can connect before `listen`, so none gets in by the mode of the umask.
+        if let Some(mode) = setup.options.ipc_permissions {
+            fs::set_permissions(path, Permissions::from_mode(mode))?;
+        }
+        listener.socket.listen(i32::MAX)?; // the system lowers it to its limit
         setup.watcher.watch(&listener.socket)?;
         Ok(Box::new(listener))
     }
+}
+
+fn open() -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    Ok(socket)
 }
 
 /// A path, and what its pipes need. As a connector, it dials.
@@ -74,8 +85,7 @@ impl Place {
     }
 
     fn dial(&self) -> io::Result<UnixStream> {
-        let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-        socket.set_nonblocking(true)?;
+        let socket = open()?;
         socket.connect(&self.address)?;
         Ok(OwnedFd::from(socket).into())
     }
@@ -93,7 +103,7 @@ impl Connector for Place {
 }
 
 struct Listener {
-    socket: UnixListener,
+    socket: Socket,
     place: Place,
     path: PathBuf,
     /// Tells this listener's file from a successor's.
@@ -104,7 +114,7 @@ impl Connector for Listener {
     fn next_pipe(&mut self) -> Result<Option<Box<dyn Pipe>>, Fault> {
         let Some((stream, _)) = ready(self.socket.accept())? else { return Ok(None) };
         stream.set_nonblocking(true)?;
-        Ok(Some(self.place.wrap(stream)))
+        Ok(Some(self.place.wrap(OwnedFd::from(stream).into())))
     }
 }
 

@@ -121,6 +121,25 @@ pub trait Pipe: Send {
     fn peer(&self) -> Option<String> {
         None
     }
+
+    /// Returns how many bytes of an incomplete frame have arrived. While the number grows, the frame gets more time.
+    fn partial_bytes(&self) -> usize {
+        0
+    }
+
+    /// Returns how many bytes of frames are written, and have not reached the peer's system yet.
+    fn unacknowledged(&self) -> usize {
+        0
+    }
+
+    /// Returns the first bytes of the frame for which a read has returned [`Fault::TooLarge`]. REQ needs four of them
+    /// to tell which request has failed.
+    fn refused_head(&mut self) -> Bytes {
+        Bytes::new()
+    }
+
+    /// Tells the peer why the pipe ends, if the transport can. The socket drops the pipe next.
+    fn refuse(&mut self, _fault: Fault) {}
 }
 
 /// What a read has found.

@@ -4,13 +4,15 @@ use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::traits::bad_address;
+use super::verifier::Verifier;
 use crate::base::tls;
 use crate::sp::error::Error;
 
@@ -18,6 +20,8 @@ use crate::sp::error::Error;
 ///
 /// Binding needs an [identity](Self::identity), and connecting needs [trust](Self::trust). With both, the two sides
 /// authenticate each other.
+///
+/// A TLS session is never resumed, so each connection checks the certificates and their dates.
 ///
 /// ```
 /// use mainspring::sp::{Pull, Push, Session, Tls};
@@ -37,6 +41,8 @@ use crate::sp::error::Error;
 pub struct Tls {
     identity: Option<Arc<SingleCertAndKey>>,
     roots: Option<Arc<RootCertStore>>,
+    /// The certificates of `roots`, which keeps only their names and keys.
+    trusted: Vec<CertificateDer<'static>>,
 }
 
 impl Tls {
@@ -55,43 +61,63 @@ impl Tls {
 
     /// Adds authorities, as PEM. Every peer must show a certificate from one of them, also a peer that connects.
     ///
+    /// A peer may also show one of these very certificates, such as a self-signed one. Its dates are checked, and so is
+    /// the name of a listener.
+    ///
     /// # Errors
     ///
     /// [`Error::Tls`] if the text has no certificate, or a bad one.
     pub fn trust(mut self, authorities: &[u8]) -> Result<Self, Error> {
         let roots = Arc::make_mut(self.roots.get_or_insert_with(|| RootCertStore::empty().into()));
         for certificate in certificates(authorities)? {
-            roots.add(certificate).map_err(bad("authority"))?;
+            roots.add(certificate.clone()).map_err(bad("authority"))?;
+            self.trusted.push(certificate);
         }
         Ok(self)
     }
 
     pub(super) fn client(&self) -> io::Result<Arc<ClientConfig>> {
         let missing = || bad_address("connecting with TLS needs a trusted authority");
-        let builder = ClientConfig::builder_with_provider(tls::provider().into())
+        let roots = self.roots.clone().ok_or_else(missing)?;
+        let provider = Arc::new(tls::provider());
+        let webpki = WebPkiServerVerifier::builder_with_provider(roots, provider.clone());
+        let webpki = webpki.build().map_err(io::Error::other)?;
+        let verifier = Arc::new(Verifier { webpki, trusted: self.trusted.clone() });
+
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
-            .with_root_certificates(self.roots.clone().ok_or_else(missing)?);
-        Ok(Arc::new(match self.identity.clone() {
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        let mut config = match self.identity.clone() {
             Some(identity) => builder.with_client_cert_resolver(identity),
             None => builder.with_no_client_auth(),
-        }))
+        };
+        config.resumption = Resumption::disabled();
+        Ok(Arc::new(config))
     }
 
     pub(super) fn server(&self) -> io::Result<Arc<ServerConfig>> {
         let missing = || bad_address("binding with TLS needs a certificate and its key");
         let identity = self.identity.clone().ok_or_else(missing)?;
         let provider = Arc::new(tls::provider());
-        let verifier = match self.roots.clone() {
-            Some(roots) => WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
-                .build()
-                .map_err(io::Error::other)?,
-            None => WebPkiClientVerifier::no_client_auth(),
-        };
-        let builder = ServerConfig::builder_with_provider(provider)
+        let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?;
-        Ok(Arc::new(builder.with_client_cert_verifier(verifier).with_cert_resolver(identity)))
+        let builder = match self.roots.clone() {
+            Some(roots) => {
+                let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider);
+                let webpki = webpki.build().map_err(io::Error::other)?;
+                let verifier = Verifier { webpki, trusted: self.trusted.clone() };
+                builder.with_client_cert_verifier(Arc::new(verifier))
+            }
+            None => builder.with_no_client_auth(),
+        };
+
+        let mut config = builder.with_cert_resolver(identity);
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(Arc::new(config))
     }
 }
 

@@ -6,6 +6,9 @@ use super::buffer::{Input, Output};
 use crate::sp::error::Fault;
 use crate::sp::message::Message;
 
+/// The most bytes that [`Codec::head`] returns.
+pub(super) const HEAD_MAX: usize = 64;
+
 /// One side of a connection. The results do not depend on the pieces in which the input arrives.
 pub trait Codec: Send {
     /// Goes on with the handshake. Returns whether it is complete.
@@ -19,8 +22,16 @@ pub trait Codec: Send {
     /// Appends a message.
     fn encode(&mut self, message: &Message, output: &mut Output);
 
-    /// Returns whether the codec holds a part of a message.
-    fn is_partial(&self) -> bool {
+    /// Returns how many bytes of an incomplete message the codec has taken from the input, if it has begun one.
+    fn held(&self) -> Option<usize> {
+        None
+    }
+
+    /// Returns the first bytes of the message that `decode` has found too large, as far as they have arrived.
+    fn head(&self, input: &Input) -> Bytes;
+
+    /// Appends the reason why the connection ends, unless it has done so before. Returns whether the peer is told one.
+    fn refuse(&mut self, _fault: Fault, _output: &mut Output) -> bool {
         false
     }
 

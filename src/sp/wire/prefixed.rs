@@ -8,7 +8,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::buffer::{Input, Output};
-use super::codec::Codec;
+use super::codec::{Codec, HEAD_MAX};
 use crate::sp::error::Fault;
 use crate::sp::message::Message;
 use crate::sp::protocol::Kind;
@@ -75,5 +75,10 @@ impl Codec for Prefixed {
         output.copy(&(message.size() as u64).to_be_bytes());
         output.copy(&message.header);
         output.share(&message.body);
+    }
+
+    fn head(&self, input: &Input) -> Bytes {
+        let prefix = usize::from(self.is_ipc) + size_of::<u64>();
+        input.iter().skip(prefix).take(HEAD_MAX).copied().collect()
     }
 }

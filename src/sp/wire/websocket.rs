@@ -1,101 +1,78 @@
-//! The mapping of WebSocket: the subprotocol names the server's protocol, and a message is a WebSocket message.
+//! The mapping of WebSocket: a message is a WebSocket message.
 //!
-//! tungstenite parses and writes the HTTP upgrade and the frame headers. Its connection type is not used: that
+//! tungstenite parses and writes the frame headers, and knows the close codes. Its connection type is not used: that
 //! allocates an announced length at once, and does not tell whether a message is incomplete.
 
 use std::io::Cursor;
-use std::mem;
 
 use bytes::{Bytes, BytesMut};
-use tungstenite::ClientRequestBuilder;
-use tungstenite::client::IntoClientRequest;
-use tungstenite::handshake::machine::TryParse;
-use tungstenite::handshake::{client, derive_accept_key, server};
-use tungstenite::http::header::{SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_PROTOCOL};
-use tungstenite::http::{HeaderMap, StatusCode, Uri};
+use tungstenite::http::Uri;
 use tungstenite::protocol::frame::FrameHeader;
-use tungstenite::protocol::frame::coding::{Control, Data, OpCode};
+use tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
 use super::buffer::{Input, Output};
-use super::codec::Codec;
+use super::codec::{Codec, HEAD_MAX};
+use super::upgrade::Upgrade;
 use crate::sp::error::Fault;
 use crate::sp::message::Message;
 use crate::sp::protocol::Kind;
 
-const HTTP_MAX: usize = 16 << 10;
 const CONTROL_MAX: u64 = 125;
 /// One call decodes this many frames, so that pings or empty fragments do not starve other pipes.
 const FRAMES_MAX: usize = 8;
 /// With more bytes queued, a ping gets no pong: a peer that never reads must not fill the memory.
 const PONG_BACKLOG_MAX: usize = 1 << 20;
-const NORMAL_CLOSURE: [u8; 2] = 1000_u16.to_be_bytes();
-const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n";
 
 /// One side of a WebSocket.
 #[derive(Debug)]
 pub struct WebSocket {
-    role: Role,
-    uri: Uri,
-    subprotocol: String,
+    is_server: bool,
+    upgrade: Upgrade,
     size_limit: u64,
     /// The type and the bytes so far of a fragmented message.
     fragments: Option<(Data, BytesMut)>,
-    has_finished: bool,
+    state: State,
 }
 
-#[derive(Debug)]
-enum Role {
-    Server,
-    /// `accept` is the key that the server must return, once the request is sent.
-    Client {
-        accept: Option<String>,
-    },
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Upgrading,
+    Open,
+    /// The Close frame is written.
+    Closed,
 }
 
 impl WebSocket {
     /// Creates the side that accepts. It serves the path of `uri`, or every path if that is `/`.
     pub fn server(kind: Kind, size_limit: u64, uri: Uri) -> Self {
-        let (role, subprotocol) = (Role::Server, format!("{}.sp.nanomsg.org", kind.name));
-        Self { role, uri, subprotocol, size_limit, fragments: None, has_finished: false }
+        let upgrade = Upgrade::new(kind.name, uri);
+        Self { is_server: true, upgrade, size_limit, fragments: None, state: State::Upgrading }
     }
 
     /// Creates the side that connects.
     pub fn client(kind: Kind, size_limit: u64, uri: Uri) -> Self {
-        Self { role: Role::Client { accept: None }, ..Self::server(kind.peer(), size_limit, uri) }
+        Self { is_server: false, ..Self::server(kind.peer(), size_limit, uri) }
     }
 
-    fn is_server(&self) -> bool {
-        matches!(self.role, Role::Server)
+    /// Makes a server admit web pages only of these origins, or of all.
+    #[must_use]
+    pub fn admitting(mut self, origins: Option<Vec<String>>) -> Self {
+        self.upgrade.origins = origins;
+        self
     }
 
-    fn check_subprotocol(&self, headers: &HeaderMap) -> Result<(), Fault> {
-        let lists = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter().flat_map(|list| list.to_str());
-        let mut names = lists.flat_map(|list| list.split(','));
-        if names.any(|name| name.trim() == self.subprotocol) {
-            Ok(())
-        } else {
-            Err(Fault::Mismatch)
+    /// Appends the Close frame of an open WebSocket.
+    fn close(&mut self, code: CloseCode, output: &mut Output) {
+        if self.state == State::Open {
+            self.state = State::Closed;
+            let code = u16::from(code).to_be_bytes();
+            self.write(OpCode::Control(Control::Close), &code, &Bytes::new(), output);
         }
-    }
-
-    fn serve(&self, input: &mut Input, output: &mut Output) -> Result<bool, Fault> {
-        let Some(request) = parse::<server::Request>(input)? else { return Ok(false) };
-        let mut response = server::create_response(&request).or(Err(Fault::Handshake))?;
-        if !["/", request.uri().path()].contains(&self.uri.path()) {
-            return Err(Fault::Handshake);
-        }
-        self.check_subprotocol(request.headers())?;
-        let subprotocol = self.subprotocol.parse().or(Err(Fault::Handshake))?;
-        response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, subprotocol);
-        let mut text = Vec::new();
-        server::write_response(&mut text, &response).or(Err(Fault::Handshake))?;
-        output.copy(&text);
-        Ok(true)
     }
 
     fn write(&self, opcode: OpCode, head: &[u8], body: &Bytes, output: &mut Output) {
-        // A mask protects proxies from scripts in browsers. It keeps nothing secret.
-        let mask = (!self.is_server()).then(|| fastrand::u32(..).to_ne_bytes());
+        // The author of a message must not be able to predict its mask: RFC 6455, 10.3.
+        let mask = (!self.is_server).then(|| rand::random::<u32>().to_ne_bytes());
         let header = FrameHeader { opcode, mask, ..FrameHeader::default() };
         let length = (head.len() + body.len()) as u64;
         let mut space = output.copy(&[0; 14][..header.len(length)]);
@@ -118,12 +95,12 @@ impl WebSocket {
         let Some((header, length)) = parsed else { return Ok(None) };
         let is_control = matches!(header.opcode, OpCode::Control(_));
         if (header.rsv1 || header.rsv2 || header.rsv3)
-            || header.mask.is_some() != self.is_server()
+            || header.mask.is_some() != self.is_server
             || (is_control && (!header.is_final || length > CONTROL_MAX))
         {
             return Err(Fault::Malformed);
         }
-        let held = self.fragments.as_ref().map_or(0, |(_, bytes)| bytes.len() as u64);
+        let held = self.held().unwrap_or(0) as u64;
         if !is_control && length > self.size_limit - held {
             return Err(Fault::TooLarge);
         }
@@ -136,16 +113,18 @@ impl WebSocket {
     }
 }
 
-/// Takes the head of an HTTP request or response, if all of it has arrived.
-fn parse<T: TryParse>(input: &mut Input) -> Result<Option<T>, Fault> {
-    let arrived = &input[..input.len().min(HTTP_MAX)];
-    // For a URL without a path, nng leaves the target of its request empty.
-    let repaired = arrived.strip_prefix(b"GET  ").map(|rest| [b"GET / ", rest].concat());
-    let added = usize::from(repaired.is_some());
-    match T::try_parse(repaired.as_deref().unwrap_or(arrived)) {
-        Ok(Some((length, head))) => Ok(input.take(length - added, 0).map(|_| head)),
-        Ok(None) if input.len() < HTTP_MAX => Ok(None),
-        _ => Err(Fault::Handshake),
+/// Returns the code that answers the payload of a Close frame, and why the pipe ends.
+fn answer_close(payload: &[u8]) -> (CloseCode, Fault) {
+    if payload.is_empty() {
+        return (CloseCode::Normal, Fault::Disconnected);
+    }
+    let Some((&code, reason)) = payload.split_first_chunk() else {
+        return (CloseCode::Protocol, Fault::Malformed);
+    };
+    match CloseCode::from(u16::from_be_bytes(code)) {
+        code if !code.is_allowed() => (CloseCode::Protocol, Fault::Malformed),
+        _ if str::from_utf8(reason).is_err() => (CloseCode::Invalid, Fault::Malformed),
+        code => (code, Fault::Disconnected),
     }
 }
 
@@ -159,28 +138,15 @@ fn apply(mask: [u8; 4], bytes: &mut [u8]) {
 
 impl Codec for WebSocket {
     fn handshake(&mut self, input: &mut Input, output: &mut Output) -> Result<bool, Fault> {
-        match &mut self.role {
-            Role::Server => self.serve(input, output).inspect_err(|_| _ = output.copy(REFUSAL)),
-            Role::Client { accept: accept @ None } => {
-                let request = ClientRequestBuilder::new(self.uri.clone());
-                let request = request.with_sub_protocol(&self.subprotocol).into_client_request();
-                let (text, key) =
-                    request.and_then(client::generate_request).or(Err(Fault::Handshake))?;
-                *accept = Some(derive_accept_key(key.as_bytes()));
-                output.copy(&text);
-                Ok(false)
-            }
-            Role::Client { accept: Some(accept) } => {
-                let Some(response) = parse::<client::Response>(input)? else { return Ok(false) };
-                let key = response.headers().get(SEC_WEBSOCKET_ACCEPT);
-                if response.status() != StatusCode::SWITCHING_PROTOCOLS
-                    || key.is_none_or(|key| key != accept.as_str())
-                {
-                    return Err(Fault::Handshake);
-                }
-                self.check_subprotocol(response.headers()).map(|()| true)
-            }
+        let is_complete = if self.is_server {
+            self.upgrade.serve(input, output)?
+        } else {
+            self.upgrade.request(input, output)?
+        };
+        if is_complete {
+            self.state = State::Open;
         }
+        Ok(is_complete)
     }
 
     fn decode(&mut self, input: &mut Input, output: &mut Output) -> Result<Option<Bytes>, Fault> {
@@ -192,21 +158,25 @@ impl Codec for WebSocket {
                 }
                 (OpCode::Data(Data::Continue), Some((_, held))) => held.extend_from_slice(&payload),
                 (OpCode::Control(Control::Ping), _) => {
-                    if !self.has_finished && output.queued() <= PONG_BACKLOG_MAX {
+                    if self.state == State::Open && output.queued() <= PONG_BACKLOG_MAX {
                         self.write(OpCode::Control(Control::Pong), &[], &payload.freeze(), output);
                     }
                     continue;
                 }
                 (OpCode::Control(Control::Pong), _) => continue,
                 (OpCode::Control(Control::Close), _) => {
-                    self.finish(output);
-                    return Err(Fault::Disconnected);
+                    let (code, fault) = answer_close(&payload);
+                    self.close(code, output);
+                    return Err(fault);
                 }
                 _ => return Err(Fault::Malformed),
             }
             if let Some((data, message)) = self.fragments.take_if(|_| header.is_final) {
-                let is_valid = data == Data::Binary || str::from_utf8(&message).is_ok();
-                return if is_valid { Ok(Some(message.freeze())) } else { Err(Fault::Malformed) };
+                if data == Data::Text && str::from_utf8(&message).is_err() {
+                    self.close(CloseCode::Invalid, output);
+                    return Err(Fault::Malformed);
+                }
+                return Ok(Some(message.freeze()));
             }
         }
         Ok(None)
@@ -216,13 +186,33 @@ impl Codec for WebSocket {
         self.write(OpCode::Data(Data::Binary), &message.header, &message.body, output);
     }
 
-    fn is_partial(&self) -> bool {
-        self.fragments.is_some()
+    fn held(&self) -> Option<usize> {
+        self.fragments.as_ref().map(|(_, bytes)| bytes.len())
+    }
+
+    fn head(&self, input: &Input) -> Bytes {
+        let mut cursor = Cursor::new(&input[..]);
+        let Ok(Some((header, _))) = FrameHeader::parse(&mut cursor) else { return Bytes::new() };
+        let payload = input.iter().skip(cursor.position() as usize);
+        let mut last: Vec<_> = payload.take(HEAD_MAX).copied().collect();
+        apply(header.mask.unwrap_or_default(), &mut last);
+        let earlier = self.fragments.iter().flat_map(|(_, bytes)| bytes.iter().copied());
+        earlier.chain(last).take(HEAD_MAX).collect()
+    }
+
+    fn refuse(&mut self, fault: Fault, output: &mut Output) -> bool {
+        let code = match fault {
+            Fault::Disconnected | Fault::Truncated | Fault::Io(_) | Fault::Tls(_) => return false,
+            Fault::Malformed => CloseCode::Protocol,
+            Fault::TooLarge => CloseCode::Size,
+            Fault::TooMany => CloseCode::Again,
+            _ => CloseCode::Policy,
+        };
+        self.close(code, output);
+        self.state == State::Closed
     }
 
     fn finish(&mut self, output: &mut Output) {
-        if !mem::replace(&mut self.has_finished, true) {
-            self.write(OpCode::Control(Control::Close), &NORMAL_CLOSURE, &Bytes::new(), output);
-        }
+        self.close(CloseCode::Normal, output);
     }
 }
