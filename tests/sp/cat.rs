@@ -168,3 +168,65 @@ fn the_statistics_of_many_peers_are_read_less_often() {
     }
     assert!(began.elapsed().as_micros() >= 100 * (0..150).sum::<u128>());
 }
+
+#[track_caller]
+fn assert_fails_with(cat: Process, cause: &str) {
+    let (code, output) = cat.finish();
+    let output = String::from_utf8(output).unwrap();
+    let error = output.lines().find(|line| !line.starts_with("warning") && line.contains(cause));
+    assert!(code == 3 && error.is_some(), "{code}, {output}");
+}
+
+#[test]
+fn a_request_that_cannot_succeed_is_an_error() {
+    let mut net = Net::new();
+    let (mut rep, url) = (net.with::<Rep>([ConfigOption::RecvMaxSize(10)]), net.url("ipc"));
+    let ask = |options| Process::start("cat", &format!("--req --connect {url} {options}"));
+    assert_fails_with(ask("-Dx --recv-timeout .01"), "timed out");
+
+    rep.bind(&url).unwrap();
+    let cat = ask("-Dx -Z 10");
+    expect(&mut rep, "x");
+    rep.send("above-the-limit").unwrap();
+    assert_fails_with(cat, "the reply is above the size limit (see --recv-maxsz)");
+    assert_fails_with(ask("-D above-the-limit"), "the connection ended before the reply came");
+}
+
+#[test]
+fn a_refusal_or_a_lost_message_is_an_error() {
+    let mut net = Net::new();
+    let (mut push, url) = (net.socket::<Push>(), net.url("ipc"));
+    push.bind(&url).unwrap();
+    let start = |options| Process::start("cat", &format!("--connect {url} {options}"));
+    assert_fails_with(start("--sub --recv-timeout 2"), "another protocol");
+    assert_fails_with(start("--pub -Dx -d 1"), "another protocol");
+
+    let cat = start("--pull -Z 3 --recv-timeout 2");
+    push.send("long").unwrap();
+    assert_fails_with(cat, "above the size limit");
+}
+
+#[test]
+fn a_count_is_received_or_missed_with_an_error() {
+    let mut net = Net::new();
+    let (mut pair, url) = (net.socket::<Pair>(), net.url("ipc"));
+    pair.bind(&url).unwrap();
+    let cat = Process::start("cat", &format!("--pair -Dx -A -C 2 --connect {url}"));
+    (0..2).for_each(|_| expect(&mut pair, "x"));
+    (0..2).for_each(|_| pair.send("y").unwrap());
+    assert_eq!(cat.finish(), (0, b"y\ny\n".into()));
+
+    // Each reply takes longer than the interval.
+    let (mut rep, url) = (net.socket::<Rep>(), net.url("ipc"));
+    rep.bind(&url).unwrap();
+    let cat = Process::start("cat", &format!("--req -Dx -A -C 2 -i 1ms --connect {url}"));
+    for _ in 0..2 {
+        expect(&mut rep, "x");
+        assert_fails!(rep.context().recv_timeout(SHORT), TimedOut);
+        rep.send("y").unwrap();
+    }
+    assert_eq!(cat.finish(), (0, b"y\ny\n".into()));
+
+    let cat = Process::start("cat", "--pull -C 2 --recv-timeout .01 --bind inproc://a");
+    assert_fails_with(cat, "timed out after 0 of 2 messages");
+}

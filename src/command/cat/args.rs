@@ -22,8 +22,10 @@ A link to this program that is named nanocat runs this command. A link named nn_
 so on also chooses the socket type.
 
 Exit codes: 0 done, 1 output failed, 2 bad options (1 through a link) or unreadable file,
-3 the socket or its URL failed. As in nanocat, --recv-timeout ends with 0, but with 3 if --rep or
---respondent has data.";
+3 the socket or its URL failed, a message was lost, or --count was not reached.
+
+--recv-timeout ends with 0, as in nanocat. It ends with 3 if the only peers were refused, if --rep
+or --respondent has data, or (not through a link) if a request has no reply.";
 
 /// Send and receive messages of nanomsg and nng, as nanocat does.
 #[derive(Debug, Parser)]
@@ -66,12 +68,16 @@ pub(crate) struct Args {
     /// The socket's name in statistics
     #[arg(long, value_name = "NAME")]
     pub(super) socket_name: Option<String>,
-    /// Send the data N times and end. Without data, end after receiving N messages
+    /// Send the data N times and end. Without data, and for a --pair or --bus that prints, also
+    /// receive N messages
     #[arg(short = 'C', long, value_name = "N", value_parser = number(1_u64..))]
     pub(super) count: Option<u64>,
 
     #[command(flatten)]
     types: TypeFlags,
+    /// Whether the program was started as `nanocat` or `nn_TYPE`.
+    #[arg(skip)]
+    pub(super) is_link: bool,
 
     /// The message, request or answer
     #[arg(
@@ -201,10 +207,11 @@ impl Args {
             let name = program.strip_prefix("nn_").filter(|name| TYPE_NAMES.contains(name))?;
             words.insert(1, format!("--{name}").into());
         }
-        Some(usage::parse(&words).unwrap_or_else(|error| {
+        let args = usage::parse(&words).unwrap_or_else(|error| {
             error.print().ok(); // the exit code still tells
             process::exit(error.use_stderr().into())
-        }))
+        });
+        Some(Self { is_link: true, ..args })
     }
 
     pub(super) fn binds(&self) -> Vec<String> {

@@ -15,6 +15,13 @@ pub(crate) enum Error {
     Socket(sp::Error),
     Send(sp::Error),
     Receive(sp::Error),
+    /// The time was up before `--count` messages had come.
+    Count {
+        received: u64,
+        wanted: u64,
+    },
+    /// All peers were refused, or a message was lost.
+    Fault(sp::Fault),
     /// Standard output cannot be written.
     Output(io::Error),
 }
@@ -31,7 +38,14 @@ impl From<Error> for Failure {
             Error::File(path, source) => (2, format!("{}: {source}", path.display())),
             Error::Socket(error) => (3, error.to_string()),
             Error::Send(error) => (3, format!("cannot send: {error}")),
+            Error::Receive(error @ sp::Error::ReplyTooLarge) => {
+                (3, format!("cannot receive: {error} (see --recv-maxsz)"))
+            }
             Error::Receive(error) => (3, format!("cannot receive: {error}")),
+            Error::Count { received, wanted } => {
+                (3, format!("timed out after {received} of {wanted} messages"))
+            }
+            Error::Fault(fault) => (3, describe(fault)),
             Error::Output(source) if source.kind() == ErrorKind::BrokenPipe => {
                 return Self { code: 141, messages: Vec::new() };
             }
@@ -39,4 +53,10 @@ impl From<Error> for Failure {
         };
         Self { code, messages: vec![message] }
     }
+}
+
+/// Names a fault, with the option that mends it.
+pub(super) fn describe(fault: sp::Fault) -> String {
+    let hint = if fault == sp::Fault::TooLarge { " (see --recv-maxsz)" } else { "" };
+    format!("{fault}{hint}")
 }

@@ -8,6 +8,8 @@ use mainspring::sp::{self, Message, Probe, Session, Socket};
 
 use super::args::{Args, SocketType};
 use super::error::Error;
+use super::format::Format;
+use super::monitor;
 
 /// How long the first broadcast waits for the outcome of the connections.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
@@ -18,6 +20,7 @@ pub(super) struct Exchange<'a> {
     args: &'a Args,
     out: BufWriter<StdoutLock<'static>>,
     count: u64,
+    received: u64,
     send_timeout: Duration,
     recv_timeout: Duration,
 }
@@ -28,12 +31,12 @@ impl<'a> Exchange<'a> {
         let recv_timeout = args.recv_timeout.0.unwrap_or(Duration::MAX);
         let (out, count) = (BufWriter::new(io::stdout().lock()), args.count.unwrap_or(u64::MAX));
         let probe = session.create_probe([socket.create_poll_req(true, true)]);
-        Self { socket, probe, args, out, count, send_timeout, recv_timeout }
+        Self { socket, probe, args, out, count, received: 0, send_timeout, recv_timeout }
     }
 
     pub(super) fn run(mut self, data: Option<Message>) -> Result<(), Error> {
         thread::sleep(self.args.delay.0.unwrap_or_default());
-        match (data, self.args.socket_type()) {
+        let exchanged = match (data, self.args.socket_type()) {
             (None, _) => self.listen(),
             (Some(data), SocketType::Rep | SocketType::Respondent) => self.answer(&data),
             (Some(data), SocketType::Pub | SocketType::Bus | SocketType::Surveyor) => {
@@ -41,14 +44,30 @@ impl<'a> Exchange<'a> {
                 self.send(&data)
             }
             (Some(data), _) => self.send(&data),
+        };
+
+        // A refusal is the cause of any timeout.
+        let stats = self.socket.stats();
+        if let Some(fault) = monitor::refusal(&stats) {
+            return Err(Error::Fault(fault));
         }
+        exchanged?;
+
+        // A lost message does not matter if all that was asked for has come.
+        let has_reply = self.args.socket_type() == SocketType::Req && self.received > 0;
+        let loss = monitor::loss(&stats).filter(|_| self.args.count.is_none() && !has_reply);
+        loss.map_or(Ok(()), |fault| Err(Error::Fault(fault)))
     }
 
+    /// Receives until the count is reached, or until no message comes in time.
     fn listen(&mut self) -> Result<(), Error> {
-        while self.count > 0 && self.receive(self.recv_timeout)? {
-            self.count -= 1;
+        while self.received < self.count && self.receive(self.recv_timeout)? {}
+        match self.args.count {
+            Some(wanted) if self.received < wanted => {
+                Err(Error::Count { received: self.received, wanted })
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     fn answer(&mut self, data: &Message) -> Result<(), Error> {
@@ -74,28 +93,55 @@ impl<'a> Exchange<'a> {
     fn send(&mut self, data: &Message) -> Result<(), Error> {
         let interval = self.args.interval.0;
         let socket_type = self.args.socket_type();
-        let asks = matches!(socket_type, SocketType::Req | SocketType::Surveyor);
         let rounds = if interval.is_some() { self.count } else { self.args.count.unwrap_or(1) };
+        // Only an endless series gives up a request when the next one is due.
+        let is_endless = interval.is_some() && self.args.count.is_none();
         for round in 1..=rounds {
             let began = Instant::now();
-            if socket_type == SocketType::Req && self.recv_timeout <= self.send_timeout {
-                // nanomsg queues a request without a peer, so there the wait for a peer is part of the receive.
-                match self.socket.send_timeout(data.clone(), self.recv_timeout) {
-                    Err(sp::Error::TimedOut) => {}
-                    sent => sent.map_err(Error::Send)?,
-                }
+            let interval = interval.filter(|_| round < rounds);
+            if socket_type == SocketType::Req {
+                self.request(data)?;
             } else {
                 self.send_one(data)?;
             }
-            if let Some(interval) = interval.filter(|_| round < rounds) {
+
+            match socket_type {
+                SocketType::Req if !is_endless => self.await_reply()?,
+                SocketType::Surveyor if interval.is_none() => {
+                    while self.receive(self.recv_timeout)? {}
+                }
+                _ => {}
+            }
+            if let Some(interval) = interval {
                 let rest = || interval.saturating_sub(began.elapsed());
                 while self.receive(rest())? && !rest().is_zero() {}
                 thread::sleep(rest());
-            } else if asks || self.args.count.is_none() {
-                while self.receive(self.recv_timeout)? {}
             }
         }
-        Ok(())
+
+        // With a count and without a format, the user has asked only for the sending.
+        let is_two_way =
+            matches!(socket_type, SocketType::Pair | SocketType::Pair1 | SocketType::Bus);
+        let listens = self.args.count.is_none() || self.args.format() != Format::No;
+        if is_two_way && listens { self.listen() } else { Ok(()) }
+    }
+
+    fn request(&mut self, data: &Message) -> Result<(), Error> {
+        if self.recv_timeout > self.send_timeout {
+            return self.send_one(data);
+        }
+        // nanomsg queues a request without a peer, so there the wait for a peer is part of the receive.
+        match self.socket.send_timeout(data.clone(), self.recv_timeout) {
+            Err(sp::Error::TimedOut) => Ok(()),
+            sent => sent.map_err(Error::Send),
+        }
+    }
+
+    fn await_reply(&mut self) -> Result<(), Error> {
+        // nanocat, which has no count, ends with 0 without a reply.
+        let is_optional = self.args.is_link && self.args.count.is_none();
+        let has_reply = self.receive(self.recv_timeout)?;
+        if has_reply || is_optional { Ok(()) } else { Err(Error::Receive(sp::Error::TimedOut)) }
     }
 
     /// Sends a message, and prints what comes while it waits. Otherwise two full PAIRs would wait for each other.
@@ -118,6 +164,7 @@ impl<'a> Exchange<'a> {
     fn receive(&mut self, timeout: Duration) -> Result<bool, Error> {
         match self.socket.recv_timeout(timeout) {
             Ok(message) => {
+                self.received += 1;
                 let printed = self.args.format().print(&message, &mut self.out);
                 printed.and_then(|()| self.out.flush()).map(|()| true).map_err(Error::Output)
             }

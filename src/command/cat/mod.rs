@@ -7,8 +7,8 @@
 //! | `error.rs` | the errors, with their messages and exit codes |
 //! | `format.rs` | how a message is printed |
 //! | `args.rs` | the options, also under the names `nanocat`, `nn_push` and so on |
-//! | `exchange.rs` | the loops that send and receive |
 //! | `monitor.rs` | tells why a peer was lost or refused |
+//! | `exchange.rs` | the loops that send and receive |
 
 mod args;
 mod error;
@@ -29,6 +29,9 @@ use super::terminal::say;
 use args::SocketType;
 use error::Error;
 use exchange::Exchange;
+
+/// A request fails when this many connections have ended under it.
+const REQUEST_LOSSES_MAX: u32 = 5;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let data = match &args.file {
@@ -52,9 +55,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     let socket = args.socket_type().create(session)?;
     socket.set_option(ConfigOption::RecvMaxSize(args.recv_maxsz))?;
-    if let Some(timeout) = args.send_timeout.0 {
-        socket.set_option(ConfigOption::Linger(timeout))?;
-    }
+    socket.set_option(ConfigOption::ReqLossesMax(Some(REQUEST_LOSSES_MAX)))?;
+    socket.set_option(match args.send_timeout.0 {
+        Some(timeout) => ConfigOption::Linger(timeout),
+        None => ConfigOption::LingerExtends(true),
+    })?;
     if let Some(name) = &args.socket_name {
         socket.set_option(ConfigOption::Name(name.clone()))?;
     }
