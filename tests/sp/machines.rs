@@ -275,3 +275,11 @@ fn pair1_counts_hops_as_nng_does() {
     assert_eq!(rig.handle(Event::Send(ContextId(0), after(3))), [Command::Write(pipe, after(4))]);
     assert_eq!(rig.handle(Event::Send(ContextId(0), after(255))), [Command::Dropped]);
 }
+
+/// Random actions seldom end this many pipes under one request.
+#[test]
+fn the_resends_of_a_request_that_ends_each_pipe_pause_ever_longer() {
+    let (toggle, wait) = (Action::Toggle(PipeId(0)), Action::Wait(PERIOD / 12));
+    let round = [&[toggle; 2][..], &[wait; 12]].concat();
+    check_requests([vec![toggle, Action::Send(ContextId(0))], round.repeat(6)].concat());
+}
