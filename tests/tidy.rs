@@ -31,6 +31,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/wait/stack.rs",
     "src/engine/wait/waker_cell.rs",
     "src/object/registry.rs",
+    "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
     "benches/slots.rs",
     "perf/src/scenario/suspended.rs",

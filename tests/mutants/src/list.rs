@@ -1,4 +1,4 @@
-//! The mutants, as data: one file for each part of the engine, and one for the nodes.
+//! The mutants, as data: one file for each part of the engine, and one for each layer above it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,7 +38,8 @@ pub(crate) struct Mutant {
     pub(crate) part: String,
 }
 
-/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`; or `histories::test`.
+/// A test of the engine, `file::test` in `tests/engine/`; or `loom::model`; or `histories::test`; or a test of a
+/// layer, such as `sp::file::test`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Test {
@@ -53,8 +54,18 @@ pub(crate) enum Suite {
     Engine,
     Loom,
     Histories,
-    Supervise,
+    /// The tests of a layer: their program, and the features that it needs.
+    Layer(&'static str, &'static str),
 }
+
+/// The suites that a test's name begins with.
+const NAMED_SUITES: [(&str, Suite); 5] = [
+    ("loom", Suite::Loom),
+    ("histories", Suite::Histories),
+    ("supervise", Suite::Layer("supervise", "")),
+    ("object", Suite::Layer("object", "net,object")),
+    ("sp", Suite::Layer("sp", "sp")),
+];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -146,7 +157,7 @@ impl Test {
             Suite::Engine => "engine",
             Suite::Loom => "loom",
             Suite::Histories => "histories",
-            Suite::Supervise => "supervise",
+            Suite::Layer(program, _) => program,
         }
     }
 
@@ -178,17 +189,11 @@ impl TryFrom<String> for Test {
 
     fn try_from(text: String) -> Result<Self, String> {
         match text.split_once("::") {
-            Some(("loom", model)) if !model.is_empty() => {
-                Ok(Self { suite: Suite::Loom, name: model.to_owned() })
-            }
-            Some(("histories", test)) if !test.is_empty() => {
-                Ok(Self { suite: Suite::Histories, name: test.to_owned() })
-            }
-            Some(("supervise", test)) if !test.is_empty() => {
-                Ok(Self { suite: Suite::Supervise, name: test.to_owned() })
-            }
             Some((file, test)) if !file.is_empty() && !test.is_empty() => {
-                Ok(Self { suite: Suite::Engine, name: text })
+                Ok(match NAMED_SUITES.iter().find(|(name, _)| *name == file) {
+                    Some(&(_, suite)) => Self { suite, name: test.to_owned() },
+                    None => Self { suite: Suite::Engine, name: text },
+                })
             }
             _ => Err(format!("`{text}` is not a test: file::test, loom::model or histories::test")),
         }

@@ -111,6 +111,9 @@ impl Workshop {
             command.args(["--features", "net,tokio", "--profile", "histories"]);
             "histories"
         } else {
+            if let Suite::Layer(_, features) = test.suite {
+                command.args(["--features", features]);
+            }
             "tests"
         };
         command.arg("--target-dir").arg(self.builds.join(folder)).args(["--test", test.program()]);
