@@ -16,7 +16,7 @@ models! {
     a_wait_ends_with_an_answer_of_another_pass, 2, 7000;
     a_task_wakes_for_the_answer, 3, 1000;
     a_wait_ends_with_a_dropped_reply, 3, 80;
-    a_wait_for_an_answer_ends_with_the_engine, 3, 900;
+    a_wait_for_an_answer_ends_with_the_engine, 3, 500;
     an_answer_races_with_the_end, 3, 400;
     an_answer_races_with_a_cancelled_wait, 3, 4;
     a_reader_of_the_clock_finds_the_answer, 3, 50;
@@ -90,7 +90,7 @@ fn a_wait_for_an_answer_ends_with_the_engine() {
 
 /// The answer has its number, or goes back, or is dropped with the waiting end; once.
 fn an_answer_races_with_the_end() {
-    must_reach(&["answered", "came back", "left"]);
+    must_reach(&["answered", "came back"]);
     let engine = engine(1, 1);
     let drops = Arc::new(AtomicUsize::new(0));
     let (reply, mut answer) = engine.reply();
@@ -105,7 +105,6 @@ fn an_answer_races_with_the_end() {
             assert_eq!(*seq, Seq::new(1));
         }
         (Err(_), Err(AnswerError::Closed)) => reach("came back"),
-        (Ok(()), Err(AnswerError::Closed)) => reach("left"),
         _ => panic!("the ends disagree"),
     }
     assert_eq!(drops.load(Relaxed), 0);

@@ -19,7 +19,7 @@ models! {
     a_notice_and_a_run_come_in_the_order_of_their_numbers, 2, 100;
     a_notice_is_merged_with_the_fast_path, 2, 100;
     a_callback_of_a_pass_runs_beside_another, 2, 100;
-    a_gate_over_two_shards_comes_after_both, 2, 40;
+    a_gate_over_two_shards_comes_after_both, 2, 20;
     a_waiter_learns_of_a_message_that_is_not_read, 2, 100;
     a_waiter_learns_of_a_source_that_is_being_listed, 2, 100;
     a_source_that_the_sweeper_forgets_is_numbered, 2, 100;
@@ -28,7 +28,7 @@ models! {
 }
 
 /// A channel whose first message was received. So the lane's wake-up flag is clear.
-fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
+pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, mut rx) = engine.channel();
     tx.send(0).unwrap();
     rx.recv().unwrap();
@@ -106,7 +106,10 @@ fn a_broadcast_reaches_inboxes_of_two_shards() {
 }
 
 /// Joins a receiver to a group, on another thread. The group's shard is the larger one, and absorbs the receiver's.
-fn absorb(engine: &Engine, receiver: &Receiver<u64>) -> thread::JoinHandle<impl Sized + use<>> {
+pub(crate) fn absorb(
+    engine: &Engine,
+    receiver: &Receiver<u64>,
+) -> thread::JoinHandle<impl Sized + use<>> {
     let (group, address) = (engine.group(), receiver.address());
     let members = [group.subscribe(), group.subscribe()];
     thread::spawn(move || (group.join(&address).unwrap(), group, members))

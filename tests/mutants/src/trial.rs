@@ -110,10 +110,10 @@ impl Workshop {
             command.args(["--config", "profile.histories.package.mainspring.opt-level=0"]);
             command.args(["--features", "net,tokio", "--profile", "histories"]);
             "histories"
-        } else if test.suite == Suite::Object {
-            command.args(["--features", "net,object"]);
-            "tests"
         } else {
+            if let Suite::Layer(_, features) = test.suite {
+                command.args(["--features", features]);
+            }
             "tests"
         };
         command.arg("--target-dir").arg(self.builds.join(folder)).args(["--test", test.program()]);

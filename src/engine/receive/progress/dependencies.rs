@@ -280,7 +280,7 @@ impl Dependencies {
         }
         match step {
             WaitStep::BeforePark if self.blocked => {
-                self.waits = Some((ahead.register_waiter(parker), waiters.add(parker, 0)));
+                self.waits = Some((ahead.register_waiter(parker), waiters.add_receiver(parker)));
             }
             WaitStep::Check if self.blocked && !found && self.waits.is_none() => {
                 parker.wake();
@@ -318,7 +318,7 @@ impl<T: Send + 'static> Receiver<T> {
             endpoint.set_progress(&cell);
             cell
         });
-        Progress::of(shared.clone(), cell.clone())
+        Progress::of(shared.clone(), endpoint, cell.clone())
     }
 
     /// Puts this receiver behind others: it receives a message only after each of them has handled everything up to it.
