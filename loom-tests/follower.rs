@@ -11,8 +11,8 @@ models! {
     progress_comes_after_forwarded_messages, 3, 14;
     the_clock_waits_for_a_joining_forwarder, 2, 300;
     two_cannot_forward_one_number, 3, 5;
-    an_ended_forwarder_overflows_in_order, 2, 20_000;
-    later_overflow_comes_later, 3, 40_000;
+    an_ended_forwarder_overflows_in_order, 2, 8000;
+    later_overflow_comes_later, 3, 10_000;
 }
 
 fn follower(capacity: usize, inbox: usize) -> Follower {

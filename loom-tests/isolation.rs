@@ -78,7 +78,9 @@ fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
     });
 }
 
-/// Runs `work` on a thread, and suspends that at one site until `meanwhile` has returned. Fails unless loom has tried every site.
+/// Runs `work` on a thread, and suspends that at one site until `meanwhile` has returned.
+///
+/// The model fails unless loom has tried every site.
 fn while_suspended(work: impl FnOnce() + Send + 'static, meanwhile: impl FnOnce()) {
     must_reach(&["no site"]);
     at_each_site(suspend_if_asked);

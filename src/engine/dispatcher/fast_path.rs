@@ -4,9 +4,9 @@
 //! numbers, as in a pass. The run goes to the receiver directly, without an entry in its inbox. So a round trip shares
 //! little memory: the lane with the message, and the clock. All promises hold.
 //!
-//! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that wait for a free
-//! entry, and lanes with a wake-up flag. The receiver runs a full pass now and then (`receive/fast_path.rs`), so none
-//! of these waits for long.
+//! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that
+//! wait for a free entry, and lanes with a wake-up flag. The receiver runs a full pass now and then
+//! (`receive/fast_path.rs`), so none of these waits for long.
 
 use super::Dispatcher;
 use super::source::Phase;

@@ -9,8 +9,8 @@
 //!                                   └──silent for long: sets the flag, and forgets the source
 //! ```
 //!
-//! A sweep reads the lanes, and [reserves](super::reserve) numbers without the lock of their shard. One thread sweeps at
-//! a time, and no thread waits for it.
+//! A sweep reads the lanes, and [reserves](super::reserve) numbers without the lock of their shard. One thread sweeps
+//! at a time, and no thread waits for it.
 //!
 //! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier, and
 //! then reads the tails. A pass that clears a flag later sees the waiter: see `dispatcher/active_set.rs`. A thread that
@@ -25,7 +25,6 @@ use std::sync::{Arc, Weak};
 use smallvec::SmallVec;
 
 use super::Shared;
-use super::passes::PassOutcome;
 use super::reserve::Reserved;
 use crate::engine::dispatcher::ActivityLimits;
 use crate::engine::shared::Origin;
@@ -138,9 +137,20 @@ impl Shared {
 
             drop((due, forgotten));
             for (shard, reserved) in follow_ups {
-                let outcome = shard.follow_up(reserved);
-                did_something |= outcome.did_something;
-                is_requested |= outcome.sweep == Some(Occasion::Waiting);
+                match reserved {
+                    Reserved::Claimed(deferred) => {
+                        shard.run_deferred(deferred);
+                        did_something = true;
+                    }
+                    Reserved::Left => {}
+                    Reserved::NeedsPass => {
+                        let Some(held) = shard.lock_or_request() else { continue };
+                        // Such a pass does not sweep itself: the calls would nest once for each shard.
+                        let outcome = shard.run_without_sweep(held);
+                        did_something |= outcome.did_something;
+                        is_requested |= outcome.sweep == Some(Occasion::Waiting);
+                    }
+                }
             }
 
             if !is_requested {
@@ -162,24 +172,6 @@ impl Shared {
             Some((shard, reserved))
         };
         due.iter().filter_map(reserve).collect()
-    }
-
-    fn follow_up(&self, reserved: Reserved) -> PassOutcome {
-        let mut outcome = PassOutcome::default();
-        match reserved {
-            Reserved::Claimed(deferred) => {
-                self.run_deferred(deferred);
-                outcome.did_something = true;
-            }
-            Reserved::Left => {}
-            Reserved::NeedsPass => {
-                // Such a pass does not sweep itself: the calls would nest once for each shard.
-                if let Some(held) = self.lock_or_request() {
-                    outcome = self.run_without_sweep(held);
-                }
-            }
-        }
-        outcome
     }
 }
 

@@ -17,9 +17,9 @@
 //! and writes NONE before it does anything else. If that is before the commit, the commit fails. Otherwise the holder
 //! finds the reservation, and settles its claim (`clock/range_cell.rs`).
 //!
-//! **No receiver passes over a reserved message.** `above` limits the clock of the shard's receivers, as the floor does.
-//! It is written before the claim, and the floor takes its place until the runs are written. A receiver whose lanes have
-//! no message without a run may ignore it.
+//! **No receiver passes over a reserved message.** `above` limits the clock of the shard's receivers, as the floor
+//! does. It is written before the claim, and the floor takes its place until the runs are written. A receiver may
+//! ignore `above` if each message in its lanes has its run.
 //!
 //! Only the holder of the sweeper's list reserves. A reservation has at least one message of a lane, so the capacities
 //! of the lanes bound the list.
