@@ -302,6 +302,14 @@ impl CellGuard<'_> {
         self.replace(Written::new(state));
     }
 
+    /// Writes a state that has survived in a member. In place of a higher version, it gets a new one under this office.
+    pub(super) fn adopt(mut self, mut state: ObjectState, office: Office, now: Instant) {
+        if self.last().is_some_and(|last| last.version > state.version) {
+            state.version = office.version();
+        }
+        self.merge(state, now);
+    }
+
     /// Makes the state stale, so that its sink cannot write any more.
     pub(super) fn make_stale(mut self, reason: StaleReason, now: Instant) {
         self.versions.term().exposer = 0;

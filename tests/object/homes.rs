@@ -70,6 +70,102 @@ fn a_stale_state_of_the_larger_side_wins_too() {
     assert_eq!([winner.1, loser.1].map(|it| number(&it.current().unwrap())), [6, 6]);
 }
 
+/// Node 4 exposes. Node `next` and the nodes 4 and 5 observe, and have the value 1.
+struct Readers {
+    sites: Sites,
+    exposer: (ObjectExposeContract, ObjectStateSink),
+    readers: [(ObjectObserveContract, ObjectStateStream); 3],
+}
+
+impl Readers {
+    fn new(nodes: usize, next: usize) -> Self {
+        let mut sites = Sites::new(nodes);
+        let readers = [next, 4, 5].map(|place| observe(&sites.nodes[place]));
+        let exposer = sites.expose(4, OBJECT);
+        exposer.1.publish(state(1)).unwrap();
+        sites.settle();
+        Self { sites, exposer, readers }
+    }
+
+    /// The value becomes 2, and the exposer ends. After the `failure`, all readers have that value.
+    fn keep_the_last_value(self, next: usize, failure: impl FnOnce(&mut Sites)) {
+        let Self { mut sites, exposer, mut readers } = self;
+        exposer.1.publish(state(2)).unwrap();
+        drop(exposer);
+        sites.settle();
+        let before = readers.each_ref().map(|it| it.1.current().unwrap());
+        assert!(number(&before[0]) != 2 && number(&before[1]) == 2);
+
+        failure(&mut sites);
+        assert_eq!(watch(&mut sites, &mut readers[1].1), [(2, false)]);
+        sites.run(20_000);
+        assert!(sites.nodes[next].snapshot().is_home);
+        for ((_, stream), before) in readers.iter().zip(before) {
+            let last = stream.current().unwrap();
+            assert_eq!((number(&last), last.version >= before.version), (2, true));
+        }
+    }
+}
+
+fn kill(sites: &mut Sites, place: usize) {
+    sites.split(&[place]);
+    sites.stopped.insert(place);
+}
+
+#[test]
+fn a_new_home_that_has_missed_a_term_takes_the_later_state() {
+    let mut cluster = Readers::new(6, 1);
+    // The home takes a new term when node 3 comes back.
+    cluster.sites.split(&[3]);
+    cluster.sites.run(2000);
+    cluster.sites.stopped.insert(1);
+    cluster.sites.heal();
+    cluster.sites.run(1000);
+    cluster.keep_the_last_value(1, |sites| {
+        kill(sites, 0);
+        sites.stopped.remove(&1);
+        sites.heal();
+    });
+}
+
+#[test]
+fn a_new_home_that_has_missed_other_homes_takes_the_later_state() {
+    // The last value is of the first of these homes.
+    for homes in [&[1][..], &[1, 3]] {
+        let mut cluster = Readers::new(7, 2);
+        // Node 2 is paused, so it still counts on node 0.
+        cluster.sites.give_up(&[2]);
+        cluster.sites.cut_off(&[0]);
+        [1, 3, 4, 5, 6].into_iter().for_each(|member| cluster.sites.sites[member].remove(0));
+        cluster.sites.stopped.extend([0, 2]);
+        cluster.sites.run(1000);
+        cluster.keep_the_last_value(2, |sites| {
+            for home in &homes[..homes.len() - 1] {
+                kill(sites, *home);
+                sites.run(1000);
+            }
+            sites.stopped.remove(&2);
+            (3..7).filter(|it| !homes.contains(it)).for_each(|member| sites.link(2, member));
+            sites.settle();
+            [0, 1].into_iter().for_each(|gone| sites.sites[2].remove(gone));
+            kill(sites, homes[homes.len() - 1]);
+        });
+    }
+}
+
+#[test]
+fn a_new_home_from_a_smaller_side_gives_up_its_higher_version() {
+    let mut cluster = Readers::new(6, 2);
+    cluster.sites.split(&[1, 2]);
+    cluster.sites.run(1000);
+    cluster.sites.expose(1, OBJECT).1.publish(state(9)).unwrap();
+    cluster.keep_the_last_value(2, |sites| {
+        [3, 4, 5].into_iter().for_each(|member| sites.link(2, member));
+        sites.settle();
+        [1, 0].into_iter().for_each(|home| kill(sites, home));
+    });
+}
+
 #[test]
 fn members_that_lose_their_home_do_not_follow_a_smaller_side() {
     let Partition { mut sites, exposer, standby: _standby, mut winner, loser } = partition(4);

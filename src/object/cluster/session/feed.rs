@@ -18,6 +18,8 @@ pub(super) struct Feed {
     ended: Option<Box<ObjectStateStream>>,
     /// The version that the member has.
     pub(super) known: Option<DataVersion>,
+    /// The home's state of a smaller side. At the member, it would replace the state that the home has asked for.
+    withheld: Option<DataVersion>,
     waker: Waker,
 }
 
@@ -27,8 +29,13 @@ fn recency(stream: &ObjectStateStream) -> Option<(bool, DataVersion)> {
 }
 
 impl Feed {
-    pub(super) fn new(stream: ObjectStateStream, known: Option<DataVersion>, waker: Waker) -> Self {
-        Self { stream, spares: Vec::new(), ended: None, known, waker }
+    pub(super) fn new(
+        stream: ObjectStateStream,
+        known: Option<DataVersion>,
+        withheld: Option<DataVersion>,
+        waker: Waker,
+    ) -> Self {
+        Self { stream, spares: Vec::new(), ended: None, known, withheld, waker }
     }
 
     pub(super) fn add(&mut self, stream: ObjectStateStream) {
@@ -69,6 +76,9 @@ impl Feed {
                 continue;
             }
             if let Some(state) = ready!(self.stream.poll_state(cx)) {
+                if Some(state.version) == self.withheld {
+                    continue;
+                }
                 return Poll::Ready(Some(state));
             }
 

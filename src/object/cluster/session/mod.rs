@@ -9,10 +9,12 @@
 //! |---|---|
 //! | `feed`, `grant` | an object that the member observes, and one that it exposes |
 //! | `outgoing` | the frames for the member |
+//! | `tenure` | whose state goes on, if the member has another one than the home |
 
 mod feed;
 mod grant;
 mod outgoing;
+mod tenure;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -23,18 +25,17 @@ use super::agenda::Agenda;
 use super::hold::Hold;
 use super::transfer::Transfer;
 use super::wire::{Channel, Frame, NO_STATE, Violation};
-use crate::Seq;
-use crate::object::cell::CellGuard;
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::handle::contract::Contract;
 use crate::object::handle::stream::ObjectStateStream;
 use crate::object::lease::{ContractId, Key};
 use crate::object::shared::Shared;
-use crate::object::state::{DataVersion, ObjectState, Office};
+use crate::object::state::{DataVersion, ObjectState};
 use crate::object::table::{Target, Terms};
 use crate::sync::WakeUps;
 use feed::Feed;
 use grant::Grant;
+pub(super) use tenure::{History, Tenure};
 
 pub(super) struct Session {
     shared: Arc<Shared>,
@@ -91,36 +92,6 @@ struct Proxy {
     /// How many ended objects the contract has missed, as far as the member was told.
     missed: u64,
     waker: Waker,
-}
-
-/// What a session needs to know of its home.
-#[derive(Clone, Copy)]
-pub(super) struct Tenure {
-    pub(super) office: Office,
-    /// The office whose history the home goes on with.
-    pub(super) predecessor: Office,
-    pub(super) is_gathering: bool,
-    /// A home that leaves takes no more states.
-    pub(super) is_leaving: bool,
-}
-
-impl Tenure {
-    /// Compares the home's state with a version that a member has. Returns the cell if it should get that state.
-    ///
-    /// A higher version from the other side of a partition is no later state. The home's own state then gets a still
-    /// higher version, so that the member takes it.
-    fn reconcile(self, mut cell: CellGuard<'_>, theirs: DataVersion) -> Option<CellGuard<'_>> {
-        let Some(own) = cell.last() else { return Some(cell) };
-        if own.version >= theirs || own.version.number == Seq::ZERO {
-            return None;
-        }
-        let is_same_history = [own.version.office(), self.predecessor].contains(&theirs.office());
-        if is_same_history && !own.freshness.is_live() {
-            return Some(cell);
-        }
-        cell.restate(self.office);
-        None
-    }
 }
 
 impl Session {
@@ -297,7 +268,7 @@ impl Session {
         let mut wake_ups = WakeUps::default();
         let cell = feed.stream.leased.cell.open(engine, &mut wake_ups);
         if let Some(cell) = tenure.reconcile(cell, version) {
-            cell.merge(ObjectState { freshness, ..state }, now);
+            cell.adopt(ObjectState { freshness, ..state }, tenure.office, now);
         }
     }
 }

@@ -158,9 +158,14 @@ impl Session {
             cell.is_none_or(|cell| tenure.reconcile(cell, known).is_some())
         });
 
+        let own = wants_state.then(|| stream.leased.cell.last()).flatten();
+        let withheld = own
+            .map(|it| it.version)
+            .filter(|it| Some(*it) > known && it.home != tenure.office.home);
+
         let (channel, waker) = self.open_channel();
         self.feed_of.insert(object.clone(), channel);
-        self.feeds.insert(channel, Feed::new(stream, known, waker));
+        self.feeds.insert(channel, Feed::new(stream, known, withheld, waker));
         Frame::Open { channel, object, wants_state }.write(out);
     }
 

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use super::{Peer, Seat, Site};
 use crate::object::cluster::hold::Hold;
-use crate::object::cluster::session::Phase;
+use crate::object::cluster::session::{History, Phase};
 use crate::object::cluster::uplink::Uplink;
 use crate::object::cluster::wire::{Frame, HomeOffer, Side, Status};
 use crate::object::state::Office;
@@ -127,11 +127,22 @@ impl Site {
         let yields =
             |it: &Heard| !it.status.has_home && (it.status.offer, it.id) < (self.offer, self.id);
         if self.deadline.is_none() && self.offer != HomeOffer::Never && heard.iter().all(yields) {
-            // A node that has never had a home goes on with the history of its peers.
-            let of_peers = heard.iter().map(|it| it.status.office).max();
-            let is_new = self.office == Office::default();
-            self.predecessor = of_peers.filter(|_| is_new).unwrap_or(self.office);
+            self.choose_history(&heard);
             self.move_to(Seat::Here, self.next_office());
+        }
+    }
+
+    /// A new home goes on with the history that most nodes have. It may have been paused, or on a smaller side.
+    fn choose_history(&mut self, heard: &[Heard]) {
+        let offices = heard.iter().map(|it| it.status.office).chain([self.office]);
+        let offices = offices.filter(|office| *office != Office::default());
+        let nodes = |home| offices.clone().filter(|office| office.home == home).count();
+        let predecessor =
+            offices.clone().max_by_key(|it| (nodes(it.home), *it)).unwrap_or_default();
+        let abandoned = Some(self.office.home).filter(|home| *home != predecessor.home);
+        self.history = History { predecessor, abandoned };
+        for peer in self.peers.values_mut() {
+            peer.is_heir = peer.status().is_some_and(|it| self.history.includes(it.office));
         }
     }
 

@@ -17,7 +17,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use super::hold::Hold;
-use super::session::{Phase, Session, Tenure};
+use super::session::{History, Phase, Session, Tenure};
 use super::uplink::Uplink;
 use super::wire::{BATCH, Extension, Frame, HomeOffer, Side, Status, Violation};
 use crate::object::shared::Shared;
@@ -38,8 +38,8 @@ pub struct Site {
     offer: HomeOffer,
     /// The highest office that this node has held or followed.
     office: Office,
-    /// At the home: the office whose history it goes on with.
-    predecessor: Office,
+    /// At the home: what it goes on with.
+    history: History,
     seat: Seat,
     /// The end of the discovery while there is no home, and of the gathering at a home.
     deadline: Option<Instant>,
@@ -71,6 +71,8 @@ struct Peer {
     name: String,
     /// The peer has sent a status, over this connection or an earlier one.
     has_exchange: bool,
+    /// At the home: the peer has the history that the home goes on with, and has followed no other home since.
+    is_heir: bool,
     waker: Waker,
     link: Option<Link>,
     session: Option<Session>,
@@ -128,7 +130,7 @@ impl Site {
             id,
             offer,
             office: Office::default(),
-            predecessor: Office::default(),
+            history: History::default(),
             seat: Seat::Vacant,
             peers: BTreeMap::new(),
             held: Vec::new(),
@@ -151,6 +153,7 @@ impl Site {
             id,
             name: name.to_owned(),
             has_exchange: false,
+            is_heir: false,
             waker: waker.clone(),
             link: None,
             session: None,
@@ -347,12 +350,13 @@ impl Site {
         if extension.and_then(|it| it.quorum) != self.extension().quorum {
             return Err(Violation::OtherQuorum { has_home: status.has_home });
         }
-        if let Some(Peer { id, has_exchange, link: Some(link), session, .. }) =
+        if let Some(Peer { id, has_exchange, is_heir, link: Some(link), session, .. }) =
             self.peers.get_mut(&key)
         {
             let is_first = link.status.replace(status).is_none();
             link.was_home_before = status.is_of_home(*id) && (is_first || link.was_home_before);
             (*has_exchange, link.has_extension) = (true, extension.is_some());
+            *is_heir &= status.office.home == self.id || self.history.includes(status.office);
             let moved = session.take_if(|_| status.office.home != self.id);
             self.departed.extend(moved.filter(|_| self.is_leaving));
         }
@@ -368,7 +372,7 @@ impl Site {
     }
 
     fn handle_as_home(&mut self, key: u64, frame: (Frame, &[u8])) -> Result<(), Violation> {
-        let tenure = self.tenure();
+        let tenure = self.tenure(key);
         let Some(Peer { name, waker, link: Some(link), session, .. }) = self.peers.get_mut(&key)
         else {
             return Ok(());
@@ -414,7 +418,7 @@ impl Site {
     /// then, newer states replace older ones.
     pub fn transmit(&mut self, key: u64) -> Option<Transmit> {
         self.leave_if_closed();
-        let tenure = self.tenure();
+        let tenure = self.tenure(key);
         let Peer { link, session, .. } = self.peers.get_mut(&key)?;
         let link = link.as_mut().filter(|link| !link.has_said_bye)?;
         let (large, is_done) = match (&mut self.seat, &mut *session) {
@@ -451,10 +455,11 @@ impl Site {
         Extension { quorum: self.shared.permit.as_ref().map(|permit| permit.quorum.digest()) }
     }
 
-    fn tenure(&self) -> Tenure {
+    fn tenure(&self, key: u64) -> Tenure {
         Tenure {
             office: self.office,
-            predecessor: self.predecessor,
+            history: self.history,
+            is_heir: self.peers.get(&key).is_some_and(|peer| peer.is_heir),
             is_gathering: self.deadline.is_some(),
             is_leaving: self.is_leaving,
         }
