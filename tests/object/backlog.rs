@@ -82,6 +82,30 @@ fn the_newest_of_several_brief_lives_arrives() {
 }
 
 #[test]
+fn two_contracts_of_a_node_get_an_ended_object_once_and_in_order() {
+    const SHARED: u64 = 100;
+    let mut sites = Sites::new(2);
+    let mut observers =
+        ["tag", "other"].map(|tag| sites.nodes[1].tag_observe_contract(tag).build());
+    sites.settle();
+    // Long names fill the batches, so the contract for the first tag falls behind.
+    let publish = |tags: &[&str], name: String, value| {
+        let object = ObjectDescriptor::new(tags.iter().copied(), name).unwrap();
+        let mut contract = sites.nodes[0].object_expose_contract(object).build();
+        ready(&mut contract).unwrap().publish(state(value)).unwrap();
+    };
+    for life in 0..2 {
+        (0..200).for_each(|it| publish(&["tag"], format!("{life}{it:01000}"), 0));
+        publish(&["tag", "other"], "shared".to_owned(), SHARED + life);
+    }
+    sites.settle();
+
+    let [mut slow, fast] = observers.each_mut().map(numbers);
+    assert_eq!(slow.extract_if(.., |it| *it == 0).count(), 400);
+    assert_eq!([slow, fast], [[SHARED + 1]; 2]);
+}
+
+#[test]
 fn a_last_state_that_is_lost_in_a_break_comes_again() {
     let mut sites = Sites::new(2);
     let mut observer = sites.nodes[1].tag_observe_contract("tag").build();

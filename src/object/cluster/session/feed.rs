@@ -18,6 +18,8 @@ pub(super) struct Feed {
     ended: Option<Box<ObjectStateStream>>,
     /// The version that the member has.
     pub(super) known: Option<DataVersion>,
+    /// The highest version that the member has had. The state of an earlier life can follow it.
+    pub(super) highest: Option<DataVersion>,
     /// The home's state of a smaller side. At the member, it would replace the state that the home has asked for.
     withheld: Option<DataVersion>,
     waker: Waker,
@@ -35,7 +37,7 @@ impl Feed {
         withheld: Option<DataVersion>,
         waker: Waker,
     ) -> Self {
-        Self { stream, spares: Vec::new(), ended: None, known, withheld, waker }
+        Self { stream, spares: Vec::new(), ended: None, known, highest: known, withheld, waker }
     }
 
     pub(super) fn add(&mut self, stream: ObjectStateStream) {

@@ -8,9 +8,11 @@
 //! | file | content |
 //! |---|---|
 //! | `feed`, `grant` | an object that the member observes, and one that it exposes |
+//! | `closed` | the ended objects that the member has had |
 //! | `outgoing` | the frames for the member |
 //! | `tenure` | whose state goes on, if the member has another one than the home |
 
+mod closed;
 mod feed;
 mod grant;
 mod outgoing;
@@ -33,6 +35,7 @@ use crate::object::shared::Shared;
 use crate::object::state::{DataVersion, ObjectState};
 use crate::object::table::{Target, Terms};
 use crate::sync::WakeUps;
+use closed::Closed;
 use feed::Feed;
 use grant::Grant;
 pub(super) use tenure::{History, Tenure};
@@ -69,6 +72,7 @@ pub(super) struct Session {
     unfed: VecDeque<ObjectStateStream>,
     feeds: BTreeMap<Channel, Feed>,
     feed_of: HashMap<ObjectDescriptor, Channel>,
+    closed: Closed,
     grants: BTreeMap<Channel, Grant>,
     channels: Channel,
     pub(super) transfer: Transfer,
@@ -88,6 +92,8 @@ pub(super) enum Phase {
 /// A contract of the member.
 struct Proxy {
     contract: Contract,
+    /// Its place among all contracts that the member has declared.
+    number: u64,
     observes: bool,
     /// How many ended objects the contract has missed, as far as the member was told.
     missed: u64,
@@ -125,6 +131,7 @@ impl Session {
             unfed: VecDeque::new(),
             feeds: BTreeMap::new(),
             feed_of: HashMap::new(),
+            closed: Closed::default(),
             grants: BTreeMap::new(),
             channels: 0,
             transfer: Transfer::new(shared, 0, link),
@@ -230,7 +237,8 @@ impl Session {
             (None, _) => {
                 let contract = Contract::new(&self.shared, self.node, target, terms);
                 let (observes, waker) = (terms == Terms::Observe, self.offers.watch(id));
-                self.contracts.insert(id, Proxy { contract, observes, missed: 0, waker });
+                let number = self.closed.add_contract();
+                self.contracts.insert(id, Proxy { contract, number, observes, missed: 0, waker });
             }
         }
         Ok(())

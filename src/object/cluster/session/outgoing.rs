@@ -96,6 +96,7 @@ impl Session {
             } else if let Some(id) = self.offers.take() {
                 self.take_offer(id, tenure, out);
             } else {
+                self.closed.clear();
                 return true;
             }
         }
@@ -112,7 +113,8 @@ impl Session {
     }
 
     fn take_offer(&mut self, id: ContractId, tenure: Tenure, out: &mut Vec<u8>) {
-        let Some(Proxy { contract, observes, missed, waker }) = self.contracts.get_mut(&id) else {
+        let Some(Proxy { contract, number, observes, missed, waker }) = self.contracts.get_mut(&id)
+        else {
             return;
         };
         let Poll::Ready(Some(leased)) = contract.poll_lease(&Context::from_waker(waker)) else {
@@ -123,14 +125,18 @@ impl Session {
             return self.grant(Grant::new(ObjectStateSink::new(leased), id), out);
         }
 
+        let stream = ObjectStateStream::new(leased);
+        let is_served = stream.has_ended() && self.closed.has_served(*number, &stream);
         // A backlog that has dropped an object has another one to yield.
-        if leased.lease.is_over() {
+        if stream.has_ended() {
             let total = contract.losses().missed;
             if std::mem::replace(missed, total) < total {
                 self.write_missed(id, total, out);
             }
         }
-        self.feed(ObjectStateStream::new(leased), tenure, out);
+        if !is_served {
+            self.feed(stream, tenure, out);
+        }
     }
 
     fn write_missed(&self, contract: ContractId, total: u64, out: &mut Vec<u8>) {
@@ -174,6 +180,7 @@ impl Session {
         let Poll::Ready(next) = feed.poll() else { return };
         if let Some(state) = next {
             let has_data = feed.known.replace(state.version) == Some(state.version);
+            feed.highest = feed.highest.max(feed.known);
             let is_awaited = self.shared.arrivals.awaits(&state.data);
             self.transfer.send(channel, state, has_data, out);
             if is_awaited {
@@ -187,6 +194,9 @@ impl Session {
             return;
         }
         self.feed_of.remove(feed.stream.descriptor());
+        if let Some(last) = feed.highest {
+            self.closed.add(feed.stream.descriptor().clone(), last);
+        }
         self.unfed.extend(self.feeds.remove(&channel).into_iter().flat_map(Feed::into_spares));
         self.transfer.close(channel);
         Frame::Close(channel).write(out);
