@@ -131,6 +131,19 @@ fn twenty_thousand_exposers_of_one_object_are_elected_in_the_order_of_their_capa
     }
 }
 
+#[test]
+fn twenty_thousand_exposers_without_a_capacity_hide_no_exposer_of_another_node() {
+    let mut sites = super::sites::Sites::new(2);
+    let _observer = observe(&sites.nodes[0]);
+    let idle = || sites.nodes[0].object_expose_contract(OBJECT).with_capacity(0).build();
+    let mut idle: Vec<_> = std::iter::repeat_with(idle).take(20_000).collect();
+    drop(sites.expose(1, OBJECT));
+    sites.settle();
+    assert!(idle.iter_mut().all(|contract| ready(contract).is_none()));
+    idle[10_000].set_capacity(1);
+    assert!(ready(&mut idle[10_000]).is_some());
+}
+
 /// Each exposer writes the number of its round until it is refused, on a thread beside its successor.
 #[test]
 fn no_reader_sees_two_exposers_or_a_gap_in_ten_thousand_planned_changes() {

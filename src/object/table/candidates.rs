@@ -54,6 +54,9 @@ impl Record {
 impl Table {
     /// Returns the contract that should get a sink: as the exposer, as its successor, or in the successor's place.
     pub(super) fn choose(&self, key: Key) -> Option<Key> {
+        if !self.has_quorum {
+            return None;
+        }
         let object = self.object(key);
         let exposer = object.sink().map(|lease| self.contract(lease.contract.key));
         let successor = object.successor().map(|lease| lease.contract);
@@ -77,7 +80,7 @@ impl Table {
             let open = tag.exposers.iter().take_while(|(rank, _)| !rank.is_full);
             open.map(|(_, id)| id.key).find(|contract| may(*contract))
         });
-        let best = (object.best_exposers(may).chain(of_tags))
+        let best = (object.best_exposers(|node| self.has_permit(node), may).chain(of_tags))
             .map(|contract| self.contract(contract))
             .filter(|record| exposer.is_none_or(|exposer| share(record) < share(exposer)))
             .min_by_key(|it| (share(it), it.is_for_tag(), it.node != LOCAL, it.id));

@@ -91,15 +91,26 @@ impl Object {
     }
 
     /// Some expose contracts that `may` be elected, with the best of each node among them. `may` has to refuse the
-    /// contracts that have resigned.
-    pub(super) fn best_exposers(&self, may: impl Fn(Key) -> bool) -> impl Iterator<Item = Key> {
+    /// contracts that have resigned, those without a capacity, and those of a node that is not `permitted`.
+    pub(super) fn best_exposers(
+        &self,
+        permitted: impl Fn(Key) -> bool,
+        may: impl Fn(Key) -> bool,
+    ) -> impl Iterator<Item = Key> {
         let first = self.first_exposer().filter(|key| may(*key));
         let mut from = Place::first_of(0);
         first.into_iter().chain(std::iter::from_fn(move || {
-            let rest = self.more.as_ref()?.exposers.range(from..);
-            let best = rest.take_while(|it| !it.has_resigned).find(|it| may(it.id.key))?;
-            from = Place::first_of(best.node + 1);
-            Some(best.id.key)
+            loop {
+                let rest = self.more.as_ref()?.exposers.range(from..);
+                let node = rest.clone().next().filter(|it| !it.has_resigned)?.node;
+                from = Place::first_of(node + 1);
+                let mut open = rest.take_while(|it| **it < from && it.capacity.0 > 0);
+                if permitted(node)
+                    && let Some(best) = open.find(|it| may(it.id.key))
+                {
+                    return Some(best.id.key);
+                }
+            }
         }))
     }
 

@@ -50,9 +50,12 @@ impl Table {
         }
     }
 
+    pub(super) fn has_permit(&self, node: Key) -> bool {
+        self.has_quorum && self.nodes[node as usize].permit.is_none_or(|until| until > self.now)
+    }
+
     pub(super) fn is_permitted(&self, record: &Record, object: Key) -> bool {
-        self.has_quorum
-            && self.nodes[record.node as usize].permit.is_none_or(|until| until > self.now)
+        self.has_permit(record.node)
             && self.reservation(object).is_none_or(|it| it.holder == Some(record.id))
     }
 
