@@ -178,3 +178,15 @@ fn a_time_without_a_home_is_a_gap_unless_the_home_has_left_in_order() {
     sites.run(1000);
     assert_eq!(observer.gaps(), 2);
 }
+
+#[test]
+fn a_short_break_before_the_first_object_is_no_gap() {
+    let mut sites = Sites::new(2);
+    let mut observer = sites.nodes[1].tag_observe_contract("tag").build();
+    sites.settle();
+    sites.disconnect(0, 1);
+    report(&sites.nodes[0], 1, state(1));
+    sites.heal();
+    sites.settle();
+    assert_eq!((numbers(&mut observer), observer.gaps()), (vec![1], 0));
+}

@@ -49,6 +49,8 @@ pub(super) struct Session {
     has_extension: bool,
     link: Waker,
     pub(super) phase: Phase,
+    /// The phase has been `Running`.
+    has_answered: bool,
     /// By the member's ids.
     contracts: BTreeMap<ContractId, Proxy>,
     /// The contracts that may have a stream or a sink to yield.
@@ -119,6 +121,7 @@ impl Session {
             has_extension,
             link: link.clone(),
             phase: Phase::Detached,
+            has_answered: false,
             contracts: BTreeMap::new(),
             offers: Agenda::new(link),
             undeclared: BTreeSet::new(),
@@ -143,9 +146,9 @@ impl Session {
         2 * self.shared.limits.contracts_max
     }
 
-    /// Whether the member has never had a stream or a sink of this session.
+    /// Whether this session has never answered the member's contracts.
     pub(super) fn is_new(&self) -> bool {
-        self.channels == 0
+        self.channels == 0 && !self.has_answered
     }
 
     /// The member has ended its sinks, and leaves. No object has to wait for the end of its permit.

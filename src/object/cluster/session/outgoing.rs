@@ -42,6 +42,7 @@ impl Session {
 
         if self.phase == Phase::Answering {
             (self.phase, self.versions) = (Phase::Running, Default::default());
+            self.has_answered = true;
             Frame::Ready.write(out);
             // The last report may have been lost in a break.
             self.contracts.iter().for_each(|(id, proxy)| self.write_missed(*id, proxy.missed, out));
