@@ -61,6 +61,16 @@ fn a_node_that_was_cut_off_deposes_neither_home_nor_exposer() {
 }
 
 #[test]
+fn a_new_term_of_the_winner_is_a_repeat_for_its_readers() {
+    let mut split = partition(4);
+    split.sites.heal();
+    split.sites.run(1000);
+    let marks = [&mut split.winner.1, &mut split.loser.1]
+        .map(|it| (number(&ready(it).unwrap()), it.has_new_home(), it.is_repeat()));
+    assert_eq!(marks, [(6, true, true), (6, true, false)]);
+}
+
+#[test]
 fn a_stale_state_of_the_larger_side_wins_too() {
     let Partition { mut sites, exposer, standby, winner, loser } = partition(4);
     drop((exposer, standby));

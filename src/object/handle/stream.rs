@@ -145,7 +145,8 @@ impl ObjectStateStream {
 
     /// Returns whether the last state is of another home or term than the state before it.
     ///
-    /// Such a state may not build on the earlier ones: after a partition, it can be from the other side.
+    /// Such a state may not build on the earlier ones: after a partition, it can be from the other side. The side that
+    /// wins can get a new term, too. Its readers then get their state again, as a [repeat](Self::is_repeat).
     pub fn has_new_home(&self) -> bool {
         self.has_new_home
     }
