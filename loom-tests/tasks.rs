@@ -31,6 +31,7 @@ models! {
     a_dispatcher_thread_wakes_for_each_send, 1, 5000;
     a_dispatcher_thread_wakes_for_a_free_slot, 0, 700;
     a_dispatcher_thread_wakes_for_its_end, 2, 10;
+    a_dispatcher_thread_wakes_for_a_gate, 1, 10;
     an_ending_dispatcher_thread_leaves_no_thread_parked, 1, 1000;
 }
 
@@ -376,4 +377,26 @@ fn an_ending_dispatcher_thread_leaves_no_thread_parked() {
     drop(engine);
     assert_eq!(rx.recv().unwrap().1, 0);
     let _tx = sender.join().unwrap();
+}
+
+/// The author of the gate runs no pass, and passes no barrier but that of its request.
+fn a_dispatcher_thread_wakes_for_a_gate() {
+    let engine = with_thread(1, 1);
+    let opened = std::sync::Arc::new(loom::sync::Notify::new());
+    let (tell, told) = std::sync::mpsc::channel();
+    let (tx, _rx) = engine.channel::<u8>();
+    let source = tx.source();
+    drop(tx);
+    thread::yield_now();
+    let then = {
+        let opened = opened.clone();
+        move |_| {
+            tell.send(()).unwrap();
+            opened.notify();
+        }
+    };
+    drop(engine.marker().gate_then(&[source], then).unwrap());
+    while told.try_recv().is_err() {
+        opened.wait();
+    }
 }

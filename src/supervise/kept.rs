@@ -165,8 +165,11 @@ impl<T: Send + 'static> Kept<T> {
 
     /// Goes on lending to a child that is asked to stop, until no message is left. The default is to lend no more.
     ///
-    /// The child still has only its [`stop_within`](super::Child::stop_within), so stop the senders first. A child that
-    /// is killed, or whose supervisor is, gets no further message. A child that waits for a restart is not started.
+    /// The child still has only its [`stop_within`](super::Child::stop_within), so stop the senders first. If they are
+    /// dropped, make the child [transient](super::Restart::Transient): it returns when its receiver closes.
+    ///
+    /// A child that is killed, or whose supervisor is, gets no further message. A child that waits for a restart is not
+    /// started, and [`Report::failures`](super::Report::failures) names it.
     ///
     /// ```
     /// # use mainspring::{Engine, supervise::*};

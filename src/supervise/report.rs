@@ -48,7 +48,7 @@ pub(super) struct Summary {
     pub(super) failures: Vec<ChildFailure>,
 }
 
-/// A child that has ended with a fault while its supervisor was ending: see [`Report::failures`].
+/// A child whose last life has ended with a fault, as of its supervisor's end: see [`Report::failures`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -123,6 +123,8 @@ impl Report {
     }
 
     /// Returns the children, on all levels, that failed, were killed or were overdue while this supervisor was ending.
+    ///
+    /// The list also has a failed child that still waited for its restart, and one that was overdue before.
     ///
     /// These failures do not change the supervisor's own [`reason`](Self::reason). `==` and `serde` leave them out of a
     /// report; the list can be serialized by itself.

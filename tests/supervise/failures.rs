@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 use mainspring::supervise::Strategy::OneForOne;
 use mainspring::supervise::{
-    AutoShutdown, Child, Crash, Device, Outcome, Reason, Report, Restart, Supervisor,
+    AutoShutdown, Backoff, Child, Crash, Device, Outcome, Reason, Report, Restart, Supervisor,
 };
 
 use crate::stage::{Stage, crash, now, root, secs};
@@ -163,4 +163,26 @@ fn an_error_without_a_text_is_described_by_the_caller() {
     assert!(
         reasons.iter().all(|reason| *reason == describe(&())) && matches!(panic, Reason::Panic(_))
     );
+}
+
+#[test]
+fn a_stop_tells_the_failure_of_a_child_that_waits_for_its_restart() {
+    let stage = Stage::new();
+    let waiting = stage.child("waiting").backoff(Backoff::exponential(secs(5)..=secs(9)));
+    let tree = stage.start(root(OneForOne, [stage.child("fine"), waiting]));
+    stage.fail("waiting");
+    let end = stage.finish(tree.stop());
+    assert_eq!(Vec::from_iter(end.failures().iter().map(|it| &*it.child)), ["waiting"]);
+}
+
+#[test]
+fn a_stop_tells_of_a_child_that_was_overdue_before() {
+    let stage = Stage::new();
+    let tree = stage.start(root(OneForOne, [stage.child("stuck")]));
+    stage.freeze("stuck");
+    let terminated = tree.terminate("stuck");
+    stage.pass(10);
+    stage.finish(terminated).unwrap();
+    let end = stage.finish(tree.stop());
+    assert_eq!(Vec::from_iter(end.failures().iter().map(|it| &it.reason)), [&Reason::Overdue]);
 }

@@ -138,7 +138,7 @@ pub(crate) struct Args {
     #[arg(long, group = "print", help_heading = "Receiving")]
     json: bool,
 
-    /// Accept only peers with a certificate from these authorities (PEM)
+    /// Accept only peers that show one of these certificates, or one that they have signed (PEM)
     #[arg(long, value_name = "PATH", help_heading = "TLS")]
     pub(super) cacert: Option<PathBuf>,
     /// The certificate chain that peers are shown (PEM)

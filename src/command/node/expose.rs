@@ -114,7 +114,11 @@ async fn expose(
             future::pending::<()>().await;
         }
         let settled = tokio::time::timeout(args.timeout, exchange.settled()).await;
-        settled.map_err(|_| Error::StateLost("the home has not answered in time"))
+        let why = match args.exchange.has_quorum() {
+            true => "no home with a majority of the voters has answered in time",
+            false => "the home has not answered in time",
+        };
+        settled.map_err(|_| Error::StateLost(why))
     });
     // An exposer without a state would keep the object from the others.
     if newest.changed().await.is_err() {

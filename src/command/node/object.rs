@@ -7,7 +7,7 @@ use mainspring::object::{DescriptorError, Exchange, HomeOffer, ObjectDescriptor,
 
 use super::connection::{Connection, ConnectionArgs, OnEarlyEnd, runtime};
 use super::error::Error;
-use crate::command::values::{number, size, time};
+use crate::command::values::{number, size, time_within};
 
 /// Which objects a command is about.
 #[derive(Debug, clap::Args)]
@@ -70,16 +70,25 @@ pub(super) struct ExchangeArgs {
     contracts_max: usize,
 
     /// Names of nodes, with commas: exposers work only with a majority of them; the same on all nodes
-    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Cluster")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = voter, help_heading = "Cluster")]
     voters: Vec<String>,
 
     /// How long an exposer goes on without a majority of the voters; the same on all nodes
-    #[arg(long, value_name = "TIME", default_value = "3s", requires = "voters", value_parser = time)]
+    #[arg(long, value_name = "TIME", default_value = "3s", requires = "voters")]
+    #[arg(value_parser = time_within(Duration::from_millis(100), Duration::from_secs(3600)))]
     #[arg(help_heading = "Cluster")]
     lease: Duration,
 }
 
+fn voter(name: &str) -> Result<String, &'static str> {
+    Some(name.trim().to_owned()).filter(|name| !name.is_empty()).ok_or("a voter needs a name")
+}
+
 impl ExchangeArgs {
+    pub(super) fn has_quorum(&self) -> bool {
+        !self.voters.is_empty()
+    }
+
     /// Runs a command with the exchange of a new node, and lets the node leave after it.
     pub(super) fn run(
         &self,
@@ -101,7 +110,7 @@ impl ExchangeArgs {
         let connection = self.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
         let mut builder =
             Exchange::builder().state_max(self.state_max).contracts_max(self.contracts_max);
-        if !self.voters.is_empty() {
+        if self.has_quorum() {
             builder = builder.quorum(&self.voters, self.lease);
         }
         let done =

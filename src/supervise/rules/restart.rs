@@ -18,8 +18,9 @@ impl<C, W> Machine<C, W> {
         let goes_on = |it: &Entry<C, W>| it.policy.is_significant && it.state != State::Ended;
         let needs_all = self.settings.auto_shutdown == AutoShutdown::AllSignificant;
         if policy.is_significant && !(needs_all && self.entries.values().any(goes_on)) {
-            self.failures = failures;
             self.shut_down(Ok(()));
+            self.failures.retain(|known| !failures.contains(known));
+            self.failures.splice(..0, failures);
         }
     }
 
@@ -80,6 +81,16 @@ impl<C, W> Machine<C, W> {
     /// Plans the stop of all children, and then the exit. The first result stands.
     pub(super) fn shut_down(&mut self, result: Result<(), Reason>) {
         if matches!(self.phase, Phase::Starting { .. } | Phase::Running) {
+            if result.is_ok() {
+                // A child in its backoff never gets its restart, and an overdue one may still run.
+                let is_open = |it: &&Entry<C, W>| {
+                    let is_overdue =
+                        it.last.as_ref().is_some_and(|last| last.reason == Reason::Overdue);
+                    it.state == State::Waiting || it.state == State::Ended && is_overdue
+                };
+                self.failures
+                    .extend(self.entries.values().filter(is_open).flat_map(Entry::failures));
+            }
             self.phase = Phase::Stopping(result);
             self.retire_in_order(self.entries.keys().copied().collect(), Then::Stay);
         }

@@ -66,6 +66,8 @@ impl Supervisor {
     ///
     /// [`Report::failures`] names the children that failed or were killed on the way.
     ///
+    /// A parent restarts a permanent nested supervisor. The parent's [`terminate`](Self::terminate) keeps it stopped.
+    ///
     /// ```
     /// # use mainspring::supervise::*;
     /// # let idle = |name| Child::task(name, |cx| cx.stopping());

@@ -126,6 +126,11 @@ fn mistakes_with_objects_end_in_a_message() {
     let hint = "error: heat is no JSON; a text needs its quotes: '\"heat\"'\n";
     assert_ended(&user.run(&["observe", "heat"]), 2, hint);
     assert_ended(&user.run(&["objects"]), 1, "error: no node with objects was found\n");
+    for (option, value) in [("--voters", "a,"), ("--lease", "1ms")] {
+        let ended = user.run(&["objects", "--voters", "a", option, value]);
+        assert_eq!(ended.status.code(), Some(2));
+        assert!(String::from_utf8_lossy(&ended.stderr).contains(option));
+    }
     let (mut exposer, _) = start(&user, "expose 1 --state-max 3", "long\n");
     assert_eq!(exposer.0.wait().unwrap().code(), Some(1));
 }
