@@ -14,6 +14,7 @@ use crate::harness::{models, must_reach, reach};
 models! {
     a_ready_source_is_found, 3, 300;
     a_lane_that_turns_idle_is_read, 2, 1000;
+    a_new_lane_finds_its_place_in_the_ready_set, 2, 10;
     idle_lanes_are_read, 2, 1000;
     an_idle_outbox_is_read, 2, 80;
     a_lane_that_joins_while_a_clock_waiter_watches, 2, 200;
@@ -170,4 +171,17 @@ fn an_idle_lane_ends() {
     tx.send(1).unwrap();
     drop(tx);
     receiver.join().unwrap();
+}
+
+/// A pass makes the lane's place in the ready set, and gives the lane its index, while the sender sends.
+fn a_new_lane_finds_its_place_in_the_ready_set() {
+    let engine =
+        mainspring::parts::idle_at_once(mainspring::Engine::builder().capacity(1).inbox(1));
+    let engine = engine.build().unwrap();
+    let mut rx = engine.receiver::<u64>();
+    let mut tx = engine.sender(&rx.address()).unwrap();
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    let early = rx.try_recv();
+    let _tx = sender.join().unwrap();
+    assert_eq!(early.or_else(|_| rx.try_recv()).unwrap().1, 1);
 }

@@ -181,7 +181,9 @@ fn a_stop_tells_of_a_child_that_was_overdue_before() {
     let tree = stage.start(root(OneForOne, [stage.child("stuck")]));
     stage.freeze("stuck");
     let terminated = tree.terminate("stuck");
-    stage.pass(10);
+    stage.run();
+    stage.pass(5);
+    stage.pass(1);
     stage.finish(terminated).unwrap();
     let end = stage.finish(tree.stop());
     assert_eq!(Vec::from_iter(end.failures().iter().map(|it| &it.reason)), [&Reason::Overdue]);

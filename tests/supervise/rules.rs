@@ -197,7 +197,7 @@ fn s9_a_stop_drops_pending_restarts_and_reaches_a_start() {
     for added in [begun, queued] {
         assert!(matches!(now(added), Some(Err(Error::Start { reason: Reason::Stopped, .. }))));
     }
-    assert_eq!(now(stopped).unwrap().to_string(), r#""root" stopped"#);
+    assert_eq!(now(stopped).unwrap().to_string(), r#""root" stopped; "a" failed: failure"#);
 }
 
 #[test]
