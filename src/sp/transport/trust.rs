@@ -61,8 +61,8 @@ impl Tls {
 
     /// Adds authorities, as PEM. Every peer must show a certificate from one of them, also a peer that connects.
     ///
-    /// A peer may also show one of these very certificates, such as a self-signed one. Its dates are checked, and so is
-    /// the name of a listener.
+    /// A peer may also show a self-signed certificate that is itself trusted. Its dates are checked, and so is the
+    /// name of a listener. A certificate that an authority has issued needs trust in that authority.
     ///
     /// # Errors
     ///

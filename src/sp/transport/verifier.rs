@@ -1,4 +1,4 @@
-//! Which certificates pass: those from a trusted authority, and the trusted ones themselves.
+//! Which certificates pass: those from a trusted authority, and self-signed ones that are themselves trusted.
 //!
 //! `openssl req -x509` marks a self-signed certificate as an authority, and webpki refuses an authority as a peer. The
 //! verifier overrules that one refusal for a certificate that the user trusts byte for byte. webpki has checked the
