@@ -140,3 +140,44 @@ fn masks_do_not_follow_from_the_seed_of_the_program() {
     assert_ne!(first, second);
     assert_ne!(first[..12], first[12..]);
 }
+
+#[test]
+fn close_reports_a_message_that_the_peer_has_refused() {
+    for scheme in ["ws", "wss"] {
+        let mut net = Net::new();
+        let mut push = net.with::<Push>([Linger(LONG)]);
+        let mut pull = net.with::<Pull>([RecvMaxSize(1000)]);
+        join(&mut pull, &mut push, &net.url(scheme));
+        push.send(vec![0; 1_100_000]).unwrap();
+        assert_fails!(push.close(), Unsent { .. });
+    }
+}
+
+#[test]
+fn the_code_of_the_peer_decides_whether_close_succeeds() {
+    for (code, is_ok) in [(1000_u16, true), (1001, true), (1009, false), (4000, false)] {
+        for is_lingering in [false, true] {
+            let mut net = Net::new();
+            let mut pair = net.with::<Pair>([Linger(LONG)]);
+            let request = UPGRADE.replace("rep.sp", "pair.sp");
+            let mut stream = stranger(pair.bind(ANY_WS_PORT).unwrap().url(), request.as_bytes());
+            pair.send("x").unwrap();
+            let peer = std::thread::spawn(move || {
+                let last: &[u8] = if is_lingering { b"\x88\x02\x03\xe8" } else { b"\x82\x01x" };
+                let (mut seen, mut byte) = (Vec::new(), [0]);
+                while !seen.ends_with(last) {
+                    stream.read_exact(&mut byte).unwrap();
+                    seen.extend(byte);
+                }
+                // A message and a ping come before the Close frame.
+                let frames = b"\x82\x81\0\0\0\0y\x89\x80mask\x88\x82\0\0\0\0";
+                stream.write_all(&[&frames[..], &code.to_be_bytes()].concat()).unwrap();
+            });
+            if !is_lingering {
+                until(&mut pair, |stats| stats.pipes.is_empty());
+            }
+            assert_eq!(pair.close().is_ok(), is_ok, "{code}, {is_lingering}");
+            peer.join().unwrap();
+        }
+    }
+}

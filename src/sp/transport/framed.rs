@@ -34,8 +34,10 @@ pub struct Framed {
     waker: Waker,
     /// How many bytes of the codec's own follow the last message. `None` before the first message.
     trailer: Option<usize>,
-    /// Whether the input is discarded without decoding, so that it cannot end the pipe early.
+    /// Whether the input is discarded, so that it cannot end the pipe early.
     is_finishing: bool,
+    /// Whether the discarded input is decoded, because the peer may yet say why it closes.
+    awaits_reason: bool,
     /// Set while the peer may have yet to read the last bytes.
     drain_for: Option<Duration>,
 }
@@ -48,6 +50,7 @@ impl Framed {
 
     pub(super) fn with(stream: Box<dyn Stream>, codec: Box<dyn Codec>) -> Self {
         Self {
+            awaits_reason: codec.has_reasons(),
             stream,
             codec,
             input: Input::default(),
@@ -93,7 +96,19 @@ impl Framed {
 
     #[cold]
     fn discard(&mut self) -> Result<Incoming, Fault> {
-        let fault = match ready(self.stream.read(&mut [0; 16 << 10])) {
+        while self.awaits_reason {
+            let unread = self.input.len();
+            self.awaits_reason = self.decode().is_ok();
+            if self.input.len() == unread {
+                break;
+            }
+        }
+        let count = if self.awaits_reason {
+            self.input.fill(&mut self.stream)
+        } else {
+            self.stream.read(&mut [0; 16 << 10])
+        };
+        let fault = match ready(count) {
             Ok(Some(1..)) | Err(Fault::Io(ErrorKind::Interrupted)) => {
                 return Ok(Incoming::Progress);
             }
@@ -178,7 +193,10 @@ impl Pipe for Framed {
     }
 
     fn unacknowledged(&self) -> usize {
-        self.trailer.map_or(0, |trailer| self.stream.unacknowledged().saturating_sub(trailer))
+        // A peer that refuses has acknowledged bytes that it discards. Their number is unknown, so they count as one.
+        let least = usize::from(self.codec.is_refused());
+        self.trailer
+            .map_or(0, |trailer| self.stream.unacknowledged().saturating_sub(trailer).max(least))
     }
 
     fn refused_head(&mut self) -> Bytes {

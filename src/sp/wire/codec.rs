@@ -37,4 +37,14 @@ pub trait Codec: Send {
 
     /// Appends the last bytes of the connection, unless it has done so before.
     fn finish(&mut self, _output: &mut Output) {}
+
+    /// Returns whether the peer can say why it ends the connection. Then the input is decoded also after `finish`.
+    fn has_reasons(&self) -> bool {
+        false
+    }
+
+    /// Returns whether `decode` has found that the peer ends the connection for a fault, and so discards its input.
+    fn is_refused(&self) -> bool {
+        false
+    }
 }

@@ -32,6 +32,7 @@ pub struct WebSocket {
     /// The type and the bytes so far of a fragmented message.
     fragments: Option<(Data, BytesMut)>,
     state: State,
+    is_refused: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +47,8 @@ impl WebSocket {
     /// Creates the side that accepts. It serves the path of `uri`, or every path if that is `/`.
     pub fn server(kind: Kind, size_limit: u64, uri: Uri) -> Self {
         let upgrade = Upgrade::new(kind.name, uri);
-        Self { is_server: true, upgrade, size_limit, fragments: None, state: State::Upgrading }
+        let state = State::Upgrading;
+        Self { is_server: true, upgrade, size_limit, fragments: None, state, is_refused: false }
     }
 
     /// Creates the side that connects.
@@ -166,6 +168,7 @@ impl Codec for WebSocket {
                 (OpCode::Control(Control::Pong), _) => continue,
                 (OpCode::Control(Control::Close), _) => {
                     let (code, fault) = answer_close(&payload);
+                    self.is_refused = !matches!(code, CloseCode::Normal | CloseCode::Away);
                     self.close(code, output);
                     return Err(fault);
                 }
@@ -214,5 +217,13 @@ impl Codec for WebSocket {
 
     fn finish(&mut self, output: &mut Output) {
         self.close(CloseCode::Normal, output);
+    }
+
+    fn has_reasons(&self) -> bool {
+        true
+    }
+
+    fn is_refused(&self) -> bool {
+        self.is_refused
     }
 }
