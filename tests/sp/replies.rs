@@ -87,6 +87,40 @@ fn a_full_pipe_takes_the_reply_of_each_context() {
 }
 
 #[test]
+fn a_device_keeps_all_replies_of_a_client_that_reads_late() {
+    let mut net = Net::new();
+    let (mut front, mut back, _) = bridge::<Rep, Req>(&mut net);
+    let rep = net.peer::<Rep>(&mut back);
+    serve(&rep, 1_000_000);
+    let mut slow = greeted(&mut front);
+    slow.write_all(&requests(150)).unwrap();
+    until(&mut front, |stats| stats.sent.messages >= 64);
+
+    let mut quick = net.peer::<Req>(&mut front);
+    quick.send("").unwrap();
+    quick.recv().unwrap();
+    assert_eq!(front.stats().dropped, 0);
+    (0..150).for_each(|number| assert_eq!(read_frame(&mut slow)[..4], id(number)));
+}
+
+#[test]
+fn a_raw_socket_takes_many_requests_before_it_answers_and_small_replies_widen_its_window() {
+    let mut net = Net::new();
+    let mut rep = net.session.create_raw_socket::<Rep>().unwrap();
+    let mut client = greeted(&mut rep);
+    client.write_all(&requests(300)).unwrap();
+    let taken: Vec<_> = (0..300).map(|_| rep.recv_timeout(LONG).unwrap()).collect();
+    taken.into_iter().for_each(|request| rep.try_send(request).unwrap());
+    (0..300).for_each(|number| assert_eq!(read_frame(&mut client), id(number)));
+
+    client.write_all(&requests(3000)).unwrap();
+    for count in 301..=3300 {
+        until(&mut rep, |stats| stats.received.messages >= count);
+        rep.try_recv().unwrap();
+    }
+}
+
+#[test]
 fn the_replies_of_a_raw_socket_take_bounded_memory() {
     let mut net = Net::new();
     let mut rep = net.session.create_raw_socket::<Rep>().unwrap();

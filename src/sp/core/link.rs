@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::window::Window;
 use crate::sp::mailbox::{Key, Watcher};
 use crate::sp::message::PipeId;
 use crate::sp::options::Options;
@@ -61,6 +62,8 @@ pub(super) struct Link {
     pub(super) sent: Traffic,
     pub(super) received: Traffic,
     pub(super) dropped: u64,
+    /// Only a raw replier uses it.
+    pub(super) window: Window,
 }
 
 impl Link {
@@ -84,6 +87,7 @@ impl Link {
             sent: Traffic::default(),
             received: Traffic::default(),
             dropped: 0,
+            window: Window::new(),
         }
     }
 
@@ -121,6 +125,11 @@ impl Link {
     /// Returns whether the pipe has no space until its peer reads.
     pub(super) fn is_full(&self) -> bool {
         !self.is_writable && self.phase == Phase::Open && self.writing != Writing::Ended
+    }
+
+    /// Returns whether a replier takes no requests from the pipe now.
+    pub(super) fn is_held(&self) -> bool {
+        self.is_full() || (self.window.expiry.is_some() && self.phase == Phase::Open)
     }
 
     /// Returns what may be lost if the pipe ends now. It is a lower bound, because TLS has a buffer of its own.

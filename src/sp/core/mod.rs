@@ -12,6 +12,7 @@
 //!   a batch or the I/O thread has woken.
 //! - A receiver that empties the queue refills it from the pipes that still have input.
 //! - A replier does not read a full pipe. A receiver sets the queued requests of that pipe aside until it has space.
+//!   A raw replier does the same while the `window` of a pipe is closed.
 //! - The I/O thread does what has to wait for readiness or for a time, in a *turn* of bounded length.
 //!
 //! In reading order: `waiters`, `schedule` and `queues` stand alone. `link` is one pipe, `pipes` all of them, and
@@ -23,6 +24,7 @@ mod pipes;
 mod queues;
 mod schedule;
 mod waiters;
+mod window;
 
 pub(super) use endpoint::{Port, Side};
 pub(super) use link::Origin;
@@ -172,6 +174,8 @@ impl Core {
             } else if self.protocol.take(context, &mut message, &self.step) {
                 if !self.step.is_raw {
                     message.header.clear();
+                } else if let Some(pipe) = message.pipe {
+                    self.pipes.count_request(pipe);
                 }
                 // A probe may wait until the context can answer.
                 self.waiters.wake(Change::Context(context));

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::link::{Link, Origin, Phase, Writing};
 use super::schedule::Schedule;
+use super::window::RAW_REPLIES_MAX;
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Key;
 use crate::sp::message::{Message, PipeId};
@@ -22,9 +23,6 @@ const BATCH: usize = 64 << 10;
 const SCAN_PAUSE: Duration = Duration::from_millis(10);
 /// An incomplete frame gets a new deadline whenever this many more bytes have arrived.
 const FRAME_PROGRESS: u64 = 4 << 10;
-/// A full pipe of a raw replier takes this many more bytes. A raw socket can have any number of unanswered requests,
-/// where a context has one.
-const RAW_REPLIES_MAX: usize = 64 << 20;
 
 pub(super) struct Pipes {
     links: BTreeMap<PipeId, Link>,
@@ -123,10 +121,19 @@ impl Pipes {
         self.events.extend(update_writable(link, step));
     }
 
-    /// Returns whether the requests of a pipe must wait until its peer has read some replies.
+    /// Returns whether the requests of a pipe must wait until some replies have been sent or read.
     #[inline]
     pub(super) fn is_held(&self, id: PipeId) -> bool {
-        self.is_replier && self.links.get(&id).is_some_and(Link::is_full)
+        self.is_replier && self.links.get(&id).is_some_and(Link::is_held)
+    }
+
+    /// Notes that the user of a raw socket has received a message of this pipe.
+    pub(super) fn count_request(&mut self, id: PipeId) {
+        if self.is_replier
+            && let Some(link) = self.links.get_mut(&id)
+        {
+            link.window.count_request(&mut self.schedule);
+        }
     }
 
     /// Reads a replier's pipe again, which has space now. No readiness reports the input that came meanwhile.
@@ -145,7 +152,7 @@ impl Pipes {
         let link = self.links.get_mut(&id)?;
         let is_open = link.phase == Phase::Open;
         // A held pipe counts as empty, so the rest of a frame has no deadline either.
-        let is_held = self.is_replier && link.is_full();
+        let is_held = self.is_replier && link.is_held();
         match if is_held { Ok(Incoming::Blocked { is_partial: false }) } else { link.pipe.read() } {
             Ok(Incoming::Frame(frame)) if is_open => {
                 link.deadline = None;
@@ -179,6 +186,13 @@ impl Pipes {
             self.totals.dropped += 1;
             return;
         };
+        if step.is_raw
+            && self.is_replier
+            && link.window.count_reply(message.size(), &mut self.schedule, step.now)
+            && !link.is_full()
+        {
+            self.events.push_back(Event::Writable(id));
+        }
         let is_taken = link.is_writable || must || (self.is_replier && takes_reply(link, step));
         if !is_taken {
             link.dropped += 1;
@@ -220,7 +234,7 @@ impl Pipes {
         }
     }
 
-    /// Closes the pipes whose deadline has passed, and sets the alarm for the others.
+    /// Closes the pipes whose deadline has passed, opens the windows that have expired, and sets the next alarm.
     pub(super) fn expire(&mut self, step: &mut Step) {
         for id in self.select(|link| link.deadline.is_some_and(|at| at <= step.now)) {
             let Some(link) = self.links.get_mut(&id) else { continue };
@@ -240,7 +254,13 @@ impl Pipes {
                 }
             }
         }
-        if let Some(next) = self.links.values().filter_map(|link| link.deadline).min() {
+        for link in self.links.values_mut() {
+            if link.window.expire(step.now) && link.phase == Phase::Open && !link.is_full() {
+                self.events.push_back(Event::Writable(link.id()));
+            }
+        }
+        let times = self.links.values().flat_map(|link| [link.deadline, link.window.expiry]);
+        if let Some(next) = times.flatten().min() {
             self.schedule.at(next.max(step.now + SCAN_PAUSE));
         }
     }
