@@ -175,8 +175,7 @@ fn an_idle_lane_ends() {
 
 /// A pass makes the lane's place in the ready set, and gives the lane its index, while the sender sends.
 fn a_new_lane_finds_its_place_in_the_ready_set() {
-    let engine =
-        mainspring::parts::idle_at_once(mainspring::Engine::builder().capacity(1).inbox(1));
+    let engine = idle_at_once(Engine::builder().capacity(1).inbox(1));
     let engine = engine.build().unwrap();
     let mut rx = engine.receiver::<u64>();
     let mut tx = engine.sender(&rx.address()).unwrap();

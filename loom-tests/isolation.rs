@@ -117,7 +117,13 @@ fn while_suspended(work: impl FnOnce() + Send + 'static, meanwhile: impl FnOnce(
 
 /// Counts how often a task is woken.
 #[derive(Default)]
-struct WakeUps(AtomicUsize);
+pub(crate) struct WakeUps(AtomicUsize);
+
+impl WakeUps {
+    pub(crate) fn count(&self) -> usize {
+        self.0.load(SeqCst)
+    }
+}
 
 impl Wake for WakeUps {
     fn wake(self: Arc<Self>) {
@@ -166,9 +172,9 @@ impl Others {
         let mut cx = Context::from_waker(&waker);
         let mut receiving = std::pin::pin!(self.rx.recv_async());
         assert!(receiving.as_mut().poll(&mut cx).is_pending());
-        assert_eq!(wake_ups.0.load(SeqCst), 0);
+        assert_eq!(wake_ups.count(), 0);
         self.tx.send(1).unwrap();
-        assert_eq!(wake_ups.0.load(SeqCst), 1);
+        assert_eq!(wake_ups.count(), 1);
         assert!(matches!(receiving.poll(&mut cx), Poll::Ready(Ok((_, 1)))));
     }
 }
@@ -342,7 +348,7 @@ fn a_suspended_waker_keeps_no_message_from_a_waiter() {
         move || assert!(marker.mark().is_ok()),
         || {
             tx.send(1).unwrap();
-            assert!(wake_ups.0.load(SeqCst) > 0);
+            assert!(wake_ups.count() > 0);
             let event = receiving.poll(&mut Context::from_waker(&waker));
             assert!(matches!(event, Poll::Ready(Ok(Event::Message(_, 1)))), "{event:?}");
         },

@@ -20,6 +20,8 @@
 fn main() {}
 
 #[cfg(loom)]
+mod barriers;
+#[cfg(loom)]
 mod clock;
 #[cfg(loom)]
 mod closing;
@@ -82,6 +84,7 @@ fn main() -> std::process::ExitCode {
         fast_path::MODELS,
         idle_lanes::MODELS,
         waiting::MODELS,
+        barriers::MODELS,
         fences::MODELS,
         marks::MODELS,
         slots::MODELS,

@@ -82,9 +82,9 @@ fn the_floor_takes_the_place_of_a_reservation() {
     let (mut tx, mut rx) = used_channel(&engine);
     tx.send(1).unwrap();
     sweep(&engine);
-    let sender = thread::spawn(move || (tx.send_stamped(2).unwrap(), tx));
-    assert_eq!(rx.caught_up_to(), Seq::new(1));
-    assert_eq!(sender.join().unwrap().0, Seq::new(3));
+    let receiver = thread::spawn(move || (rx.caught_up_to(), rx));
+    assert_eq!(tx.send_stamped(2), Ok(Seq::new(3)));
+    assert_eq!(receiver.join().unwrap().0, Seq::new(1));
 }
 
 /// The pass is one for another lane of the shard. It may have read the first lane's tail too early.

@@ -399,7 +399,7 @@ fn a_helped_reader_sees_what_its_helper_saw() {
 fn a_state_goes_with_its_cut() {
     let engine = engine(1, 1);
     let slot = engine.slot();
-    let mut publisher = slot.publisher();
+    let (mut publisher, _before_all_states) = (slot.publisher(), engine.cut().unwrap());
     publisher.publish(1_u64).unwrap();
     let cut = engine.cut().unwrap();
     let reader = thread::spawn(move || drop(cut));

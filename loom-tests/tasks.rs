@@ -382,7 +382,7 @@ fn an_ending_dispatcher_thread_leaves_no_thread_parked() {
 /// The author of the gate runs no pass, and passes no barrier but that of its request.
 fn a_dispatcher_thread_wakes_for_a_gate() {
     let engine = with_thread(1, 1);
-    let opened = std::sync::Arc::new(loom::sync::Notify::new());
+    let opened = Arc::new(Notify::new());
     let (tell, told) = std::sync::mpsc::channel();
     let (tx, _rx) = engine.channel::<u8>();
     let source = tx.source();

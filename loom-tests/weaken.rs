@@ -55,6 +55,10 @@ const SURVIVORS: &[(&str, &str)] = &[
     ("gate.part.open=Release", ORDERS_CLAIMS),
     ("marks.pending.clear=Relaxed", ORDERS_CLAIMS),
     ("marks.pending.read=Relaxed", ORDERS_CLAIMS),
+    (
+        "pins.register=Release",
+        "the light barrier after it is a fence here, and none in the product",
+    ),
     ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
         "close.drain.heavy=AcqRel",
