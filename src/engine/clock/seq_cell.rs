@@ -169,7 +169,7 @@ impl SeqCell {
 
     /// Claims `len` numbers for a cell that names this seat, which gets the last. None if the engine is closed, or if
     /// `is_wanted` is false. Each attempt asks that after it has loaded the clock's word.
-    #[inline]
+    #[inline(always)]
     pub(super) fn claim_many_from(
         &self,
         seat: Seat,
@@ -198,7 +198,7 @@ impl SeqCell {
 
 impl ClockCell {
     /// Takes a seat that the tag does not name. Waits while there is none.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take_seat(&self) -> Seat {
         let mut attempt = 0_u32;
         loop {
@@ -235,7 +235,7 @@ impl ClockCell {
     }
 
     /// Claims `len` numbers, and writes the seat into the tag. Returns the last.
-    #[inline]
+    #[inline(always)]
     fn exchange_from(
         &self,
         &Seat(index): &Seat,

@@ -58,7 +58,7 @@ impl Shared {
     }
 
     /// Follows the claim of a mark or a state. If there is a number, the call passes a light barrier.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn finish_claim(&self, seq: Option<Seq>) -> Deferred {
         let Some(seq) = seq else { return Deferred::default() };
         if self.time_origin().is_some() {

@@ -54,7 +54,7 @@ impl Record {
 impl Table {
     /// Returns the contract that should get a sink: as the exposer, as its successor, or in the successor's place.
     pub(super) fn choose(&self, key: Key) -> Option<Key> {
-        if !self.has_quorum {
+        if !self.has_quorum || self.exposers_of(key).next().is_none() {
             return None;
         }
         let object = self.object(key);

@@ -127,7 +127,7 @@ impl<C, W> Machine<C, W> {
             entry.state = State::Running;
             self.timers.clear(key);
         }
-        self.unready.remove(&key);
+        self.forget_unready(key);
         self.emit(key, Change::Ready);
         self.answer_start(key, Reason::Returned);
         self.advance();
@@ -147,7 +147,7 @@ impl<C, W> Machine<C, W> {
         let life = self.entry(key).end_life(now, &mut report);
         let was_ready = life.ready_at.is_some();
         let failure = (!was_ready && report.reason.is_fault()).then(|| report.reason.clone());
-        let was_in_order = self.unready.remove(&key);
+        let was_in_order = self.forget_unready(key);
         self.to_stop.remove(&key);
         self.timers.clear(key);
         self.emit(key, Change::Ended(report));
@@ -260,6 +260,11 @@ impl<C, W> Machine<C, W> {
 
     pub(super) fn find(&self, name: &str) -> Option<&Entry<C, W>> {
         self.get(*self.keys.get(name)?)
+    }
+
+    /// Returns whether later siblings have waited for the child. For most restarts, the set is empty.
+    fn forget_unready(&mut self, key: Key) -> bool {
+        !self.unready.is_empty() && self.unready.remove(&key)
     }
 
     /// Inputs of several threads may come with their times out of order.
