@@ -168,7 +168,8 @@ fn gaps_are_committed_with_the_number_above() {
     let follower = follower_by_hand(16, 16);
     let (mut tx, mut rx) = follower.channel();
     let mut other = follower.receiver::<u64>();
-    let numbers = [3, 4, 5, 9, 60, 66, 67, 68, 200, 201, 1 << 40, u64::MAX - 1, u64::MAX];
+    let numbers =
+        [3, 4, 5, 9, 60, 66, 67, 68, 200, 201, 900, 902, 964, 1 << 40, u64::MAX - 1, u64::MAX];
     for number in numbers {
         forward(&mut tx, number);
     }

@@ -488,3 +488,13 @@ fn events_that_name_a_new_end_come_before_later_messages() {
         }
     });
 }
+
+#[test]
+fn a_notice_takes_no_number_if_its_receiver_goes_before_the_pass() {
+    let engine = Engine::builder().drive(Drive::manual(|| ())).build().unwrap();
+    let rx = engine.receiver::<u8>();
+    let ticket = engine.notify(&rx.address(), Notice::new(1)).unwrap();
+    drop(rx);
+    engine.run_until_idle();
+    assert_eq!((ticket.seq(), engine.clock().now()), (None, seq(0)));
+}
