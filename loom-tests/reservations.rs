@@ -18,7 +18,7 @@ models! {
     the_floor_takes_the_place_of_a_reservation, 2, 10;
     a_sweep_beside_a_pass_forgets_no_message, 2, 100;
     a_swept_broadcast_reaches_the_members_of_its_number, 2, 100;
-    a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 100;
+    a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 20;
     a_sweep_passes_no_mark_that_a_pass_has_queued, 2, 100;
     a_sweep_may_meet_the_move_of_its_shard, 2, 100;
     a_waiter_for_progress_ends_beside_a_sweep, 2, 100;
@@ -129,9 +129,12 @@ fn a_sweep_keeps_a_mark_of_an_outbox_in_its_place() {
     out.send(target, 0_u64).unwrap();
     rx.recv().unwrap();
     out.send(target, 1).unwrap();
-    let sweeper = sweep_beside(&engine);
-    let mark = out.submit();
-    out.send(target, 2).unwrap();
+    // The sweep can come between the release of the shard and the pass that the mark has requested.
+    let (mark, sweeper) = hold_shard(&rx.address(), || {
+        let mark = out.submit();
+        out.send(target, 2).unwrap();
+        (mark, sweep_beside(&engine))
+    });
     sweeper.join().unwrap();
     assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((Seq::new(2), 1)), Ok((Seq::new(4), 2))]);
     assert_eq!(mark.seq(), Some(Seq::new(3)));

@@ -3,15 +3,15 @@
 //! `loom-tests/isolation.rs` suspends a thread at each named ordering site. These tests use real threads.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use mainspring::{Drive, Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
+use mainspring::{Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
 
-use crate::support::{repeats, seq, to_the_end};
+use crate::support::{by_hand, repeats, seq, to_the_end};
 
 #[derive(Default)]
 struct WakeUps(AtomicUsize);
@@ -268,7 +268,7 @@ mod signals {
 
     use mainspring::Engine;
 
-    use crate::support::{repeats, to_the_end, until};
+    use crate::support::{by_hand, repeats, to_the_end, until};
 
     static MUST_STAY: AtomicBool = AtomicBool::new(false);
     static IS_SUSPENDED: AtomicBool = AtomicBool::new(false);
@@ -323,7 +323,7 @@ mod signals {
 /// While the holder of a shard is suspended, more changes can gather than one pass applies.
 #[test]
 fn a_sender_that_joins_behind_many_changes_is_served() {
-    let engine = Engine::builder().drive(Drive::manual(|| ())).build().unwrap();
+    let engine = by_hand();
     let (tx, _rx) = engine.channel();
     let _clones: Vec<_> = (0..300).map(|_| tx.clone()).collect();
     engine.pass();
@@ -331,4 +331,47 @@ fn a_sender_that_joins_behind_many_changes_is_served() {
     late.send(1).unwrap();
     while engine.pass() {}
     assert_eq!(engine.clock().now(), seq(1));
+}
+
+#[test]
+fn a_notice_comes_before_a_run_that_is_in_the_inbox_already() {
+    let engine = Engine::new();
+    let (mut tx, mut rx) = used_channel(&engine);
+    drop(engine.notify(&rx.address(), Notice::new(())).unwrap());
+    assert_eq!(tx.send_stamped(1), Ok(seq(3)));
+    assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq(2)));
+    assert_eq!(rx.try_recv(), Ok((seq(3), 1)));
+}
+
+/// The first call of the waker stands for a thread that is suspended before it has woken the task.
+#[test]
+fn a_message_wakes_a_receiver_while_another_thread_wakes_it_for_the_clock() {
+    struct SendsFirst(Mutex<Option<Sender<u64>>>, WakeUps);
+    impl Wake for SendsFirst {
+        fn wake(self: Arc<Self>) {
+            let tx = self.0.lock().unwrap().take();
+            let Some(mut tx) = tx else {
+                self.1.0.fetch_add(1, SeqCst);
+                return;
+            };
+            tx.send(1).unwrap();
+            assert_eq!(self.1.0.load(SeqCst), 1);
+        }
+    }
+
+    let engine = Engine::new();
+    let (tx, mut rx) = engine.channel();
+    let task = Arc::new(SendsFirst(Mutex::default(), WakeUps::default()));
+    let waker = Waker::from(task.clone());
+    let mut receiving = pin!(rx.recv_event_async());
+    // A task asks to be polled again a few times before it parks.
+    loop {
+        assert!(receiving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+        if task.1.0.swap(0, SeqCst) == 0 {
+            break;
+        }
+    }
+    *task.0.lock().unwrap() = Some(tx);
+    engine.marker().mark().unwrap();
+    assert_eq!(task.1.0.load(SeqCst), 1);
 }

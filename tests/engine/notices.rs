@@ -491,7 +491,7 @@ fn events_that_name_a_new_end_come_before_later_messages() {
 
 #[test]
 fn a_notice_takes_no_number_if_its_receiver_goes_before_the_pass() {
-    let engine = Engine::builder().drive(Drive::manual(|| ())).build().unwrap();
+    let engine = by_hand();
     let rx = engine.receiver::<u8>();
     let ticket = engine.notify(&rx.address(), Notice::new(1)).unwrap();
     drop(rx);
