@@ -1,8 +1,7 @@
 //! What a receiver publishes of its progress, for readers and for waiters.
 
-use std::sync::OnceLock;
-
 use crossbeam_utils::CachePadded;
+use once_cell::race::OnceBox;
 
 use crate::engine::lane::Inbox;
 use crate::engine::wait::{ALL_REACHED, SeqWaiters};
@@ -29,7 +28,7 @@ struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
     /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
-    ended_early: OnceLock<Option<Box<str>>>,
+    ended_early: OnceBox<Option<Box<str>>>,
 }
 
 impl ProgressCell {
@@ -38,7 +37,7 @@ impl ProgressCell {
             inbox,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
-                ended_early: OnceLock::new(),
+                ended_early: OnceBox::new(),
             }),
             waiters: SeqWaiters::default(),
             handled_at_drop: AtomicU64::new(0),
@@ -71,7 +70,7 @@ impl ProgressCell {
     /// Wakes those who wait for this progress, but not the receivers behind the stage.
     pub(crate) fn end_early(&self, clock: u64, name: Option<&str>) {
         self.publish(self.current(clock, self.inbox.last_seq()));
-        self.own.ended_early.set(name.map(Box::from)).ok();
+        self.own.ended_early.set(Box::new(name.map(Box::from))).ok();
         // No barrier: a waiter adds itself under the list's lock before its last look.
         self.waiters.wake(u64::MAX);
     }
