@@ -193,12 +193,12 @@ fn all_threads_park_between_single_messages() {
         let sent = [0, 0].map(AtomicU64::new);
         let link = &Link { engine: &engine, sent: &sent };
         thread::scope(|scope| {
-            scope.spawn(move || {
+            let middle = scope.spawn(move || {
                 for (_, n) in one.messages() {
                     link.hand_on(n, |n| second.send(n).unwrap());
                 }
             });
-            scope.spawn(move || {
+            let last = scope.spawn(move || {
                 for (_, n) in two.messages() {
                     link.hand_on(n, |n| out.send(third, n).unwrap());
                 }
@@ -213,6 +213,8 @@ fn all_threads_park_between_single_messages() {
                 link.hand_on(n, |n| first.send(n).unwrap());
             }
             drop(first);
+            // A scope does not wait until its threads have freed their memory, and the process may end next.
+            [middle, last].into_iter().for_each(|thread| thread.join().unwrap());
         });
         assert!(parts::pass_requests(&engine) >= sleeps);
     });
