@@ -3,13 +3,14 @@
 //! `loom-tests/isolation.rs` suspends a thread at each named ordering site. These tests use real threads.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
 use mainspring::{Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
+use parking_lot::Mutex;
 
 use crate::support::{by_hand, repeats, seq, to_the_end};
 
@@ -349,7 +350,7 @@ fn a_message_wakes_a_receiver_while_another_thread_wakes_it_for_the_clock() {
     struct SendsFirst(Mutex<Option<Sender<u64>>>, WakeUps);
     impl Wake for SendsFirst {
         fn wake(self: Arc<Self>) {
-            let tx = self.0.lock().unwrap().take();
+            let tx = self.0.lock().take();
             let Some(mut tx) = tx else {
                 self.1.0.fetch_add(1, SeqCst);
                 return;
@@ -371,7 +372,7 @@ fn a_message_wakes_a_receiver_while_another_thread_wakes_it_for_the_clock() {
             break;
         }
     }
-    *task.0.lock().unwrap() = Some(tx);
+    *task.0.lock() = Some(tx);
     engine.marker().mark().unwrap();
     assert_eq!(task.1.0.load(SeqCst), 1);
 }
