@@ -269,7 +269,7 @@ mod signals {
 
     use mainspring::Engine;
 
-    use crate::support::{by_hand, repeats, to_the_end, until};
+    use crate::support::{repeats, to_the_end, until};
 
     static MUST_STAY: AtomicBool = AtomicBool::new(false);
     static IS_SUSPENDED: AtomicBool = AtomicBool::new(false);
