@@ -262,15 +262,17 @@ fn disturb(random: &mut Rng, supervisor: &Supervisor) {
 
 /// The seed gives the tree, the fates of its lives and the disturbances. The threads add their own timing.
 fn disturb_random_trees(spawner: impl Spawner + Clone) {
-    let mut starts = 0;
     for seed in 0..repeats(60) {
         let spawner = spawner.clone();
-        starts += to_the_end(move || {
+        to_the_end(move || {
             let (mut random, ledger) = (Rng::with_seed(seed), SharedLedger::default());
             // The root takes commands while the random tree is still starting.
             let tree = root(OneForOne, []).start(&spawner).wait().unwrap();
             drop(tree.add(Child::supervisor(random_tree(&mut random, &ledger, "a", 0))));
-            for _ in 0..40 {
+            // On a busy machine, 40 disturbances can pass before the first leaf begins.
+            let mut disturbances = 0;
+            while disturbances < 40 || ledger.lock().lines.len() < 8 {
+                disturbances += 1;
                 let top = tree.supervisor("a").filter(|_| random.u8(..8) > 0);
                 disturb(&mut random, top.as_ref().unwrap_or(&tree));
                 thread::sleep(Duration::from_micros(random.u64(..1000)));
@@ -287,10 +289,8 @@ fn disturb_random_trees(spawner: impl Spawner + Clone) {
             assert_eq!(ledger.running.first(), None, "seed {seed}: a life outlasts the root");
             let unreported = ledger.lines.iter().find(|(_, line)| line.report().is_none());
             assert_eq!(unreported, None, "seed {seed}");
-            ledger.lines.len() as u64
         });
     }
-    assert!(starts > 5 * repeats(60), "only {starts} lives");
 }
 
 #[test]
