@@ -14,9 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{
-    AsyncUdpSocket, Endpoint, EndpointConfig, IdleTimeout, TokioRuntime, TransportConfig, VarInt,
-};
+use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, TokioRuntime};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -29,15 +27,11 @@ use super::core::{Core, Limits, Tasks, Transport};
 use super::event::Feed;
 use super::gossip::Gossip;
 use super::identity::{Contact, NodeId, is_name};
+use super::link::transport_config;
 use super::peers::Peers;
 use super::registry::Registry;
 use crate::Engine;
 use crate::cluster::{Config, Membership};
-
-/// How many bytes of one subscription may be on their way: what a stuck subscriber can hold in the memory of its node.
-const STREAM_WINDOW: u32 = 256 << 10;
-/// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
-const OTHER_STREAMS: u32 = 64;
 
 /// The settings of a new node. Created by [`Node::builder`](super::Node::builder).
 ///
@@ -270,7 +264,7 @@ impl Builder {
         let (socket, listens_at) = self.bind(listen).map_err(invalid_address(listen))?;
         let (credentials, state_dir) = self.find_credentials(listens_at)?;
         let (mut server, mut client) = credentials.into_configs()?;
-        let transport = Arc::new(self.transport_config());
+        let transport = Arc::new(transport_config(self.limits, self.idle_timeout));
         server.transport_config(transport.clone());
         client.transport_config(transport);
         let address = match &self.advertise {
@@ -362,22 +356,6 @@ impl Builder {
                 Ok((Credentials::from_secret(&state_dir.secret()?)?, Some(state_dir)))
             }
         }
-    }
-
-    fn transport_config(&self) -> TransportConfig {
-        let streams = self.limits.subscriptions as u32 + OTHER_STREAMS;
-        let mut transport = TransportConfig::default();
-        transport
-            .max_concurrent_bidi_streams(streams.into())
-            .max_concurrent_uni_streams(OTHER_STREAMS.into())
-            .stream_receive_window(STREAM_WINDOW.into())
-            // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
-            // each stream limits what arrives.
-            .receive_window(VarInt::MAX)
-            .datagram_receive_buffer_size(Some(STREAM_WINDOW as usize))
-            .keep_alive_interval(Some(self.idle_timeout / 3))
-            .max_idle_timeout(IdleTimeout::try_from(self.idle_timeout).ok());
-        transport
     }
 
     fn new_membership(&self, contact: Contact) -> Membership<Contact> {

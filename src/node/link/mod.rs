@@ -14,9 +14,11 @@
 
 mod incoming;
 mod outgoing;
+mod settings;
 
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
+pub(super) use settings::transport_config;
 
 use crate::base::varint;
 
