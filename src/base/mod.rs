@@ -4,14 +4,18 @@
 //! |---|---|
 //! | `backoff` | growing pauses between attempts |
 //! | `deadlines` | which key is due when |
+//! | `log` | events for the crate `tracing` |
 //! | `tls` | certificates in PEM form, and the algorithms of TLS |
 //! | `varint` | numbers on the wire, seven bits a byte |
 
 mod backoff;
 mod deadlines;
+mod log;
 #[cfg(any(feature = "net", all(feature = "sp", unix)))]
 pub(crate) mod tls;
 pub(crate) mod varint;
 
 pub(crate) use backoff::RetryPauses;
 pub(crate) use deadlines::Deadlines;
+#[allow(unused_imports, reason = "which layers there are depends on the features")]
+pub(crate) use log::log;
