@@ -45,6 +45,9 @@ pub mod codecs {
     use crate::node::*;
 }
 
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/operations.md"))]
+pub mod operations {}
+
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/wire.md"))]
 pub mod wire {}
 

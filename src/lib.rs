@@ -51,6 +51,7 @@
 //! | [Journal first](journal_first) | a service that acts only on what is on the disk |
 //! | `node` and `codecs`, with the feature `net` | topics that span processes and machines, and their types |
 //! | [Commands](commands) | lines and files to topics and objects |
+//! | [Operations](operations) | nodes on several machines: deployment, keys, logs and metrics |
 //! | [Wire and state folder](wire) | what nodes send and store |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
 //! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |

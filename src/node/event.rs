@@ -1,12 +1,14 @@
 //! What a node tells of itself and of the others.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
 use parking_lot::Mutex;
 
-use super::identity::NodeId;
+use super::identity::{Name, NodeId};
 use super::reason::{Down, Ended, Refusal};
+use crate::base::log;
 use crate::{Engine, Receiver, SharedSender};
 
 /// Something that has happened to a node, or to what it knows of others. [`Node::events`](super::Node::events) yields
@@ -122,29 +124,67 @@ impl fmt::Display for Event {
     }
 }
 
-/// Passes values on to receivers that may come and go.
-pub(super) struct Feed<T: Clone + Send + 'static> {
-    engine: Engine,
-    /// None after the end.
-    senders: Mutex<Option<Vec<SharedSender<T>>>>,
-    /// The first receiver, until a caller of `subscribe` takes it. It has what came before.
-    first: Mutex<Option<Receiver<T>>>,
+impl Event {
+    /// Returns the name of the variant, as serde writes it.
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::MemberUp(_) => "member_up",
+            Self::MemberDown { .. } => "member_down",
+            Self::Connected { .. } => "connected",
+            Self::Disconnected { .. } => "disconnected",
+            Self::Unreachable { .. } => "unreachable",
+            Self::Refused { .. } => "refused",
+            Self::Subscribed { .. } => "subscribed",
+            Self::Unsubscribed { .. } => "unsubscribed",
+            Self::Lost { .. } => "lost",
+            Self::Replaced => "replaced",
+        }
+    }
+
+    /// Whether this also happens in a cluster in which nothing fails.
+    fn is_ordinary(&self) -> bool {
+        match self {
+            Self::MemberUp(_) | Self::Connected { .. } | Self::Subscribed { .. } => true,
+            Self::MemberDown { cause, .. } => *cause != Down::Failed,
+            Self::Unsubscribed { reason, undelivered: 0, .. } | Self::Lost { reason, .. } => {
+                matches!(reason, Ended::Dropped | Ended::Left)
+            }
+            _ => false,
+        }
+    }
 }
 
-/// How many values a receiver of a feed holds.
+/// Logs and counts the events of a node, and passes them on to receivers that may come and go.
+pub(super) struct Feed {
+    engine: Engine,
+    /// The name of the node, since a process may have several.
+    node: Name,
+    /// None after the end.
+    senders: Mutex<Option<Vec<SharedSender<Event>>>>,
+    /// The first receiver, until a caller of `subscribe` takes it. It has what came before.
+    first: Mutex<Option<Receiver<Event>>>,
+    counts: Mutex<BTreeMap<&'static str, u64>>,
+}
+
+/// How many events a receiver of a feed holds.
 const FEED_CAPACITY: usize = 1 << 16;
 
-impl<T: Clone + Send + 'static> Feed<T> {
+impl Feed {
     /// The first receiver will have everything from now on, too.
-    pub(super) fn remembering(engine: &Engine) -> Self {
-        let senders = Mutex::new(Some(Vec::new()));
-        let feed = Self { engine: engine.clone(), senders, first: Mutex::default() };
+    pub(super) fn remembering(engine: &Engine, node: Name) -> Self {
+        let feed = Self {
+            engine: engine.clone(),
+            node,
+            senders: Mutex::new(Some(Vec::new())),
+            first: Mutex::default(),
+            counts: Mutex::default(),
+        };
         let first = feed.subscribe();
         *feed.first.lock() = Some(first);
         feed
     }
 
-    pub(super) fn subscribe(&self) -> Receiver<T> {
+    pub(super) fn subscribe(&self) -> Receiver<Event> {
         if let Some(first) = self.first.lock().take() {
             return first;
         }
@@ -158,10 +198,24 @@ impl<T: Clone + Send + 'static> Feed<T> {
     }
 
     /// Sends to all receivers that are not full.
-    pub(super) fn send(&self, value: &T) {
-        if let Some(senders) = &mut *self.senders.lock() {
-            senders.retain(|sender| sender.try_send(value.clone()).is_ok() || !sender.is_closed());
+    pub(super) fn send(&self, event: &Event) {
+        let kind = event.kind();
+        match event {
+            Event::Replaced => log!(ERROR, node = self.node, kind = kind; "{event}"),
+            _ if event.is_ordinary() => log!(INFO, node = self.node, kind = kind; "{event}"),
+            _ => log!(WARN, node = self.node, kind = kind; "{event}"),
         }
+        *self.counts.lock().entry(kind).or_default() += 1;
+
+        if let Some(senders) = &mut *self.senders.lock() {
+            senders.retain(|sender| sender.try_send(event.clone()).is_ok() || !sender.is_closed());
+        }
+    }
+
+    /// Returns how many events of each kind there have been.
+    #[cfg(feature = "openmetrics")]
+    pub(super) fn counts(&self) -> BTreeMap<&'static str, u64> {
+        self.counts.lock().clone()
     }
 
     /// The receivers close after what they have.

@@ -27,7 +27,7 @@ pub(super) struct Gossip {
     /// There may be an earlier timer than before.
     timers_changed: Notify,
     peers: Arc<Peers>,
-    events: Arc<Feed<Event>>,
+    events: Arc<Feed>,
     runtime: Handle,
     /// Nodes to which there should be a connection.
     wanted: mpsc::UnboundedSender<Contact>,
@@ -100,7 +100,7 @@ impl Gossip {
     pub(super) fn new(
         members: Membership<Contact>,
         peers: Arc<Peers>,
-        events: Arc<Feed<Event>>,
+        events: Arc<Feed>,
         runtime: Handle,
         wanted: mpsc::UnboundedSender<Contact>,
     ) -> Self {

@@ -36,7 +36,7 @@ mod topic;
 mod waiting;
 mod wire;
 
-pub use access::{Secret, SecretError};
+pub use access::{CertificateError, Secret, SecretError, Secrets, SecretsError};
 pub use builder::{Builder, StartError};
 pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
@@ -224,6 +224,71 @@ impl Node {
             found.sort_by(|one, other| one.id.cmp(&other.id));
             found
         })
+    }
+
+    /// Returns the statistics of the engine, this node and its members as one text in the OpenMetrics format.
+    ///
+    /// [Operations](crate::operations#metrics) lists the families.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let text = node.open_metrics();
+    /// assert!(text.contains("\nmainspring_clock ") && text.contains("\nmainspring_members 0\n"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[cfg(feature = "openmetrics")]
+    #[cfg_attr(docsrs, doc(cfg(feature = "openmetrics")))]
+    pub fn open_metrics(&self) -> String {
+        let events = self.core.events.counts();
+        stats::whole_text(&self.engine().stats(), &self.stats(), &self.members(), &events)
+    }
+
+    /// Replaces the secrets of this node while it runs.
+    ///
+    /// A connection that the new secrets do not admit is closed, and dialled again. That loses no message if the two
+    /// nodes have a secret in common. [Operations](crate::operations#a-new-secret) has the steps for a cluster.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, node::*};
+    /// let (old, new) = (Secret::generate(), Secret::generate());
+    /// let node = Node::builder().secret(old.clone()).start(&Engine::new())?;
+    /// node.set_secrets(Secrets::both(old, new.clone())); // on all nodes,
+    /// node.set_secrets(new.into()); // and then this
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_secrets(&self, secrets: Secrets) {
+        self.core.keys.set_secrets(&secrets);
+        self.review_connections();
+    }
+
+    /// Reads the three files of [`Builder::certificates`] again, and uses them from now on.
+    ///
+    /// A connection whose certificate is not valid any more is closed, and dialled again. That loses no message if the
+    /// other node has a valid one by then.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be used, or [`check_certificate`](Self::check_certificate) would fail with the new certificate.
+    /// The node then keeps what it had.
+    pub fn reload_certificates(&self) -> Result<(), CertificateError> {
+        self.core.keys.reload()?;
+        self.review_connections();
+        Ok(())
+    }
+
+    /// Checks the dates and the purposes of the certificate that this node shows. A node with secrets always passes.
+    ///
+    /// # Errors
+    ///
+    /// If every other node would refuse the certificate now, for example because it has expired.
+    pub fn check_certificate(&self) -> Result<(), CertificateError> {
+        self.core.keys.check_own()
+    }
+
+    fn review_connections(&self) {
+        let connections = self.core.peers.all().into_iter().filter_map(|peer| peer.connection());
+        connections.for_each(|connection| self.core.keys.review(&connection));
     }
 
     /// Leaves the cluster in order, within a time. Returns whether nothing was lost.

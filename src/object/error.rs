@@ -75,7 +75,14 @@ impl fmt::Display for ContractError {
     }
 }
 
-impl Error for ContractError {}
+impl Error for ContractError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Descriptor(error) => Some(error),
+            Self::TooMany { .. } => None,
+        }
+    }
+}
 
 /// Why [`Exchange::read`](super::Exchange::read) has returned no state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +112,14 @@ impl fmt::Display for ReadError {
     }
 }
 
-impl Error for ReadError {}
+impl Error for ReadError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Contract(error) => Some(error),
+            Self::Timeout { .. } | Self::Closed => None,
+        }
+    }
+}
 
 /// A state that a sink has refused, and the reason.
 #[derive(Clone, PartialEq, Eq)]

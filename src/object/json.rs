@@ -128,4 +128,11 @@ impl fmt::Display for JsonDeserializeError {
     }
 }
 
-impl std::error::Error for JsonDeserializeError {}
+impl std::error::Error for JsonDeserializeError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Self::Json(error) => Some(error),
+            Self::WrongFormat(_) => None,
+        }
+    }
+}

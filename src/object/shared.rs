@@ -17,6 +17,7 @@ use super::registry::Registry;
 use super::table::Table;
 use super::time::{self, Uptime};
 use crate::Engine;
+use crate::base::log;
 use crate::sync::TimerThread;
 
 /// The limits of an exchange. All nodes of a cluster have the same ones.
@@ -131,6 +132,9 @@ impl Shared {
             let alarm = Waker::from(Arc::new(Alarm(Arc::downgrade(self))));
             // If the system refuses a thread, the next call tries again.
             *alarm_at = self.timer.set(0, next, alarm).then_some(next);
+            if alarm_at.is_none() {
+                log!(WARN; "the system refuses a thread for timers, so elections may be late");
+            }
         }
 
         let wake_ups = std::mem::take(&mut table.wake_ups);

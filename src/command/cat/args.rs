@@ -40,9 +40,9 @@ or --respondent has data, or (not through a link) if a request has no reply.";
     group = ArgGroup::new("payload").conflicts_with_all(["pull", "sub"]),
 )]
 pub(crate) struct Args {
-    /// Also report addresses, connections and failed attempts
+    /// Also report addresses, connections and failed attempts; twice: also show the log
     #[arg(short, long, action = ArgAction::Count)]
-    pub(super) verbose: u8,
+    pub(in crate::command) verbose: u8,
     /// Do not warn about peers that are refused
     #[arg(short = 'q', long, action = ArgAction::Count)]
     pub(super) silent: u8,

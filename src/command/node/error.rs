@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use mainspring::node::{Refusal, StartError, TopicError, Unreached};
+use mainspring::node::{Refusal, SecretsError, StartError, TopicError, Unreached};
 
 use crate::command::route;
 use crate::command::signal::Signal;
@@ -13,12 +14,14 @@ use crate::command::signal::Signal;
 pub(crate) enum Error {
     /// Options that do not go together.
     Usage(String),
+    /// A file or a variable has no secret.
+    Secret { name: String, source: SecretsError },
     /// The node could not start.
     Start(StartError),
     /// The topic's name cannot be one.
     Topic(TopicError),
     /// Another node refuses this one.
-    Refused { address: String, reason: Refusal },
+    Refused { address: SocketAddr, reason: Refusal },
     /// Another process has the node's name.
     Replaced,
     /// A file cannot be read or written.
@@ -52,7 +55,7 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::Usage(_) | Self::Start(_) | Self::Topic(_) => 2,
+            Self::Usage(_) | Self::Secret { .. } | Self::Start(_) | Self::Topic(_) => 2,
             Self::Refused { .. } | Self::Replaced => 3,
             Self::Input(error) => error.exit_code(),
             Self::Signal(signal) => signal.exit_code(),
@@ -75,6 +78,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Usage(what) => f.write_str(what),
+            Self::Secret { name, source } => write!(f, "{name}: {source}"),
             Self::Start(error) => error.fmt(f),
             Self::Topic(error) => error.fmt(f),
             Self::Refused { address, reason } => write!(f, "refused by {address}: {reason}"),
@@ -112,7 +116,11 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
+            Self::Secret { source, .. } => Some(source),
             Self::Start(error) => Some(error),
+            Self::Topic(error) => Some(error),
+            Self::Refused { reason, .. } => Some(reason),
+            Self::Unreached(error) => Some(error),
             Self::Input(error) => Some(error),
             Self::File { source, .. } | Self::Output(source) | Self::System(source) => Some(source),
             _ => None,

@@ -61,7 +61,7 @@ pub(crate) struct Args {
     capacity: u32,
 
     #[command(flatten)]
-    exchange: ExchangeArgs,
+    pub(in crate::command) exchange: ExchangeArgs,
 }
 
 const AFTER_HELP: &str = r#"Examples:

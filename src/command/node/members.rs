@@ -1,16 +1,17 @@
 //! `mainspring members`: which nodes there are, what they send to each other, and which subscriber is behind.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use clap::ArgAction;
 use mainspring::Engine;
-use mainspring::node::{Node, NodeStats, SubscriberStats, TopicStats};
+use mainspring::node::{Node, NodeId, NodeStats, SubscriberStats, TopicStats};
 use serde_json::{Value, json};
 
 use super::connection::{Connection, ConnectionArgs, FAREWELL, OnEarlyEnd};
 use super::error::Error;
+use super::silence::is_connected;
 use super::table::Table;
 use crate::command::digits::group_digits;
 use crate::command::json::print_line;
@@ -21,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long the first node may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Show the nodes of the cluster, their topics, and which subscriber is behind.
+/// Show the nodes of the cluster, their topics, the broken links, and which subscriber is behind.
 ///
 /// In a terminal the tables stay, with new figures every second. Elsewhere they are printed once.
 #[derive(Debug, clap::Args)]
@@ -36,7 +37,7 @@ pub(crate) struct Args {
     json: bool,
 
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(in crate::command) connection: ConnectionArgs,
 }
 
 const AFTER_HELP: &str = r#"Columns:
@@ -44,11 +45,13 @@ const AFTER_HELP: &str = r#"Columns:
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
             behind blocks the senders of the topic on that node
+  no link   the nodes to which a node has no connection; shown only if there are any
 
 With --json, in one line:
   {"nodes":[{"node":"a","address":"10.0.0.2:7001",
              "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}]}]}],
-   "unreached":[{"node":"c","address":"10.0.0.4:7001"}]}
+   "unreached":[{"node":"c","address":"10.0.0.4:7001"}],
+   "broken":[{"from":"a","to":"c"}]}
 
 Exit codes:
   0    the tables were printed
@@ -61,7 +64,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
     let shown = show(args, &connection);
     let ended = connection.end(FAREWELL);
-    shown.and(ended).map(drop)
+    ended.and(shown)
 }
 
 fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
@@ -80,12 +83,15 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
         let silent =
             silent.iter().map(|(id, address)| json!({"node": id.name(), "address": address}));
         let nodes = Value::from_iter(stats.iter().map(node_json));
-        let all = json!({"nodes": nodes, "unreached": Value::from_iter(silent)});
+        let broken = broken_links(&stats, node.id());
+        let broken = broken.iter().map(|(from, to)| json!({"from": from.name(), "to": to.name()}));
+        let (silent, broken) = (Value::from_iter(silent), Value::from_iter(broken));
+        let all = json!({"nodes": nodes, "unreached": silent, "broken": broken});
         return print_line(&all).map_err(Error::Output);
     }
     let (mut sent, mut last) = (HashMap::new(), Instant::now());
     if args.once || !io::stdout().is_terminal() {
-        return write!(io::stdout(), "{}", tables(&stats, &mut sent, INTERVAL))
+        return write!(io::stdout(), "{}", tables(&stats, node.id(), &mut sent, INTERVAL))
             .map_err(Error::Output);
     }
     loop {
@@ -93,7 +99,7 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
         let text = if stats.is_empty() {
             Error::Alone.to_string()
         } else {
-            tables(&stats, &mut sent, passed)
+            tables(&stats, node.id(), &mut sent, passed)
         };
         draw(&text).map_err(Error::Output)?;
         std::thread::sleep(INTERVAL);
@@ -121,7 +127,7 @@ fn draw(text: &str) -> io::Result<()> {
     out.flush()
 }
 
-/// Waits until all nodes that the others know have answered.
+/// Waits until all nodes that the others know have answered, and are connected. A new node needs a moment for that.
 fn find_others(node: &Node) -> Vec<NodeStats> {
     let began = Instant::now();
     let mut events = node.events();
@@ -129,7 +135,8 @@ fn find_others(node: &Node) -> Vec<NodeStats> {
         let found = others(node);
         let known = found.iter().flat_map(|it| &it.peers).filter(|it| it.id != *node.id());
         let are_all = known.clone().all(|peer| found.iter().any(|it| it.id == peer.id));
-        if (!found.is_empty() && are_all) || began.elapsed() > PATIENCE {
+        let is_whole = are_all && broken_links(&found, node.id()).is_empty();
+        if (!found.is_empty() && is_whole) || began.elapsed() > PATIENCE {
             return found;
         }
         // A connection, for example.
@@ -141,6 +148,22 @@ fn others(node: &Node) -> Vec<NodeStats> {
     let mut stats = node.cluster_stats().wait();
     stats.retain(|it| it.id != *node.id());
     stats
+}
+
+/// Returns each node that has answered, with each known node to which it has no connection.
+fn broken_links<'a>(stats: &'a [NodeStats], me: &NodeId) -> Vec<(&'a NodeId, &'a NodeId)> {
+    let peers = stats.iter().flat_map(|node| &node.peers).map(|peer| &peer.id);
+    // Of several runs of a node, the latest one stays.
+    let known: BTreeSet<_> = stats.iter().map(|node| &node.id).chain(peers).collect();
+    let mut known: BTreeMap<_, _> = known.into_iter().map(|id| (id.name(), id)).collect();
+    known.remove(me.name());
+
+    let mut broken = Vec::new();
+    for node in stats {
+        let others = known.values().filter(|other| other.name() != node.id.name());
+        broken.extend(others.filter(|to| !is_connected(node, to)).map(|to| (&node.id, *to)));
+    }
+    broken
 }
 
 /// The subscribers for which a node has had messages. Subscribers know each other, too, and send nothing.
@@ -165,13 +188,19 @@ fn node_json(node: &NodeStats) -> Value {
 /// How many messages each subscriber had been sent, by node, topic and subscriber.
 type Sent = HashMap<(String, String, String), u64>;
 
-fn tables(stats: &[NodeStats], sent: &mut Sent, passed: Duration) -> String {
-    let mut nodes = Table::new(&["node", "address", "topics"], 0..0);
+fn tables(stats: &[NodeStats], me: &NodeId, sent: &mut Sent, passed: Duration) -> String {
+    let broken = broken_links(stats, me);
+    let columns = if broken.is_empty() { 3 } else { 4 };
+    let mut nodes = Table::new(&["node", "address", "topics", "no link"][..columns], 0..0);
     let mut links = Table::new(&["topic", "from", "to", "sent", "a second", "behind"], 3..6);
     let is_first = sent.is_empty();
     for node in stats {
         let topics: Vec<_> = node.topics.iter().map(|topic| topic.name.as_str()).collect();
-        nodes.add_row([node.id.name(), &node.address.to_string(), &topics.join(", ")]);
+        let cut_off = broken.iter().filter(|(from, _)| **from == node.id);
+        let cut_off: Vec<_> = cut_off.map(|(_, to)| to.name()).collect();
+        let cells =
+            [node.id.name(), &node.address.to_string(), &topics.join(", "), &cut_off.join(", ")];
+        nodes.add_row(&cells[..columns]);
         for topic in &node.topics {
             for to in served(topic) {
                 let names = [node.id.name(), &topic.name, to.node.name()].map(str::to_owned);

@@ -8,6 +8,8 @@
 //! | file | has |
 //! |---|---|
 //! | `error.rs` | the errors, with their messages and exit codes |
+//! | `keys.rs` | secrets and certificates, and their reload |
+//! | `refusals.rs`, `silence.rs` | tells of nodes that refuse this one; of members that are not reached |
 //! | `connection.rs` | the options that find the other nodes; what ends a command early |
 //! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
@@ -20,11 +22,14 @@
 mod connection;
 mod error;
 mod expose;
+mod keys;
 mod members;
 mod object;
 mod objects;
 mod observe;
 mod publish;
+mod refusals;
+mod silence;
 mod states;
 mod subscribe;
 mod table;

@@ -55,9 +55,9 @@ fn parse(json: &str) -> Result<TagDescriptor, Error> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct ExchangeArgs {
+pub(crate) struct ExchangeArgs {
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(in crate::command) connection: ConnectionArgs,
 
     /// Most bytes of a state; the same on all nodes
     #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = size::<usize>)]

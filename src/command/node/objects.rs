@@ -21,7 +21,7 @@ pub(crate) struct Args {
     json: bool,
 
     #[command(flatten)]
-    exchange: ExchangeArgs,
+    pub(in crate::command) exchange: ExchangeArgs,
 }
 
 const AFTER_HELP: &str = r#"With --json, in one line; "age" is in seconds, and "exposer" and "state" may be null:

@@ -38,7 +38,7 @@ pub(crate) struct Args {
     count: Option<u64>,
 
     #[command(flatten)]
-    exchange: ExchangeArgs,
+    pub(in crate::command) exchange: ExchangeArgs,
 }
 
 const AFTER_HELP: &str = r#"With --json:

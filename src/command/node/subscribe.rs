@@ -36,7 +36,7 @@ pub(crate) struct Args {
     count: Option<usize>,
 
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(in crate::command) connection: ConnectionArgs,
 }
 
 const AFTER_HELP: &str = "\

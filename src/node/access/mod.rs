@@ -1,11 +1,24 @@
 //! Who may be in a cluster.
 //!
-//! - `tls`: certificates, and the secret from which they are made.
-//! - `state_dir`: the folder in which the nodes of one user find each other.
+//! | file | content |
+//! |---|---|
+//! | `secret` | what the nodes of a cluster have in common |
+//! | `derive` | certificates from secrets |
+//! | `fault` | what is wrong with a certificate, and whose it is |
+//! | `credentials` | what a node shows, and what it trusts |
+//! | `tls` | the handshake, with credentials that can be replaced |
+//! | `state_dir` | the folder in which the nodes of one user find each other |
 
+mod credentials;
+mod derive;
+mod fault;
+mod secret;
 mod state_dir;
 mod tls;
 
+pub(super) use credentials::{CertificateFiles, Credentials};
+pub use fault::CertificateError;
+pub(super) use fault::refusal_by_tls;
+pub use secret::{Secret, SecretError, Secrets, SecretsError};
 pub(super) use state_dir::{Entry, StateDir, StateDirError, default_folder};
-pub(super) use tls::{CertificateFiles, Credentials, CredentialsError};
-pub use tls::{Secret, SecretError};
+pub(super) use tls::Keys;

@@ -13,7 +13,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use super::tls::Secret;
+use super::secret::Secret;
 
 /// A folder cannot be used.
 #[derive(Debug)]

@@ -5,8 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::base::tls;
-use crate::node::access::{CredentialsError, StateDirError};
+use crate::node::access::{CertificateError, StateDirError};
 use crate::node::identity::NAME_MAX;
 
 /// Why a node has not started.
@@ -84,14 +83,11 @@ impl From<StateDirError> for StartError {
     }
 }
 
-impl From<CredentialsError> for StartError {
-    fn from(error: CredentialsError) -> Self {
+impl From<CertificateError> for StartError {
+    fn from(error: CertificateError) -> Self {
         match error {
-            CredentialsError::File(path, error) => Self::File {
-                path,
-                error: io::Error::new(io::ErrorKind::InvalidData, tls::explain(&error)),
-            },
-            CredentialsError::Invalid(error) => Self::Certificate(error),
+            CertificateError::File { path, error } => Self::File { path, error },
+            error => Self::Certificate(error.to_string()),
         }
     }
 }

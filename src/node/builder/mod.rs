@@ -18,7 +18,9 @@ use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, TokioRuntime};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use super::access::{CertificateFiles, Credentials, Entry, Secret, StateDir, default_folder};
+use super::access::{
+    CertificateFiles, Credentials, Entry, Keys, Secret, Secrets, StateDir, default_folder,
+};
 use super::connect::socket::{
     Socket, bind, check_address, default_address, reachable_address, resolve,
 };
@@ -77,7 +79,7 @@ impl std::panic::RefUnwindSafe for Simulation {}
 /// What shows that the node belongs to the cluster.
 #[derive(Clone, Debug)]
 enum Identity {
-    Secret(Secret),
+    Secrets(Secrets),
     Files(CertificateFiles),
 }
 
@@ -156,8 +158,15 @@ impl Builder {
     }
 
     /// Sets the secret of the cluster. Only nodes with the same one can connect.
-    pub fn secret(mut self, secret: Secret) -> Self {
-        self.identity = Some(Identity::Secret(secret));
+    pub fn secret(self, secret: Secret) -> Self {
+        self.secrets(secret.into())
+    }
+
+    /// Sets one or two secrets. Two nodes connect if they have a secret in common.
+    ///
+    /// [`Node::set_secrets`](super::Node::set_secrets) changes them later.
+    pub fn secrets(mut self, secrets: Secrets) -> Self {
+        self.identity = Some(Identity::Secrets(secrets));
         self
     }
 
@@ -165,6 +174,7 @@ impl Builder {
     /// authorities that have signed those of the other nodes.
     ///
     /// The names in the certificates do not matter. Each of them must be valid for clients and for servers.
+    /// [`Node::reload_certificates`](super::Node::reload_certificates) reads the files again.
     pub fn certificates(
         mut self,
         certificate: impl Into<PathBuf>,
@@ -263,7 +273,8 @@ impl Builder {
         let listen = self.listen.as_deref().unwrap_or_else(|| default_address(&self.join));
         let (socket, listens_at) = self.bind(listen).map_err(invalid_address(listen))?;
         let (credentials, state_dir) = self.find_credentials(listens_at)?;
-        let (mut server, mut client) = credentials.into_configs()?;
+        let keys = Keys::new(credentials);
+        let (mut server, mut client) = keys.configs();
         let transport = Arc::new(transport_config(self.limits, self.idle_timeout));
         server.transport_config(transport.clone());
         client.transport_config(transport);
@@ -288,7 +299,7 @@ impl Builder {
         let contact = Contact { name: name.into(), address };
         let members = self.new_membership(contact.clone());
         let (wanted, wishes) = mpsc::unbounded_channel();
-        let events = Arc::new(Feed::remembering(engine));
+        let events = Arc::new(Feed::remembering(engine, contact.name.clone()));
         let peers = Arc::<Peers>::default();
         let id = NodeId { name: contact.name, life: members.me().life() };
         let gossip = Gossip::new(members, peers.clone(), events.clone(), runtime.clone(), wanted);
@@ -298,6 +309,7 @@ impl Builder {
             limits: self.limits,
             tasks: Tasks::new(runtime),
             transport: Transport::new(endpoint, self.cluster.clone(), address),
+            keys,
             peers,
             gossip: Arc::new(gossip),
             topics: Registry::default(),
@@ -345,7 +357,7 @@ impl Builder {
         listens_at: SocketAddr,
     ) -> Result<(Credentials, Option<StateDir>), StartError> {
         match &self.identity {
-            Some(Identity::Secret(secret)) => Ok((Credentials::from_secret(secret)?, None)),
+            Some(Identity::Secrets(secrets)) => Ok((Credentials::from_secrets(secrets), None)),
             Some(Identity::Files(files)) => Ok((Credentials::from_files(files)?, None)),
             None if !listens_at.ip().is_loopback() => {
                 Err(StartError::NoSecret { address: listens_at })
@@ -353,7 +365,7 @@ impl Builder {
             None => {
                 let folder = self.state_dir.clone().or_else(default_folder);
                 let state_dir = StateDir::open(&folder.ok_or(StartError::NoHome)?)?;
-                Ok((Credentials::from_secret(&state_dir.secret()?)?, Some(state_dir)))
+                Ok((Credentials::from_secrets(&state_dir.secret()?.into()), Some(state_dir)))
             }
         }
     }

@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, Incoming};
-use rustls::AlertDescription as Alert;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use crate::base::RetryPauses;
+use crate::node::access::refusal_by_tls;
 use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
 use crate::node::identity::{Contact, NodeId};
@@ -41,9 +41,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How many connections may be in their handshake or greeting: all nodes of the largest cluster may dial at once.
 const GREETINGS_MAX: usize = 512;
-
-/// QUIC reports an alert of TLS as this code plus the alert.
-const TLS_ALERTS: u64 = 0x100;
 
 /// Why there is no connection.
 enum DialError {
@@ -69,30 +66,6 @@ impl From<FrameError> for DialError {
             }
             FrameError::Malformed => Self::Refused(Refusal::OtherProtocol),
         }
-    }
-}
-
-/// Reads from the end of a connection whether TLS has refused a certificate, here or at the other node.
-fn refusal_by_tls(error: &ConnectionError) -> Option<Refusal> {
-    let (code, reason) = match error {
-        ConnectionError::TransportError(error) => (u64::from(error.code), error.reason.clone()),
-        ConnectionError::ConnectionClosed(close) => {
-            (u64::from(close.error_code), String::from_utf8_lossy(&close.reason).into_owned())
-        }
-        ConnectionError::VersionMismatch => return Some(Refusal::OtherProtocol),
-        _ => return None,
-    };
-    let alert = u8::try_from(code.checked_sub(TLS_ALERTS)?).ok()?;
-    match Alert::from(alert) {
-        Alert::UnknownCA | Alert::DecryptError => Some(Refusal::OtherSecret),
-        Alert::NoApplicationProtocol => Some(Refusal::OtherProtocol),
-        Alert::CertificateExpired => Some(Refusal::Certificate("it has expired".to_owned())),
-        Alert::BadCertificate
-        | Alert::UnsupportedCertificate
-        | Alert::CertificateRevoked
-        | Alert::CertificateUnknown
-        | Alert::CertificateRequired => Some(Refusal::Certificate(reason)),
-        _ => None,
     }
 }
 
@@ -354,6 +327,8 @@ async fn find_refusal(core: &Core, hello: &Hello) -> Option<Refusal> {
 
 /// Uses a new connection until it ends.
 fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
+    // New keys may have come during the handshake.
+    core.keys.review(&connection);
     let (node, address) = (peer.id.clone(), connection.remote_address());
     core.events.send(&Event::Connected { node, address });
     let contact = Contact { name: peer.id.name.clone(), address: peer.address };

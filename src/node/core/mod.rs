@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use quinn::SendStream;
 
+use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
@@ -46,10 +47,11 @@ pub(crate) struct Core {
     pub(super) limits: Limits,
     pub(crate) tasks: Tasks,
     pub(crate) transport: Transport,
+    pub(super) keys: Arc<Keys>,
     pub(super) peers: Arc<Peers>,
     pub(super) gossip: Arc<Gossip>,
     pub(super) topics: Registry,
-    pub(super) events: Arc<Feed<Event>>,
+    pub(super) events: Arc<Feed>,
 }
 
 impl Core {

@@ -1,10 +1,16 @@
 //! Statistics: what a node is connected to, and which subscriber is behind.
 //!
-//! `open_metrics` writes them for Prometheus, and `wire` for other nodes.
+//! `earlier` keeps the counts of subscriptions that have ended. `open_metrics` writes the statistics for Prometheus,
+//! and `wire` for other nodes.
 
+mod earlier;
 #[cfg(feature = "openmetrics")]
 mod open_metrics;
 mod wire;
+
+pub(super) use earlier::Earlier;
+#[cfg(feature = "openmetrics")]
+pub(super) use open_metrics::whole_text;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -85,4 +91,8 @@ pub struct SubscriberStats {
     pub handled: u64,
     /// How many messages wait here until it has handled others.
     pub waiting: u64,
+    /// How many messages this node has sent to subscriptions of the same node that have ended, also in its earlier
+    /// runs. A topic remembers that for 1,024 nodes.
+    #[serde(default)]
+    pub sent_earlier: u64,
 }

@@ -1,9 +1,14 @@
 //! The statistics of a node in the OpenMetrics text format.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Write};
 
 use super::{NodeStats, SubscriberStats, TopicStats};
 use crate::engine::open_metrics::{Escaped, Family, Value, counter, gauge, seconds};
+use crate::node::identity::NodeId;
+
+/// The last line of a text.
+const END: &str = "# EOF\n";
 
 /// A family, and how to read its value from the report on a topic or a subscriber.
 type Metric<T> = (Family, fn(&T) -> u64);
@@ -21,6 +26,10 @@ const SUBSCRIBER_METRICS: &[Metric<SubscriberStats>] = &[
     (gauge("subscriber_waiting", "Messages that wait for it."), |it| it.waiting),
 ];
 
+const MEMBERS: Family = gauge("members", "Other members of the cluster.");
+const MEMBER_CONNECTED: Family = gauge("member_connected", "1 for a member with a connection.");
+const EVENTS: Family = counter("node_events", "Events of this node, by their kind.");
+
 /// The labels of a sample: names and values.
 struct Labels<'a, const N: usize>([(&'static str, &'a str); N]);
 
@@ -37,8 +46,8 @@ impl<const N: usize> Display for Labels<'_, N> {
 impl NodeStats {
     /// Returns the report in the OpenMetrics text format, which Prometheus and compatible systems read.
     ///
-    /// The text is a whole exposition, with its end. So it needs an endpoint of its own, beside that of the
-    /// [engine](crate::Stats::open_metrics).
+    /// The text is a whole exposition, with its end. [`Node::open_metrics`](crate::node::Node::open_metrics) returns one
+    /// that also has the engine and the members.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -53,7 +62,7 @@ impl NodeStats {
     pub fn to_open_metrics(&self) -> String {
         let mut text = String::new();
         self.write_open_metrics(&mut text).expect("a string takes everything");
-        text
+        text + END
     }
 
     fn write_open_metrics(&self, out: &mut String) -> fmt::Result {
@@ -75,22 +84,50 @@ impl NodeStats {
             });
             family.write(out, samples)?;
         }
-        out.write_str("# EOF\n")
+        Ok(())
     }
 }
 
-/// The subscribers of a topic. Those of one node are one: each sample needs labels of its own.
+/// Returns one text for an engine, its node, the other members, and the counts of events.
+pub(in crate::node) fn whole_text(
+    engine: &crate::Stats,
+    node: &NodeStats,
+    members: &[NodeId],
+    events: &BTreeMap<&str, u64>,
+) -> String {
+    let mut text = engine.to_open_metrics();
+    text.truncate(text.len() - END.len());
+
+    let connected = node.peers.iter().filter(|peer| peer.round_trip.is_some());
+    let connected: BTreeSet<_> = connected.map(|peer| &peer.id).collect();
+    let links = members.iter().map(|member| {
+        (Labels([("node", member.name())]), u64::from(connected.contains(member)).into())
+    });
+    let events = events.iter().map(|(kind, count)| (Labels([("kind", kind)]), (*count).into()));
+
+    let written = (node.write_open_metrics(&mut text))
+        .and_then(|()| MEMBERS.write(&mut text, [("", members.len().into())]))
+        .and_then(|()| MEMBER_CONNECTED.write(&mut text, links))
+        .and_then(|()| EVENTS.write(&mut text, events));
+    written.expect("a string takes everything");
+    text + END
+}
+
+/// The subscribers of a topic. Those of one name are one, since each sample needs labels of its own.
+///
+/// The sums include the subscriptions that have ended, whose messages are all handled or undelivered. So no counter
+/// falls when a subscription ends.
 fn by_node(topic: &TopicStats) -> impl Iterator<Item = (&str, SubscriberStats)> {
-    let mut nodes: Vec<SubscriberStats> = Vec::new();
+    let mut nodes = BTreeMap::new();
     for subscriber in &topic.subscribers {
-        match nodes.iter_mut().find(|known| known.node == subscriber.node) {
-            Some(known) => {
-                known.sent += subscriber.sent;
-                known.handled += subscriber.handled;
-                known.waiting += subscriber.waiting;
-            }
-            None => nodes.push(subscriber.clone()),
-        }
+        let sum = nodes.entry(subscriber.node.name()).or_insert_with(|| {
+            let earlier = subscriber.sent_earlier;
+            SubscriberStats { sent: earlier, handled: earlier, waiting: 0, ..subscriber.clone() }
+        });
+        // The figures may be those of another node.
+        sum.sent = sum.sent.saturating_add(subscriber.sent);
+        sum.handled = sum.handled.saturating_add(subscriber.handled);
+        sum.waiting = sum.waiting.saturating_add(subscriber.waiting);
     }
-    nodes.into_iter().map(|node| (topic.name.as_str(), node))
+    nodes.into_values().map(|node| (topic.name.as_str(), node))
 }

@@ -43,8 +43,11 @@ struct SubscriberStatus {
 impl NodeStats {
     pub(in crate::node) fn into_wire(self) -> Vec<u8> {
         let unheard: Vec<u64> = self.topics.iter().map(|topic| topic.unheard).collect();
+        let subscribers = self.topics.iter().flat_map(|topic| &topic.subscribers);
+        let sent_earlier: Vec<u64> = subscribers.map(|it| it.sent_earlier).collect();
+
         let peer = |PeerStats { id, address, round_trip }| PeerStatus { id, address, round_trip };
-        let subscriber = |SubscriberStats { node, sent, handled, waiting }| SubscriberStatus {
+        let subscriber = |SubscriberStats { node, sent, handled, waiting, .. }| SubscriberStatus {
             node,
             sent,
             handled,
@@ -60,25 +63,30 @@ impl NodeStats {
         let peers = self.peers.into_iter().map(peer).collect();
         let topics = self.topics.into_iter().map(topic).collect();
         let status = Status { id: self.id, address: self.address, peers, topics };
-        postcard::to_stdvec(&(status, unheard)).expect("postcard encodes numbers, texts and lists")
+        postcard::to_stdvec(&(status, unheard, sent_earlier))
+            .expect("postcard encodes numbers, texts and lists")
     }
 
     pub(in crate::node) fn from_wire(bytes: &[u8]) -> Option<Self> {
         let (status, rest): (Status, _) = postcard::take_from_bytes(bytes).ok()?;
-        let mut unheard = postcard::from_bytes::<Vec<u64>>(rest).unwrap_or_default().into_iter();
+        let (unheard, rest): (Vec<u64>, _) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let sent_earlier: Vec<u64> = postcard::from_bytes(rest).unwrap_or_default();
+        let (mut unheard, mut sent_earlier) = (unheard.into_iter(), sent_earlier.into_iter());
+
         let peer = |PeerStatus { id, address, round_trip }| PeerStats { id, address, round_trip };
-        let subscriber = |SubscriberStatus { node, sent, handled, waiting }| SubscriberStats {
+        let mut subscriber = |SubscriberStatus { node, sent, handled, waiting }| SubscriberStats {
             node,
             sent,
             handled,
             waiting,
+            sent_earlier: sent_earlier.next().unwrap_or(0),
         };
         let topic = |it: TopicStatus| TopicStats {
             name: it.name,
             subscriptions: it.subscriptions,
             received: it.received,
             undelivered: it.undelivered,
-            subscribers: it.subscribers.into_iter().map(subscriber).collect(),
+            subscribers: it.subscribers.into_iter().map(&mut subscriber).collect(),
             unheard: unheard.next().unwrap_or(0),
         };
         let peers = status.peers.into_iter().map(peer).collect();

@@ -159,6 +159,7 @@ impl<'a> TopicOptions<'a> {
                     source,
                     remotes: Mutex::default(),
                     past_links: Mutex::default(),
+                    earlier: Mutex::default(),
                     locals: Mutex::default(),
                     audience: Audience::default(),
                     undelivered: Reports::new(),

@@ -18,6 +18,7 @@ use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::peers::remember;
 use crate::node::reason::{Ended, Refusal};
+use crate::node::stats::Earlier;
 use crate::node::wire::LinkEnd;
 use crate::{Address, Broadcaster, Group, Receiver};
 
@@ -37,6 +38,8 @@ pub(super) struct TopicState<T: Message> {
     pub(super) remotes: Mutex<Vec<Arc<Remote<T>>>>,
     /// Their last links that have ended. A subscriber without a connection asks later.
     pub(super) past_links: Mutex<VecDeque<PastLink>>,
+    /// What was sent to those that have ended. It changes only under the lock of `remotes`.
+    pub(super) earlier: Mutex<Earlier>,
     /// Subscribers on this node.
     pub(super) locals: Mutex<Vec<Arc<Local<T>>>>,
     pub(super) audience: Audience,
@@ -113,7 +116,10 @@ impl<T: Message> TopicState<T> {
         let past = PastLink { subscription: remote.subscription, link: remote.link, end };
         // In this order: a subscriber that asks again finds the link in one of the lists.
         remember(&mut self.past_links.lock(), past);
-        self.remotes.lock().retain(|known| !Arc::ptr_eq(known, remote));
+        let mut remotes = self.remotes.lock();
+        remotes.retain(|known| !Arc::ptr_eq(known, remote));
+        self.earlier.lock().add(&remote.peer.id, remote.counts().0);
+        drop(remotes);
         let (node, topic) = (remote.peer.id.clone(), self.name.clone());
         self.core.tell(&Event::Unsubscribed { node, topic, reason: end.reason, undelivered });
     }

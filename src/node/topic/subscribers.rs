@@ -227,11 +227,12 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn stats(&self) -> TopicStats {
         self.group.assign_sent();
-        let remotes = self.remotes.lock().clone();
-        let subscribers = remotes.iter().map(|remote| {
+        let with_earlier = |it: &Arc<Remote<T>>| (it.clone(), self.earlier.lock().of(&it.peer.id));
+        let remotes: Vec<_> = self.remotes.lock().iter().map(with_earlier).collect();
+        let subscribers = remotes.into_iter().map(|(remote, sent_earlier)| {
             let (sent, handled) = remote.counts();
             let waiting = remote.address.unread();
-            SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting }
+            SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting, sent_earlier }
         });
         let is_open = |it: &&Arc<Local<T>>| it.subscription.is_open();
         TopicStats {

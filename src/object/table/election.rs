@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use super::object::Waits;
 use super::role::LastState;
 use super::{LOCAL, Record, Role, Table, Tag, Target};
+use crate::base::log;
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::lease::{Key, Lease};
 use crate::object::state::{ObjectState, StaleReason};
@@ -49,6 +50,7 @@ impl Table {
             && waits.warm_up <= Some(now)
             && (self.contract(late.contract.key).capacity() == 0 || self.choose(key).is_some())
         {
+            log!(WARN, object = self.object(key).cell.descriptor; "a new exposer has sent no state in time");
             self.note_resignation(&late);
             self.depose(key, |lease| lease.serial == late.serial);
             waits.late_successors = (waits.late_successors + 1).min(DOUBLINGS_MAX);
@@ -83,6 +85,12 @@ impl Table {
     // ── sinks ──────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn open_sink(&mut self, contract: Key, object: Key) -> Arc<Lease> {
+        log!(
+            DEBUG,
+            object = self.object(object).cell.descriptor,
+            node = self.nodes[self.contract(contract).node as usize].name;
+            "an exposer gets a sink"
+        );
         let lease = self.offer(contract, object);
         self.contracts[contract as usize].sinks += 1;
         self.charge(object, -1);
@@ -98,6 +106,7 @@ impl Table {
         self.charge(key, -1);
         while let Some(lease) = self.object_mut(key).remove_sink(&ends) {
             let object = &self.objects[key as usize];
+            log!(DEBUG, object = object.cell.descriptor; "a sink ends");
             // First the cell, so that a sink that has ended cannot write.
             if let Some(mut cell) = object.cell.lock(&mut self.wake_ups)
                 && cell.is_written_by(&lease)

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::{Record, Role, Table};
+use crate::base::log;
 use crate::object::lease::{ContractId, Key, Lease};
 use crate::object::state::StaleReason;
 
@@ -24,7 +25,12 @@ impl Table {
             return;
         }
         if has_quorum {
+            log!(INFO; "this node reaches a majority of the voters");
             return self.begin_elections();
+        }
+        // A new table has no quorum yet.
+        if !self.contracts.is_empty() {
+            log!(WARN; "this node reaches no majority of the voters, so its sinks end");
         }
         for key in self.all_objects() {
             if let Some(cell) = self.objects[key as usize].cell.lock(&mut self.wake_ups) {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::link::Origin;
 use super::pipes::Pipes;
-use crate::base::RetryPauses;
+use crate::base::{RetryPauses, log};
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Watcher;
 use crate::sp::protocol::Step;
@@ -40,6 +40,8 @@ pub(in crate::sp) struct Port {
     side: Side,
     state: State,
     pauses: RetryPauses,
+    /// Why the last attempt has failed, if it has.
+    last_fault: Option<Fault>,
 }
 
 impl Port {
@@ -53,7 +55,8 @@ impl Port {
         // Only the pauses of a dialer grow.
         let longest = origin.options.retry_ivl_max.filter(|_| side == Side::Dialer);
         let pauses = RetryPauses::new(first, longest.unwrap_or(first).max(first));
-        Self { connector, watcher, origin, side, state: State::Asking, pauses }
+        log!(DEBUG, url = origin.url, side = format_args!("{side:?}"); "a new endpoint");
+        Self { connector, watcher, origin, side, state: State::Asking, pauses, last_fault: None }
     }
 
     /// Makes the I/O thread ask the connector in its next round.
@@ -72,9 +75,11 @@ impl Port {
                     if self.side == Side::Dialer {
                         self.state = State::Connected;
                     }
+                    self.last_fault = None;
                     pipes.add(pipe, &self.origin, step);
                 }
                 Err(fault) => {
+                    self.log_failure(fault);
                     pipes.totals.count(fault);
                     if !(fault == Fault::NoDescriptors && pipes.evict(SILENT_AGE, step)) {
                         self.back_off(pipes, step.now);
@@ -101,6 +106,15 @@ impl Port {
         } else {
             self.state = State::Asking;
             self.handle_ready(pipes, step);
+        }
+    }
+
+    /// An endpoint tries many times a second, so only a new cause is a warning.
+    fn log_failure(&mut self, fault: Fault) {
+        if self.last_fault.replace(fault) == Some(fault) {
+            log!(DEBUG, url = self.origin.url, cause = fault; "still no pipe");
+        } else {
+            log!(WARN, url = self.origin.url, cause = fault; "no pipe, trying again");
         }
     }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::window::Window;
+use crate::base::log;
+use crate::sp::error::Fault;
 use crate::sp::mailbox::{Key, Watcher};
 use crate::sp::message::PipeId;
 use crate::sp::options::Options;
@@ -136,6 +138,25 @@ impl Link {
     pub(super) fn unsent_bytes(&self) -> u64 {
         let queued = if self.has_unsent { self.pipe.queued().max(1) } else { 0 };
         (queued + self.pipe.unacknowledged()) as u64
+    }
+
+    /// Names the peer in an event.
+    pub(super) fn peer(&self) -> String {
+        self.pipe.peer().unwrap_or_else(|| "unknown".to_owned())
+    }
+
+    pub(super) fn log_end(&self, fault: Option<Fault>, unsent: u64) {
+        let url = &self.origin.url;
+        match fault {
+            None | Some(Fault::Disconnected) if unsent == 0 => {
+                log!(INFO, url = url, peer = self.peer(); "a pipe has ended");
+            }
+            None => log!(WARN, url = url, peer = self.peer(), unsent = unsent; "a pipe has ended"),
+            Some(cause) => {
+                let peer = || self.peer();
+                log!(WARN, url = url, peer = peer(), unsent = unsent, cause = cause; "a pipe has failed");
+            }
+        }
     }
 
     pub(super) fn stats(&self) -> PipeStats {

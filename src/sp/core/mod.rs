@@ -46,6 +46,7 @@ use super::protocol::{Command, ContextId, Event, Protocol, Step};
 use super::stats::Stats;
 use super::wait::now;
 use crate::Engine;
+use crate::base::log;
 use pipes::Pipes;
 use queues::Queues;
 use schedule::Schedule;
@@ -408,7 +409,10 @@ impl Core {
                 Command::Wake(context) => waiters.wake(Change::Context(context)),
                 Command::Alarm(time) => pipes.schedule.at(time),
                 Command::Dropped => queues.dropped += 1,
-                Command::Report(fault) => pipes.totals.count(fault),
+                Command::Report(fault) => {
+                    log!(WARN; "{fault}");
+                    pipes.totals.count(fault);
+                }
                 Command::Close(pipe, fault) => pipes.close(pipe, Some(fault), step),
             }
         }

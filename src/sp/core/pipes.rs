@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::link::{Link, Origin, Phase, Writing};
 use super::schedule::Schedule;
 use super::window::RAW_REPLIES_MAX;
+use crate::base::log;
 use crate::sp::error::Fault;
 use crate::sp::mailbox::Key;
 use crate::sp::message::{Message, PipeId};
@@ -112,6 +113,7 @@ impl Pipes {
             step.writable.insert(id, link.origin.options.send_priority);
             self.open += 1;
             self.totals.opened += 1;
+            log!(INFO, url = link.origin.url, peer = link.peer(); "a pipe is open");
             self.events.push_back(Event::Opened(id));
         }
         if !mem::replace(&mut link.is_readable, true) {
@@ -303,7 +305,9 @@ impl Pipes {
         if link.is_writable {
             step.writable.remove(id);
         }
-        self.totals.unsent_bytes += link.unsent_bytes();
+        let unsent = link.unsent_bytes();
+        self.totals.unsent_bytes += unsent;
+        link.log_end(fault, unsent);
         match link.phase {
             Phase::Handshake { since } => _ = self.handshakes.remove(&(since, id)),
             Phase::Open => {

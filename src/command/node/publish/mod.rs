@@ -79,7 +79,7 @@ pub(crate) struct Args {
     quiet: bool,
 
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(in crate::command) connection: ConnectionArgs,
 }
 
 const AFTER_HELP: &str = "\

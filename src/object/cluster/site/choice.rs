@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Peer, Seat, Site};
+use crate::base::log;
 use crate::object::cluster::hold::Hold;
 use crate::object::cluster::session::{History, Phase};
 use crate::object::cluster::uplink::Uplink;
@@ -274,6 +275,7 @@ impl Site {
         }
 
         (self.seat, self.office, self.deadline) = (seat, office, None);
+        self.log_home();
         if let Seat::Here = self.seat {
             self.shared.with(|table| table.gather(office));
             self.deadline = Some(self.shared.now() + GATHERING);
@@ -282,6 +284,17 @@ impl Site {
             self.peers.values_mut().for_each(|peer| peer.session = None);
         }
         self.send_status();
+    }
+
+    fn log_home(&self) {
+        let term = self.office.term;
+        let name = |key| self.peers.get(key).map_or("unknown", |peer| &peer.name);
+        match &self.seat {
+            Seat::Vacant => log!(INFO, term = term; "there is no home"),
+            Seat::Here => log!(INFO, term = term; "this node is the home"),
+            Seat::At(key, Some(_)) => log!(INFO, term = term, home = name(key); "following a home"),
+            Seat::At(key, None) => log!(WARN, home = name(key); "the link to the home has broken"),
+        }
     }
 
     fn send_status(&mut self) {

@@ -1,0 +1,53 @@
+//! Shows the `tracing` events of the library on standard error, as `-v` and `RUST_LOG` ask.
+
+use std::env;
+use std::io::{self, Write};
+
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use super::terminal::say;
+
+const VARIABLE: &str = "RUST_LOG";
+
+/// Begins to show events, if any are asked for. `verbosity` counts the options `-v`.
+pub(super) fn start(verbosity: u8) {
+    let asked = targets_of_environment();
+    let targets = match verbosity {
+        0 => asked,
+        1 => Some(asked.unwrap_or_default().with_target("mainspring", LevelFilter::INFO)),
+        _ => Some(asked.unwrap_or_default().with_target("mainspring", LevelFilter::DEBUG)),
+    };
+    if let Some(targets) = targets {
+        let lines = tracing_subscriber::fmt::layer().with_writer(Line::default);
+        tracing_subscriber::registry().with(lines).with(targets).init();
+    }
+}
+
+/// The variable may be meant for another program, so a wrong one does not end the command.
+fn targets_of_environment() -> Option<Targets> {
+    let text = env::var_os(VARIABLE).filter(|text| !text.is_empty())?;
+    let parsed = text.to_string_lossy().parse();
+    parsed.inspect_err(|error| say(format_args!("warning: {VARIABLE} is ignored: {error}"))).ok()
+}
+
+/// The text of one event. It can have words of other nodes, so it is escaped as any message is.
+#[derive(Default)]
+struct Line(Vec<u8>);
+
+impl Write for Line {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        say(format_args!("{}", String::from_utf8_lossy(&self.0).trim_end()));
+    }
+}

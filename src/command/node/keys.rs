@@ -1,0 +1,111 @@
+//! The secrets or certificates of a command: where they come from, and reading them again at SIGHUP.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use mainspring::node::{Builder, Node, Secrets};
+
+use super::error::Error;
+use crate::command::terminal::say;
+
+/// The variable that can have the secret.
+const SECRET_VARIABLE: &str = "MAINSPRING_SECRET";
+/// A longer file is no secret. It may be a device without an end.
+const SECRET_FILE_MAX: u64 = 1 << 20;
+
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct KeyArgs {
+    /// File with the cluster's secret, or with the old and the new one; SIGHUP reads it again. The
+    /// variable MAINSPRING_SECRET can have the secret itself
+    #[arg(long, value_name = "FILE", conflicts_with = "cert")]
+    secret_file: Option<PathBuf>,
+
+    /// Certificate of this node, in place of a secret; SIGHUP reads all three files again
+    #[arg(long, value_name = "FILE", requires_all = ["cert_key", "ca"])]
+    cert: Option<PathBuf>,
+
+    /// Key of the certificate
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    cert_key: Option<PathBuf>,
+
+    /// Certificates of the authorities that have signed those of the other nodes
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    ca: Option<PathBuf>,
+}
+
+/// Reads the files of a node again.
+pub(super) struct Reloader {
+    secret_file: Option<PathBuf>,
+    /// The terminal of the command, if its end has to end the command.
+    terminal: Option<File>,
+}
+
+impl KeyArgs {
+    pub(super) fn files(&self) -> Vec<&Path> {
+        let files = [&self.secret_file, &self.cert, &self.cert_key, &self.ca];
+        files.into_iter().filter_map(Option::as_deref).collect()
+    }
+
+    pub(super) fn apply(&self, builder: Builder) -> Result<Builder, Error> {
+        if let (Some(cert), Some(key), Some(ca)) = (&self.cert, &self.cert_key, &self.ca) {
+            return Ok(builder.certificates(cert, key, ca));
+        }
+        Ok(match (&self.secret_file, std::env::var_os(SECRET_VARIABLE)) {
+            (Some(path), _) => builder.secrets(read_secrets(path)?),
+            (None, Some(text)) => builder.secrets(parse(SECRET_VARIABLE, &text.to_string_lossy())?),
+            (None, None) => builder,
+        })
+    }
+
+    /// Returns none if there is nothing to read again: no file, or a pipe.
+    pub(super) fn reloader(&self, outlives_terminal: bool) -> Option<Reloader> {
+        let files = self.files();
+        let has_files = !files.is_empty() && files.iter().all(|path| path.is_file());
+        has_files.then(|| Reloader {
+            secret_file: self.secret_file.clone(),
+            terminal: if outlives_terminal { None } else { File::open("/dev/tty").ok() },
+        })
+    }
+}
+
+impl Reloader {
+    /// Whether a SIGHUP means what its name says. A terminal that has closed answers no question.
+    pub(super) fn has_lost_terminal(&self) -> bool {
+        self.terminal.as_ref().is_some_and(|terminal| !terminal.is_terminal())
+    }
+
+    /// Gives the node what the files have now, and tells the user. After an error, the node keeps what it had.
+    pub(super) fn reload(&self, node: &Node) {
+        let (what, error) = match &self.secret_file {
+            Some(path) => {
+                let done = read_secrets(path).map(|secrets| node.set_secrets(secrets));
+                ("secrets", done.err().map(|error| error.to_string()))
+            }
+            None => ("certificates", node.reload_certificates().err().map(|it| it.to_string())),
+        };
+        match error {
+            None => say(format_args!("note: the {what} are reloaded")),
+            Some(error) => say(format_args!("warning: the {what} stay as they were: {error}")),
+        }
+    }
+}
+
+fn read_secrets(path: &Path) -> Result<Secrets, Error> {
+    let name = path.display().to_string();
+    match read_text(path) {
+        Ok(text) => parse(&name, &text),
+        Err(source) => Err(Error::File { name, source }),
+    }
+}
+
+/// Reads UTF-8, or UTF-16 after its byte order mark, as PowerShell writes it.
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(SECRET_FILE_MAX).read_to_end(&mut bytes)?;
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
+}
+
+fn parse(name: &str, text: &str) -> Result<Secrets, Error> {
+    text.parse().map_err(|source| Error::Secret { name: name.to_owned(), source })
+}

@@ -1,0 +1,152 @@
+//! `Secret` and `Secrets`: what the nodes of a cluster have in common, and its form as text.
+
+use std::fmt;
+use std::str::FromStr;
+
+use ring::rand::{SecureRandom, SystemRandom};
+
+/// Some editors begin a file with it.
+pub(super) const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// What all nodes of a cluster know, and no other program: 256 random bits.
+///
+/// As text it is 64 hexadecimal digits, which `mainspring secret` prints, too. A text of your own choice is refused:
+/// every caller is shown a certificate, from which a short secret could be guessed. White space around the digits, and
+/// a byte order mark before them, are ignored.
+///
+/// ```
+/// use mainspring::node::Secret;
+/// let secret = Secret::generate();
+/// assert_eq!(secret.to_string().parse(), Ok(secret));
+/// assert!("swordfish".parse::<Secret>().is_err());
+/// ```
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(pub(super) [u8; 32]);
+
+impl Secret {
+    /// Makes a new secret.
+    ///
+    /// # Panics
+    ///
+    /// If the system has no random numbers.
+    pub fn generate() -> Self {
+        let mut bytes = [0; 32];
+        SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
+        Self(bytes)
+    }
+}
+
+/// The secret itself. Take care where it goes.
+impl fmt::Display for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+/// Does not show the secret.
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+/// A text is no [`Secret`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SecretError;
+
+impl fmt::Display for SecretError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a secret has 64 hexadecimal digits; `mainspring secret` makes one")
+    }
+}
+
+impl std::error::Error for SecretError {}
+
+impl FromStr for Secret {
+    type Err = SecretError;
+
+    fn from_str(text: &str) -> Result<Self, SecretError> {
+        let text = text.trim_start_matches(BYTE_ORDER_MARK).trim().as_bytes();
+        let digit = |byte: u8| char::from(byte).to_digit(16).ok_or(SecretError);
+        if text.len() != 64 {
+            return Err(SecretError);
+        }
+        let mut bytes = [0; 32];
+        for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
+            *byte = (digit(pair[0])? * 16 + digit(pair[1])?) as u8;
+        }
+        Ok(Self(bytes))
+    }
+}
+
+/// The secrets of a node: one, or two while the cluster [changes its secret](crate::operations#a-new-secret).
+///
+/// Two nodes connect if they have a secret in common. As text, each secret is a line; their order does not matter.
+///
+/// ```
+/// use mainspring::node::{Secret, Secrets};
+/// let (old, new) = (Secret::generate(), Secret::generate());
+/// assert_eq!(format!("{old}\n").parse(), Ok(Secrets::from(old.clone())));
+/// assert_eq!(format!("{old}\n{new}\n").parse(), Ok(Secrets::both(old, new)));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Secrets {
+    pub(super) first: Secret,
+    pub(super) second: Option<Secret>,
+}
+
+impl Secrets {
+    /// Returns the secrets of a node that connects to the nodes of both.
+    pub fn both(old: Secret, new: Secret) -> Self {
+        Self { second: (new != old).then_some(new), first: old }
+    }
+}
+
+impl From<Secret> for Secrets {
+    fn from(secret: Secret) -> Self {
+        Self { first: secret, second: None }
+    }
+}
+
+/// Why a text is no [`Secrets`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SecretsError {
+    /// The text is empty, or a part of it is no secret.
+    Malformed(SecretError),
+    /// The text has more than two secrets.
+    TooMany,
+}
+
+impl fmt::Display for SecretsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Malformed(error) => error.fmt(f),
+            Self::TooMany => f.write_str("a node has at most two secrets: the old and the new one"),
+        }
+    }
+}
+
+impl std::error::Error for SecretsError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Self::Malformed(error) => Some(error),
+            Self::TooMany => None,
+        }
+    }
+}
+
+impl FromStr for Secrets {
+    type Err = SecretsError;
+
+    fn from_str(text: &str) -> Result<Self, SecretsError> {
+        let words = text.trim_start_matches(BYTE_ORDER_MARK).split_whitespace();
+        let secrets: Result<Vec<Secret>, _> = words.take(3).map(str::parse).collect();
+        match &secrets.map_err(SecretsError::Malformed)?[..] {
+            [] => Err(SecretsError::Malformed(SecretError)),
+            [only] => Ok(only.clone().into()),
+            [old, new] => Ok(Self::both(old.clone(), new.clone())),
+            _ => Err(SecretsError::TooMany),
+        }
+    }
+}
