@@ -72,7 +72,7 @@
 //! |---|---|
 //! | `serde` | serialization of statistics, [`Seq`], [`Event`], and errors that hold no value |
 //! | `ablation` | switches for `cargo perf ablation`, which cost time: not for services |
-//! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
+//! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers, connections |
 //! | `openmetrics` | statistics as text for Prometheus |
 //! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
 //! | `sp` | sockets, without tokio and quinn; needs Unix |

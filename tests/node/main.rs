@@ -5,8 +5,11 @@ mod basics;
 mod codecs;
 mod ends;
 mod faults;
+mod keys;
 mod link;
 mod manual_drive;
+#[cfg(feature = "openmetrics")]
+mod metrics;
 mod promises;
 mod refusals;
 mod regressions;

@@ -57,6 +57,20 @@ fn a_descriptor_of_hostile_shape_is_refused_with_its_cause() {
 }
 
 #[test]
+fn errors_keep_their_sources() {
+    use std::error::Error;
+
+    let exchange = Exchange::new();
+    let error = exchange.read(("x".repeat(5000),), std::time::Duration::ZERO).unwrap_err();
+    let contract = error.source().unwrap();
+    assert!(contract.is::<ContractError>());
+    assert_eq!(contract.source().unwrap().downcast_ref(), Some(&DescriptorError::TooLarge));
+
+    let error = ObjectState::new("text").json_serialize().json::<u8>().unwrap_err();
+    assert!(error.source().unwrap().is::<serde_json::Error>());
+}
+
+#[test]
 fn a_format_is_a_stack() {
     let mut state = ObjectState::new([1, 2]).with_format(["pair"]).json_serialize();
     state.format.push("gzip");

@@ -6,6 +6,7 @@ mod forms;
 #[cfg(target_os = "linux")]
 mod namespaces;
 mod objects;
+mod operations;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -34,6 +35,7 @@ impl User {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mainspring"));
         command.args(args).env("HOME", self.0.path()).current_dir(self.0.path());
         command.env_remove("XDG_STATE_HOME").env_remove("MAINSPRING_SECRET").stdin(Stdio::null());
+        command.env_remove("RUST_LOG");
         command
     }
 

@@ -1,0 +1,268 @@
+//! What an operator does with running commands: new keys, logs, seeds that refuse, members that are not reached.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::UdpSocket;
+use std::os::unix::net::UnixListener;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+
+use mainspring::node::Secret;
+
+use super::{Running, User, code, text};
+use crate::demo::terminal::open_terminal;
+use crate::process::send_signal;
+use crate::skipped::skip;
+
+/// A command that runs, with the lines of both its outputs.
+pub(super) struct Watched {
+    pub(super) process: Running,
+    lines: Receiver<String>,
+}
+
+impl Watched {
+    pub(super) fn of(mut command: Command) -> Self {
+        let (reader, writer) = std::io::pipe().unwrap();
+        command.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap()).stderr(writer);
+        let (sender, lines) = channel();
+        let mut read = BufReader::new(reader).lines().map_while(Result::ok);
+        std::thread::spawn(move || read.try_for_each(|line| sender.send(line)));
+        Self { process: Running(command.spawn().unwrap()), lines }
+    }
+
+    fn start(user: &User, args: &str) -> Self {
+        Self::of(user.command(&words(args)))
+    }
+
+    /// Waits for a line with these words, and returns it.
+    #[track_caller]
+    pub(super) fn expect(&self, wanted: &str) -> String {
+        let (began, mut others) = (Instant::now(), String::new());
+        loop {
+            match self.lines.recv_timeout(Duration::from_secs(90).saturating_sub(began.elapsed())) {
+                Ok(line) if line.contains(wanted) => return line,
+                Ok(line) => others += &(line + "\n"),
+                Err(_) => panic!("no line has {wanted:?}:\n{others}"),
+            }
+        }
+    }
+
+    /// Gives a publisher a line, and waits until a subscriber has printed it.
+    #[track_caller]
+    pub(super) fn pass(&mut self, line: &str, to: &Self) {
+        self.type_in(line);
+        to.expect(line);
+    }
+
+    pub(super) fn type_in(&mut self, line: &str) {
+        writeln!(self.process.0.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    fn signal(&self, name: &str) {
+        send_signal(&self.process.0, name);
+    }
+
+    /// Closes the input, and returns the exit code.
+    fn finish(&mut self) -> Option<i32> {
+        code(self.process.0.wait().unwrap())
+    }
+}
+
+fn words(text: &str) -> Vec<&str> {
+    text.split(' ').collect()
+}
+
+fn free_address() -> String {
+    UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+}
+
+fn new_secret(user: &User, file: &str) -> Secret {
+    let secret = Secret::generate();
+    fs::write(user.path(file), format!("{secret}\n")).unwrap();
+    secret
+}
+
+/// Runs the example of the manual that has these words.
+fn run_example(user: &User, with: &str) {
+    let manual = include_str!("../../../docs/operations.md");
+    let mut examples = manual.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let script = examples.find(|example| example.contains(with)).unwrap();
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-ec", script]).current_dir(user.0.path()).output().unwrap();
+    assert!(output.status.success(), "{}", text(&output.stderr));
+}
+
+#[test]
+fn the_certificates_of_the_manual_work_and_sighup_reloads_them() {
+    let version = Command::new("openssl").arg("version").output();
+    if !version.is_ok_and(|it| it.stdout.starts_with(b"OpenSSL ") && it.stdout[8] >= b'3') {
+        return skip("the recipe for certificates (no OpenSSL 3)");
+    }
+    let (user, seed) = (User::new(), free_address());
+    let issue = || ["-out ca.pem", "-CA ca.pem"].map(|words| run_example(&user, words));
+    let keys = |name: &str| format!("--cert {name}.pem --cert-key {name}.key --ca ca.pem");
+    issue();
+    let subscriber = Watched::start(&user, &format!("subscribe t -l {seed} {}", keys("node-1")));
+    let mut publisher = Watched::start(&user, &format!("publish t -j {seed} {}", keys("node-2")));
+    publisher.pass("first", &subscriber);
+
+    // Only a subscriber that has read the new files admits a node of the new authority.
+    issue();
+    subscriber.signal("HUP");
+    subscriber.expect("note: the certificates are reloaded");
+    let members = user.run(&words(&format!("members -j {seed} {}", keys("node-3"))));
+    assert_eq!(code(members.status), Some(0), "{members:?}");
+
+    fs::copy(user.path("node-3.key"), user.path("node-1.key")).unwrap();
+    subscriber.signal("HUP");
+    subscriber.expect("stay as they were: node-1.key: this is not the key of node-1.pem");
+}
+
+#[test]
+fn sighup_changes_the_secret_and_no_line_is_lost() {
+    let (user, seed) = (User::new(), free_address());
+    let (old, new) = (new_secret(&user, "old"), new_secret(&user, "new"));
+    fs::copy(user.path("old"), user.path("secret")).unwrap();
+    let subscriber = Watched::start(&user, &format!("subscribe t -l {seed} --secret-file secret"));
+    let mut publisher = Watched::start(&user, &format!("publish t -j {seed} --secret-file secret"));
+    publisher.pass("first", &subscriber);
+
+    for (content, answer) in [
+        (format!("{old}\n{new}\n"), "note: the secrets are reloaded"),
+        (String::new(), "warning: the secrets stay as they were: secret: a secret has 64"),
+        (format!("{new}\n"), "note: the secrets are reloaded"),
+    ] {
+        fs::write(user.path("secret"), content).unwrap();
+        for command in [&subscriber, &publisher] {
+            command.signal("HUP");
+            command.expect(answer);
+        }
+        publisher.pass("next", &subscriber);
+    }
+    assert_eq!(publisher.finish(), Some(0));
+
+    let members = |file| user.run(&["members", "-j", &seed, "--secret-file", file]).status.code();
+    assert_eq!([members("old"), members("new")], [Some(3), Some(0)]);
+}
+
+#[test]
+fn a_command_with_a_secret_file_still_ends_with_its_terminal() {
+    let user = User::new();
+    new_secret(&user, "secret");
+    let (user_end, program_end) = open_terminal();
+    let mut command = Command::new("setsid");
+    command.args(["--ctty", env!("CARGO_BIN_EXE_mainspring")]).current_dir(user.0.path());
+    command.args(words("subscribe t -v -l 127.0.0.1:0 --secret-file secret"));
+    let Ok(child) = command.stdin(program_end).stderr(Stdio::piped()).spawn() else {
+        return skip("the end of a terminal (no setsid)");
+    };
+    let mut subscriber = Running(child);
+    let mut log = BufReader::new(subscriber.0.stderr.take().unwrap()).lines();
+    assert!(log.any(|line| line.unwrap().contains("the node has started")));
+
+    send_signal(&subscriber.0, "HUP");
+    assert!(log.any(|line| line.unwrap().contains("reloaded")));
+    drop(user_end);
+    assert!(log.all(|line| !line.unwrap().contains("reloaded")));
+    assert_eq!(code(subscriber.0.wait().unwrap()), Some(129));
+}
+
+#[test]
+fn a_secret_file_may_have_a_byte_order_mark() {
+    let (user, seed) = (User::new(), free_address());
+    let marked = format!("\u{feff}{}\r\n", new_secret(&user, "plain"));
+    fs::write(user.path("utf-8"), &marked).unwrap();
+    let wide: Vec<_> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(user.path("utf-16"), wide).unwrap();
+
+    let subscriber = Watched::start(&user, &format!("subscribe t -l {seed} --secret-file plain"));
+    for file in ["utf-8", "utf-16"] {
+        let published = user.publish(&["t", "-j", &seed, "--secret-file", file], file);
+        assert_eq!(code(published.status), Some(0), "{published:?}");
+        subscriber.expect(file);
+    }
+}
+
+#[test]
+fn running_commands_outlive_a_seed_that_refuses_them() {
+    let (user, seed, other) = (User::new(), free_address(), free_address());
+    let _ = ["ours", "theirs"].map(|file| new_secret(&user, file));
+    let start = |args: &str| Watched::start(&user, args);
+    let mut first = start(&format!("subscribe other -l {seed} --secret-file ours"));
+    let subscriber = start(&format!("subscribe t -l {other} -j {seed} --secret-file ours"));
+    let mut publisher = start(&format!("publish t -j {seed} --secret-file ours"));
+    publisher.pass("before", &subscriber);
+
+    first.signal("TERM");
+    assert_eq!(first.finish(), Some(143));
+    let _second = start(&format!("subscribe other -l {seed} --secret-file theirs"));
+    for command in [&subscriber, &publisher] {
+        command.expect(&format!("note: refused by the node at {seed}"));
+    }
+    publisher.pass("after", &subscriber);
+    assert_eq!(publisher.finish(), Some(0));
+
+    // A new command ends if no other seed accepts it.
+    let refused =
+        user.run(&words(&format!("members -j {seed} -j {} --secret-file ours", free_address())));
+    assert_eq!(code(refused.status), Some(3), "{refused:?}");
+}
+
+#[test]
+fn a_publisher_names_the_subscriber_that_it_cannot_reach() {
+    let user = User::new();
+    let subscriber = Watched::start(&user, "subscribe t --name frozen");
+    let mut publisher = Watched::start(&user, "publish t --quiet");
+    publisher.pass("first", &subscriber);
+
+    subscriber.signal("STOP");
+    publisher.type_in("second");
+    let note = publisher.expect("frozen");
+    assert!(note.starts_with("note: "), "{note}");
+}
+
+/// Opening a pipe that has no writer blocks, as a lookup does whose name server is silent.
+#[test]
+fn a_signal_ends_a_command_whose_node_cannot_finish_its_start() {
+    let user = User::new();
+    assert!(Command::new("mkfifo").arg(user.path("pipe")).status().unwrap().success());
+    let mut command = Watched::start(&user, "subscribe t --cert pipe --cert-key pipe --ca pipe");
+    // This returns when the node has opened the other end.
+    let _writer = fs::OpenOptions::new().write(true).open(user.path("pipe")).unwrap();
+    command.signal("TERM");
+    assert_eq!(command.finish(), Some(143));
+}
+
+#[test]
+fn the_log_shows_nodes_members_and_objects() {
+    let user = User::new();
+    let observer = Watched::start(&user, "observe 7 --name first -vv");
+    observer.expect("this node is the home");
+    let mut exposer = Watched::start(&user, "expose 7 --name second");
+    exposer.type_in("state");
+
+    let line = observer.expect("connected to second");
+    assert!(line.contains(" INFO mainspring::node") && line.contains("node=first"), "{line}");
+    let line = observer.expect("an exposer gets a sink");
+    assert!(line.contains("DEBUG mainspring::object") && line.contains("node=second"), "{line}");
+    exposer.signal("KILL");
+    observer.expect(" mainspring::cluster");
+}
+
+#[test]
+fn the_variable_selects_the_log_of_any_command() {
+    let user = User::new();
+    let mut command = user.command(&words("cat --pull --connect ipc://socket\x1b"));
+    command.env("RUST_LOG", "mainspring::sp=debug");
+    let cat = Watched::of(command);
+    let line = cat.expect("no pipe, trying again");
+    assert!(line.contains(" WARN mainspring::sp") && line.contains("cause="), "{line}");
+    assert!(line.contains("ipc://socket") && !line.contains('\x1b'), "{line}");
+    assert!(cat.expect("pipe").contains("DEBUG"));
+    drop(UnixListener::bind(user.path("socket\x1b")).unwrap().accept());
+    cat.expect("a pipe has ");
+
+    let wrong = user.command(&["secret"]).env("RUST_LOG", "a=b").output().unwrap();
+    assert!(wrong.status.success() && text(&wrong.stderr).starts_with("warning: RUST_LOG is"));
+}
