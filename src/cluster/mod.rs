@@ -22,6 +22,7 @@
 //! | `news`, `outgoing` | the part with what has changed; writing messages |
 //! | `probe` | the part that asks members whether they are there |
 //! | `suspicion` | when a member without an answer is down; the part that knows whether this one is deaf |
+//! | `roll_call` | the part that asks many members at once when most are silent |
 //! | `limits` | the parts that limit what other members can cause |
 //! | `join` | the part that joins and leaves |
 //! | `update` | what a claim changes |
@@ -38,6 +39,7 @@ mod news;
 mod outgoing;
 mod probe;
 mod receive;
+mod roll_call;
 mod runtime;
 mod suspicion;
 mod table;
@@ -60,10 +62,11 @@ use limits::{Plausibility, Quotas};
 use news::News;
 use outgoing::Outgoing;
 use probe::Prober;
+use roll_call::RollCall;
 use suspicion::Hearing;
 use table::{ME, Table};
 use timers::Timers;
-use wire::{Kind, LIFE_MAX};
+use wire::{INCARNATION_MAX, Kind, LIFE_MAX};
 
 /// Knows which processes of a cluster are there, and tells them that this one is.
 ///
@@ -105,6 +108,7 @@ pub struct Membership<T: Identity> {
     timers: Timers,
     news: News,
     prober: Prober,
+    roll_call: RollCall,
     hearing: Hearing,
     quotas: Quotas,
     plausibility: Plausibility,
@@ -124,12 +128,7 @@ impl<T: Identity> Membership<T> {
     ///
     /// If the identity takes more than [`IDENTITY_MAX`] bytes.
     pub fn new(me: T, config: Config, seed: u64) -> Self {
-        let mut encoded = Vec::new();
-        me.encode(&mut encoded);
-        assert!(encoded.len() <= IDENTITY_MAX, "an identity takes at most {IDENTITY_MAX} bytes");
-        // As others name it: what is not encoded would tell it from itself.
-        let me = T::decode(&mut &encoded[..]).unwrap_or(me);
-
+        let me = as_others_name_it(me);
         let life = runtime::microseconds_since_1970();
         Self {
             cluster: wire::hash(config.cluster.as_bytes()),
@@ -138,6 +137,7 @@ impl<T: Identity> Membership<T> {
             timers: Timers::default(),
             news: News::default(),
             prober: Prober::default(),
+            roll_call: RollCall::default(),
             hearing: Hearing::default(),
             quotas: Quotas::default(),
             plausibility: Plausibility::new(),
@@ -284,6 +284,25 @@ impl<T: Identity> Membership<T> {
         Ok(())
     }
 
+    /// Replaces the identity of this member by an equal one, and tells the other members.
+    ///
+    /// That changes a part which does not count when identities are compared, such as an address beside a name. Members
+    /// of the first release keep what they have.
+    ///
+    /// # Panics
+    ///
+    /// If the identity is not equal to the present one, or takes more than [`IDENTITY_MAX`] bytes.
+    pub fn update_identity(&mut self, me: T, runtime: &mut (impl Runtime<T> + ?Sized)) {
+        let me = as_others_name_it(me);
+        assert!(me == self.members[ME].id, "a member cannot become another one");
+        self.call(runtime, |this, _| {
+            let entry = this.members.me_mut();
+            entry.id = me;
+            entry.incarnation = (entry.incarnation + 1).min(INCARNATION_MAX);
+            this.spread(ME);
+        });
+    }
+
     /// Probes this member next, out of its turn: something points to its end, such as a connection that broke.
     pub fn check(&mut self, id: &T) {
         if let Some(place) = self.members.find_other(id) {
@@ -372,6 +391,14 @@ impl<T: Identity> Membership<T> {
             runtime,
         }
     }
+}
+
+/// Returns an identity without what is not encoded: that would tell a member from itself.
+fn as_others_name_it<T: Identity>(me: T) -> T {
+    let mut encoded = Vec::new();
+    me.encode(&mut encoded);
+    assert!(encoded.len() <= IDENTITY_MAX, "an identity takes at most {IDENTITY_MAX} bytes");
+    T::decode(&mut &encoded[..]).unwrap_or(me)
 }
 
 impl<T: Identity> fmt::Debug for Membership<T> {

@@ -105,7 +105,7 @@ impl Prober {
         }
     }
 
-    fn next_number(&mut self) -> u32 {
+    pub(super) fn next_number(&mut self) -> u32 {
         self.number = self.number % NUMBER_MAX + 1;
         self.number
     }

@@ -53,6 +53,7 @@ impl<T: Identity> Membership<T> {
             return Ok(());
         }
         self.prober.note_sign_of_life(from, header.from.life);
+        self.roll_call.note_sign_of_life(from);
 
         let teller = Teller {
             place: from,

@@ -35,7 +35,12 @@ pub(super) struct Hearing {
 impl Hearing {
     /// Returns the time since the last message if that makes this member deaf. `period` is the length of a probe.
     pub(super) fn deaf_for(&self, now: Duration, period: Duration) -> Option<Duration> {
-        Some(now - self.heard).filter(|&silence| silence > 2 * period)
+        Some(self.silence(now)).filter(|&silence| silence > 2 * period)
+    }
+
+    /// Returns the time since the last message.
+    pub(super) fn silence(&self, now: Duration) -> Duration {
+        now - self.heard
     }
 
     pub(super) fn note_message(&mut self, now: Duration) {

@@ -263,6 +263,8 @@ impl<T: Identity> Table<T> {
         let entry = &mut self.entries[place as usize];
         if entry.life != claim.life {
             self.metadata.remove(&place);
+        }
+        if entry.life != claim.life || entry.incarnation < claim.incarnation {
             // An identity may have parts that do not count when it is compared, as an address.
             entry.id = claim.id.clone();
         }

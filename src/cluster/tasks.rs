@@ -11,13 +11,16 @@ use std::time::Duration;
 use super::Membership;
 use super::identity::Identity;
 use super::join::LeaveStep;
+use super::news;
 use super::outgoing::Datagram;
 use super::probe::Verdict;
+use super::roll_call::Step;
 use super::runtime::{Event, Runtime};
 use super::suspicion;
 use super::table::{Entry, ME};
 use super::timers::Task;
 use super::wire::{Kind, State};
+use crate::base::log;
 
 impl<T: Identity> Membership<T> {
     /// Plans the tasks that repeat, at random times: members that start together do not work together.
@@ -42,6 +45,7 @@ impl<T: Identity> Membership<T> {
                     self.outgoing(runtime).send(nack);
                 }
             }
+            Task::RollCall => self.call_roll(runtime),
             Task::Gossip => {
                 self.end_suspicions(runtime);
                 self.gossip(runtime);
@@ -76,12 +80,49 @@ impl<T: Identity> Membership<T> {
             return;
         };
         if let Verdict::Suspect(place) = verdict {
-            let mut claim = self.members.claim(place);
-            claim.state = State::Suspect;
-            claim.accusers[0] = Some(self.members[ME].id.clone());
-            self.apply(&claim, runtime);
+            self.suspect(place, runtime);
+        }
+        let has_failed = matches!(verdict, Verdict::Suspect(_));
+        if self.roll_call.note_probe(has_failed, &self.members, &mut self.rng) {
+            log!(DEBUG; "probes keep failing: a roll call begins");
+            self.call_roll(runtime);
         }
         self.probe(runtime);
+    }
+
+    fn call_roll(&mut self, runtime: &mut dyn Runtime<T>) {
+        let silence = self.hearing.silence(self.timers.now());
+        match self.roll_call.next_step(&self.members, &self.config, silence) {
+            Step::Ping(places) => {
+                self.timers.add(self.config.probe_period, Task::RollCall);
+                for to in places {
+                    let number = self.prober.next_number();
+                    self.outgoing(runtime).send(Datagram { kind: Kind::Ping, to, number });
+                }
+            }
+            Step::Suspect(places) => places.into_iter().for_each(|it| self.suspect(it, runtime)),
+            Step::Alone => {
+                log!(WARN; "no member has answered for {silence:.0?}: this one goes on alone");
+                let active = self.members.others().filter(|(_, entry)| entry.is_active());
+                for place in Vec::from_iter(active.map(|(place, _)| place)) {
+                    self.declare_down(place, runtime);
+                }
+                news::withdraw_accusations(&mut self.members);
+            }
+        }
+    }
+
+    fn suspect(&mut self, place: u32, runtime: &mut dyn Runtime<T>) {
+        let mut claim = self.members.claim(place);
+        claim.state = State::Suspect;
+        claim.accusers[0] = Some(self.members[ME].id.clone());
+        self.apply(&claim, runtime);
+    }
+
+    fn declare_down(&mut self, place: u32, runtime: &mut dyn Runtime<T>) {
+        let mut claim = self.members.claim(place);
+        claim.state = State::Down;
+        self.apply(&claim, runtime);
     }
 
     /// Declares those members down whose time is up.
@@ -89,9 +130,7 @@ impl<T: Identity> Membership<T> {
         let now = self.timers.now();
         let is_deaf = self.hearing.deaf_for(now, self.prober.period(&self.config)).is_some();
         for place in suspicion::expired(&self.members, &self.config, now, is_deaf) {
-            let mut claim = self.members.claim(place);
-            claim.state = State::Down;
-            self.apply(&claim, runtime);
+            self.declare_down(place, runtime);
         }
     }
 

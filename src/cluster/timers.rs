@@ -17,6 +17,8 @@ pub(super) enum Task {
     Probe,
     /// Tell the member that has asked for a ping that there is no answer yet. The number is the ping's.
     AnswerForOther(u32),
+    /// Conclude a round of the roll call, and begin the next.
+    RollCall,
     /// Send news, and look whether suspicions are over.
     Gossip,
     Exchange,

@@ -6,6 +6,7 @@ use super::runtime::{Cause, Event, Notification, Runtime};
 use super::suspicion;
 use super::table::ME;
 use super::wire::{Claim, INCARNATION_MAX, State};
+use crate::base::log;
 
 impl<T: Identity> Membership<T> {
     /// Tells other members what is known of the one at this place.
@@ -59,6 +60,7 @@ impl<T: Identity> Membership<T> {
                 State::Left => Cause::Left,
                 _ => Cause::Failed,
             };
+            log!(DEBUG, member = format_args!("{id:?}"); "a life has ended: {cause:?}");
             runtime.notify_more(Event::LifeEnded { id, life, cause });
         }
 
@@ -73,6 +75,7 @@ impl<T: Identity> Membership<T> {
             }
             (true, true) if is_replaced => runtime.notify(Notification::Rename(id, id)),
             (true, true) if was_suspect && claim.state == State::Alive => {
+                log!(INFO, member = format_args!("{id:?}"); "a suspected member answers");
                 runtime.notify_more(Event::Trusted { id });
             }
             _ => {}
@@ -81,6 +84,7 @@ impl<T: Identity> Membership<T> {
         if claim.state == State::Suspect
             && let Some(by) = &claim.accusers[0]
         {
+            log!(INFO, member = format_args!("{id:?}"), by = format_args!("{by:?}"); "a member is suspected");
             runtime.notify_more(Event::Suspected { id, by });
         }
     }
@@ -112,6 +116,7 @@ impl<T: Identity> Membership<T> {
         }
 
         // A higher incarnation refutes the accusation, which is also a sign that this member is slow.
+        log!(INFO; "this member refutes an accusation");
         self.members.me_mut().incarnation = claim.incarnation + 1;
         self.prober.add_health(1);
         self.spread(ME);

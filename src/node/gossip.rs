@@ -2,7 +2,12 @@
 //!
 //! Datagrams go over the connections to the other nodes. For a node without a connection, the newest one is kept until
 //! there is one.
+//!
+//! The membership has only the short forms of names. So the event of a new member with a long name waits for the
+//! handshake with it, or for the failure of the first dial.
 
+use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,11 +17,11 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::event::{Event, Feed};
-use super::identity::{Contact, NodeId};
+use super::identity::{Contact, Name, NodeId, may_be_shortened};
 use super::peers::Peers;
 use super::reason::{Down, Ended};
 use super::waiting::now;
-use crate::base::Deadlines;
+use crate::base::{Deadlines, log};
 use crate::cluster::{self, Cause, Membership, Notification, Runtime, Timer};
 
 /// How long members have to confirm that this node leaves.
@@ -30,16 +35,41 @@ pub(super) struct Gossip {
     events: Arc<Feed<Event>>,
     runtime: Handle,
     /// Nodes to which there should be a connection.
-    wanted: mpsc::UnboundedSender<Contact>,
+    wanted: mpsc::UnboundedSender<Wanted>,
     /// Members have confirmed that this node leaves.
     left: watch::Sender<bool>,
+}
+
+/// A node to which there should be a connection.
+pub(super) struct Wanted {
+    pub(super) contact: Contact,
+    /// It is a new member that has started after this node.
+    pub(super) is_newcomer: bool,
+}
+
+/// A member whose name may be a short form.
+struct Shortened {
+    /// With the full name, as soon as that is known.
+    id: NodeId,
+    /// [`Event::MemberUp`] was sent.
+    is_told: bool,
 }
 
 struct State {
     members: Membership<Contact>,
     timers: Deadlines<Instant, Timer<Contact>>,
+    shortened: HashMap<Name, Shortened>,
     /// This node has said that it leaves.
     is_leaving: bool,
+}
+
+impl State {
+    fn named(&self, id: NodeId) -> NodeId {
+        match self.shortened.get(&id.name) {
+            Some(member) => id.with_name(member.id.name()),
+            None => id,
+        }
+    }
 }
 
 /// What the membership has asked for during a call.
@@ -102,10 +132,15 @@ impl Gossip {
         peers: Arc<Peers>,
         events: Arc<Feed<Event>>,
         runtime: Handle,
-        wanted: mpsc::UnboundedSender<Contact>,
+        wanted: mpsc::UnboundedSender<Wanted>,
     ) -> Self {
         Self {
-            state: Mutex::new(State { members, timers: Deadlines::new(), is_leaving: false }),
+            state: Mutex::new(State {
+                members,
+                timers: Deadlines::new(),
+                shortened: HashMap::new(),
+                is_leaving: false,
+            }),
             timers_changed: Notify::new(),
             peers,
             events,
@@ -119,11 +154,44 @@ impl Gossip {
     pub(super) fn members(&self) -> Vec<NodeId> {
         let state = self.state.lock();
         let members = state.members.members();
-        members.map(|it| NodeId { name: it.id().name.clone(), life: it.life() }).collect()
+        members.map(|it| state.named(NodeId::new(&it.id().name, it.life()))).collect()
+    }
+
+    /// Adds the full name to the id of a member, if it is known.
+    pub(super) fn named(&self, id: NodeId) -> NodeId {
+        self.state.lock().named(id)
+    }
+
+    /// Tells the members that this node has this address, if that is new.
+    pub(super) fn set_address(&self, address: impl FnOnce() -> SocketAddr) {
+        self.call(|members, wishes| {
+            // Read under the lock: of two changes at once, the later one stays.
+            let (me, address) = (members.me().id().clone(), address());
+            if me.address != address {
+                log!(INFO, address = address; "this node has a new address");
+                members.update_identity(Contact { address, ..me }, wishes);
+            }
+        });
+    }
+
+    /// A dial of a member has ended. Sends the event that has waited for its full name.
+    pub(super) fn note_dialled(&self, name: &str) {
+        let peer = self.peers.get(name);
+        let mut state = self.state.lock();
+        let Some(member) = state.shortened.get_mut(name) else { return };
+        if let Some(peer) = peer {
+            member.id = member.id.clone().with_name(peer.id.name());
+        }
+        if !std::mem::replace(&mut member.is_told, true) {
+            let up = Event::MemberUp(member.id.clone());
+            drop(state);
+            self.events.send(&up);
+        }
     }
 
     /// There is a connection to this node. If it is new to the cluster, or this one is, they become members of one.
     pub(super) fn meet(&self, other: &NodeId, contact: &Contact) {
+        self.note_dialled(&other.name);
         if let Some(data) = self.peers.take_datagram(&other.name) {
             self.send(contact, data);
         }
@@ -143,7 +211,9 @@ impl Gossip {
     pub(super) fn handle_data(&self, data: &[u8]) {
         self.call(|members, wishes| {
             // What is refused is as good as lost.
-            members.handle_data(data, wishes).ok();
+            if let Err(error) = members.handle_data(data, wishes) {
+                log!(DEBUG, cause = error; "a message of the membership is refused");
+            }
         });
     }
 
@@ -205,7 +275,7 @@ impl Gossip {
             Some(connection) => drop(connection.send_datagram(data)),
             None => {
                 self.peers.keep_datagram(&to.name, data);
-                self.want(to);
+                self.want(to, false);
             }
         }
     }
@@ -213,7 +283,7 @@ impl Gossip {
     fn send_stream(&self, to: &Contact, data: Bytes) {
         let Some(connection) = self.peers.get(&to.name).and_then(|peer| peer.connection()) else {
             // The membership asks again, over the connection that there is by then.
-            return self.want(to);
+            return self.want(to, false);
         };
         self.runtime.spawn(async move {
             let mut stream = connection.open_uni().await?;
@@ -224,29 +294,46 @@ impl Gossip {
         });
     }
 
-    fn want(&self, node: &Contact) {
+    fn want(&self, node: &Contact, is_newcomer: bool) {
         // The dialling task takes these wishes, and ends with the node.
-        drop(self.wanted.send(node.clone()));
+        drop(self.wanted.send(Wanted { contact: node.clone(), is_newcomer }));
+    }
+
+    fn tell_up(&self, contact: &Contact) {
+        let mut state = self.state.lock();
+        let life = state.members.get(contact).map_or(0, |member| member.life());
+        let is_newcomer = life > state.members.me().life();
+        let id = NodeId::new(&contact.name, life);
+        let is_shortened = may_be_shortened(&contact.name);
+        if is_shortened {
+            state
+                .shortened
+                .insert(contact.name.clone(), Shortened { id: id.clone(), is_told: false });
+        }
+        drop(state);
+
+        self.want(contact, is_newcomer);
+        if !is_shortened {
+            self.events.send(&Event::MemberUp(id));
+        } else if self.peers.get(&contact.name).is_some() {
+            self.note_dialled(&contact.name);
+        }
     }
 
     fn tell(&self, news: News) {
         match news {
-            News::Up(contact) => {
-                let life = {
-                    let state = self.state.lock();
-                    state.members.get(&contact).map_or(0, |member| member.life())
-                };
-                self.want(&contact);
-                self.events.send(&Event::MemberUp(NodeId { name: contact.name, life }));
-            }
+            News::Up(contact) => self.tell_up(&contact),
             News::Ended { name, life, cause } => {
                 let (cause, ended) = match cause {
                     Cause::Left => (Down::Left, Ended::Left),
                     Cause::Replaced => (Down::Replaced, Ended::Down),
                     _ => (Down::Failed, Ended::Down),
                 };
+                self.note_dialled(&name);
+                let node = self.named(NodeId::new(&name, life));
+                self.state.lock().shortened.remove(&name);
                 self.peers.end(&name, life, ended);
-                self.events.send(&Event::MemberDown { node: NodeId { name, life }, cause });
+                self.events.send(&Event::MemberDown { node, cause });
             }
             News::Left => {
                 self.left.send_replace(true);

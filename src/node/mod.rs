@@ -88,6 +88,9 @@ pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::UNKNOWN_STREAM}
 /// [`leave`](Self::leave) ends a node in order. Dropping it ends it at once: what other nodes have not handled by then
 /// is undelivered, and local subscribers close. The engine goes on in both cases. If the engine is closed first,
 /// the node's topics end as if it had left.
+///
+/// The port is free when `leave` has its result, or when the drop returns. In a [runtime](Builder::runtime) of the
+/// program, a node that is dropped while it leaves goes on leaving, and keeps its port until then.
 pub struct Node {
     core: Arc<Core>,
     thread: Option<NodeThread>,
@@ -158,8 +161,10 @@ impl Node {
     }
 
     /// Returns the address at which the other nodes reach this one.
+    ///
+    /// It can change if the node listens on all interfaces, or [advertises](Builder::advertise) a host name.
     pub fn address(&self) -> SocketAddr {
-        self.core.transport.address()
+        self.core.address.get()
     }
 
     /// Returns the engine.
@@ -221,6 +226,14 @@ impl Node {
             for answer in asked {
                 found.extend(answer.await.ok().flatten());
             }
+            for stats in &mut found {
+                // Only short names travel with the statistics.
+                let subscribers = stats.topics.iter_mut().flat_map(|topic| &mut topic.subscribers);
+                let ids = stats.peers.iter_mut().map(|peer| &mut peer.id);
+                for id in ids.chain(subscribers.map(|it| &mut it.node)).chain([&mut stats.id]) {
+                    *id = core.named(id.clone());
+                }
+            }
             found.sort_by(|one, other| one.id.cmp(&other.id));
             found
         })
@@ -260,7 +273,12 @@ impl Node {
         drop(self.entry.lock().take());
         *self.leaves_within.lock() = Some(within);
         let leaving = self.core.tasks.spawn_detached(core::leave(self.core.clone(), within));
-        Waiting::new(async move { leaving.await.unwrap_or(false) })
+        let port = self.core.port.clone();
+        Waiting::new(async move {
+            let is_whole = leaving.await.unwrap_or(false);
+            port.close(); // the runtime may have ended before the task
+            is_whole
+        })
     }
 }
 
@@ -268,15 +286,20 @@ impl Drop for Node {
     fn drop(&mut self) {
         drop(self.entry.get_mut().take());
         let leaves_within = *self.leaves_within.get_mut();
-        if leaves_within.is_none() {
-            self.core.tasks.spawn_detached(core::abort(self.core.clone()));
-        }
-        // A runtime of the program's own goes on.
+        let aborting = leaves_within
+            .is_none()
+            .then(|| self.core.tasks.spawn_detached(core::abort(self.core.clone())));
+        // The waits take milliseconds: the other nodes are told.
+        let most = leaves_within.unwrap_or_default().saturating_add(3 * GRACE);
         if let Some(thread) = self.thread.take() {
-            // Takes milliseconds: the other nodes are told.
-            let most = leaves_within.unwrap_or_default().saturating_add(3 * GRACE);
             Waiting::new(self.core.tasks.ended()).wait_timeout(most);
             thread.stop();
+            self.core.port.close();
+        } else if let Some(aborting) = aborting {
+            if self.core.port.runs_elsewhere() {
+                Waiting::new(aborting).wait_timeout(most);
+            }
+            core::cut_off(&self.core);
         }
     }
 }
@@ -285,7 +308,7 @@ impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Node")
             .field("id", &self.core.id)
-            .field("address", &self.core.transport.address())
+            .field("address", &self.core.address.get())
             .finish_non_exhaustive()
     }
 }

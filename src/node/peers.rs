@@ -15,17 +15,23 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quinn::Connection;
-use tokio::sync::watch;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 
 use super::identity::{Name, NodeId};
 use super::reason::Ended;
 use super::wire::{Abilities, Close, Ready};
 
+/// How many first dials of other nodes are under way at once.
+const TURNS: usize = 8;
+
 /// One run of another node.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
+    /// What it has stated on its first connection.
     pub(crate) address: SocketAddr,
+    /// What it has stated on its latest one.
+    latest_address: Mutex<SocketAddr>,
     pub(super) abilities: Abilities,
     state: watch::Sender<State>,
     current: Mutex<Option<Established>>,
@@ -82,12 +88,17 @@ impl Peer {
         Self {
             id,
             address,
+            latest_address: Mutex::new(address),
             abilities,
             state: watch::Sender::new(State::Away),
             current: Mutex::default(),
             seen: Mutex::default(),
             subscriptions: AtomicUsize::new(0),
         }
+    }
+
+    pub(super) fn latest_address(&self) -> SocketAddr {
+        *self.latest_address.lock()
     }
 
     /// Returns the connection, if there is one.
@@ -190,14 +201,16 @@ impl Drop for Place {
 }
 
 /// All other nodes, by name. There is one run of each.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Peers {
     table: Mutex<HashMap<Name, Arc<Peer>>>,
     /// The newest datagram for each node without a connection.
     kept: Mutex<HashMap<Name, Bytes>>,
     dials: AtomicU64,
-    /// The nodes that are being dialled.
-    dialling: Mutex<HashSet<Name>>,
+    /// The addresses that are being dialled.
+    dialling: Mutex<HashSet<SocketAddr>>,
+    dial_ended: Notify,
+    turns: Semaphore,
     /// Runs of nodes that have left, the latest last.
     departed: Mutex<VecDeque<NodeId>>,
 }
@@ -210,26 +223,50 @@ pub(super) fn remember<T>(list: &mut VecDeque<T>, ended: T) {
     list.push_back(ended);
 }
 
-/// A node is being dialled, until this is dropped.
+/// An address is being dialled, until this is dropped.
 #[derive(Debug)]
 pub(super) struct Dialling {
     peers: Arc<Peers>,
-    name: Name,
+    address: SocketAddr,
 }
 
 impl Drop for Dialling {
     fn drop(&mut self) {
-        self.peers.dialling.lock().remove(&self.name);
+        self.peers.dialling.lock().remove(&self.address);
+        self.peers.dial_ended.notify_waiters();
     }
 }
 
 impl Peers {
+    pub(super) fn new() -> Self {
+        Self {
+            table: Mutex::default(),
+            kept: Mutex::default(),
+            dials: AtomicU64::new(0),
+            dialling: Mutex::default(),
+            dial_ended: Notify::new(),
+            turns: Semaphore::new(TURNS),
+            departed: Mutex::default(),
+        }
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<Arc<Peer>> {
         self.table.lock().get(name).cloned()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         self.table.lock().values().cloned().collect()
+    }
+
+    pub(super) fn is_connected(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|peer| peer.connection().is_some())
+    }
+
+    /// Returns the nodes that have stated this address, and have a connection.
+    pub(super) fn connected_at(&self, address: SocketAddr) -> Vec<Arc<Peer>> {
+        let is_there =
+            |peer: &&Arc<Peer>| peer.latest_address() == address && peer.connection().is_some();
+        self.table.lock().values().filter(is_there).cloned().collect()
     }
 
     /// Whether this run of a node has left, or a later one has replaced it.
@@ -243,10 +280,25 @@ impl Peers {
         self.dials.fetch_add(1, Relaxed)
     }
 
-    /// Begins to dial a node, unless this node is doing so.
-    pub(super) fn begin_dialling(self: &Arc<Self>, name: &Name) -> Option<Dialling> {
-        let is_new = self.dialling.lock().insert(name.clone());
-        is_new.then(|| Dialling { peers: self.clone(), name: name.clone() })
+    /// Begins to dial an address, unless this node is doing so.
+    pub(super) fn try_to_dial(self: &Arc<Self>, address: SocketAddr) -> Option<Dialling> {
+        let is_new = self.dialling.lock().insert(address);
+        is_new.then(|| Dialling { peers: self.clone(), address })
+    }
+
+    /// Begins to dial an address, after the dial of it that is under way.
+    pub(super) async fn wait_to_dial(self: &Arc<Self>, address: SocketAddr) -> Dialling {
+        loop {
+            let ended = self.dial_ended.notified();
+            if let Some(dialling) = self.try_to_dial(address) {
+                return dialling;
+            }
+            ended.await;
+        }
+    }
+
+    pub(super) async fn wait_for_turn(&self) -> SemaphorePermit<'_> {
+        self.turns.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Uses a connection that this node has dialled, unless there is a better one. Returns what to tell the other side.
@@ -288,7 +340,7 @@ impl Peers {
     /// Ends what is known of a run of a node, and of earlier ones.
     pub(super) fn end(&self, name: &str, life: u64, reason: Ended) {
         if reason == Ended::Left {
-            remember(&mut self.departed.lock(), NodeId { name: name.into(), life });
+            remember(&mut self.departed.lock(), NodeId::new(name, life));
         }
         self.take_datagram(name);
         let mut table = self.table.lock();
@@ -335,7 +387,10 @@ fn enter(
 ) -> Option<Arc<Peer>> {
     match table.get(&id.name) {
         Some(known) if known.id.life > id.life => return None,
-        Some(known) if known.id.life == id.life => return Some(known.clone()),
+        Some(known) if known.id.life == id.life => {
+            *known.latest_address.lock() = address;
+            return Some(known.clone());
+        }
         Some(earlier) => earlier.end(Ended::Down),
         None => {}
     }

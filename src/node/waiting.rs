@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use tokio::task::unconstrained;
+
 use crate::sync::Awaitable;
 
 /// The time of the node's timers, which is virtual in a runtime whose clock is paused.
@@ -20,7 +22,9 @@ pub struct Waiting<R>(Awaitable<R>);
 
 impl<R> Waiting<R> {
     pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
-        Self(Awaitable::new(future))
+        // tokio's channels are pending once a task has used up its cooperative budget, even if they are ready. A
+        // blocking wait inside that task would never renew the budget.
+        Self(Awaitable::new(unconstrained(future)))
     }
 
     /// Waits for the result.
@@ -33,6 +37,8 @@ impl<R> Waiting<R> {
     }
 
     /// Waits for the result, but no longer than `timeout`. Returns none if time is up.
+    ///
+    /// A result that is there is returned, whatever the timeout.
     ///
     /// # Blocking
     ///

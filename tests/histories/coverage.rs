@@ -6,12 +6,13 @@ use std::fmt::Debug;
 use mainspring::node::Undeliverable;
 
 use crate::log::{Answer, Entry, Log};
-use crate::step::Step;
+use crate::step::{Fault, Step};
 
 /// Each subject with its kinds.
 const REQUIRED: &[(&str, &str)] = &[
     ("step", "Start Subscribe Unsubscribe Send Noise DropNode Kill Wait Settle"),
-    ("fault", "Cut Pause Loss Stall"),
+    ("fault", "Move Pause Loss Stall"),
+    ("cut", "node link one-way-node one-way-link"),
     ("removal", "topic group"),
     ("reader", "Plain Events Stage Pool"),
     ("sent", "Broadcast Publish PublishOrReturn All Keyed Turn answer unheard"),
@@ -45,6 +46,10 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
     };
     for (_, entry) in log.entries() {
         match entry {
+            Entry::Step(Step::Fault { fault: Fault::Cut { other, both_ways, .. }, .. }) => {
+                let way = if *both_ways { "" } else { "one-way-" };
+                see("cut", &format!("{way}{}", if other.is_some() { "link" } else { "node" }));
+            }
             Entry::Step(Step::Fault { fault, .. }) => see("fault", &variant(fault)),
             Entry::Step(step) => see("step", &variant(step)),
             Entry::Opened { subscribers: 1.., .. } => see("topic", "late"),

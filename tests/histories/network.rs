@@ -13,6 +13,9 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 
 use crate::step::{Fault, Run};
 
+/// How far the port of a node moves. No node starts at such a port.
+pub const MOVE: u16 = 5;
+
 #[derive(Default)]
 pub struct Network {
     sockets: Vec<Arc<Socket>>,
@@ -31,7 +34,9 @@ struct Datagram {
 #[derive(Debug)]
 pub struct Socket {
     node: Run,
-    address: SocketAddr,
+    /// Its port unless it has moved.
+    port: u16,
+    address: Mutex<SocketAddr>,
     queues: Mutex<Queues>,
 }
 
@@ -48,7 +53,7 @@ pub fn address(port: u16) -> SocketAddr {
 
 impl Network {
     pub fn plug(&mut self, node: Run, port: u16) -> Arc<Socket> {
-        let socket = Arc::new(Socket { node, address: address(port), queues: Mutex::default() });
+        let socket = Arc::new(Socket { node, port, address: Mutex::new(address(port)), queues: Mutex::default() });
         self.sockets.push(socket.clone());
         socket
     }
@@ -73,9 +78,14 @@ impl Network {
                 .any(|it| matches!(it, Fault::Loss { percent } if fastrand::u8(..100) < *percent))
         };
         self.collect();
+        for socket in &self.sockets {
+            let has_moved = faults.contains(&Fault::Move { node: socket.node });
+            *socket.address.lock() = address(socket.port + if has_moved { MOVE } else { 0 });
+        }
+
         let mut has_delivered = false;
         for datagram in std::mem::take(&mut self.datagrams) {
-            let Some(socket) = self.sockets.iter().find(|it| it.address == datagram.to) else {
+            let Some(socket) = self.sockets.iter().find(|it| *it.address.lock() == datagram.to) else {
                 continue;
             };
             if faults.iter().any(|fault| cuts(*fault, datagram.sender, socket.node)) {
@@ -115,7 +125,7 @@ impl AsyncUdpSocket for Socket {
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         self.queues.lock().sent.push(Datagram {
             sender: self.node,
-            from: self.address,
+            from: *self.address.lock(),
             to: transmit.destination,
             data: transmit.contents.to_vec(),
         });
@@ -140,7 +150,7 @@ impl AsyncUdpSocket for Socket {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.address)
+        Ok(*self.address.lock())
     }
 }
 

@@ -23,6 +23,9 @@ const ROUTES: [Route; 7] = [
     Route::Turn,
 ];
 
+/// Outlasts connections, and the subscriptions that wait for them.
+const LONG_CUT_MS: u64 = 60_000;
+
 /// Chooses a step of one kind for a node, if there is one.
 type Kind = fn(&mut Script, Run) -> Option<Step>;
 
@@ -43,6 +46,8 @@ const KINDS: &[(Kind, u8, usize)] = &[
     (|script, node| script.sub(node).and_then(|sub| script.fault(Fault::Stall { sub })), 50, 2),
     (|script, node| script.fault(Fault::Pause { node }), 20, 2),
     (Script::cut, 35, 3),
+    (Script::cut_link, 20, 2),
+    (|script, node| script.fault(Fault::Move { node }), 20, 2),
     (Script::lose, 20, 2),
 ];
 
@@ -245,6 +250,19 @@ impl Script {
         let other = self.rng.choice(self.world.members()).filter(|other| *other != node);
         let both_ways = self.rng.u8(..4) > 0;
         self.fault(Fault::Cut { node, other, both_ways })
+    }
+
+    /// Cuts one link for long, in one direction or both. A third node keeps the two in the cluster.
+    fn cut_link(&mut self, node: Run) -> Option<Step> {
+        let mut others = self.world.members();
+        others.retain(|other| *other != node);
+        if others.len() < 2 {
+            return self.start();
+        }
+        let fault = Fault::Cut { node, other: self.rng.choice(others), both_ways: self.rng.bool() };
+        self.world.take(Step::Fault { fault, ms: LONG_CUT_MS });
+        self.take(Self::send);
+        Some(Step::Wait { ms: self.rng.u64(1..=LONG_CUT_MS) })
     }
 
     fn lose(&mut self, _: Run) -> Option<Step> {

@@ -187,6 +187,8 @@ pub struct Stamp {
 pub enum Fault {
     /// No datagram of `node` reaches `other`, or any node if there is none.
     Cut { node: Run, other: Option<Run>, both_ways: bool },
+    /// The node has another address, and then its earlier one again. Nothing arrives at the one that it has not.
+    Move { node: Run },
     /// No task of the node runs.
     Pause { node: Run },
     /// So many datagrams are lost, and as many are repeated later.

@@ -8,12 +8,14 @@
 //! An entry whose lock is free is of a node that has ended, however that happened. The next node to look removes it.
 //! A file is an entry only if its name and its content fit together: the folder may have files of the user, too.
 
+use std::ffi::OsString;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::tls::Secret;
+use crate::node::identity::random;
 
 /// A folder cannot be used.
 #[derive(Debug)]
@@ -29,9 +31,24 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> StateDirError {
 
 /// The folder that users have for the state of programs.
 pub(in crate::node) fn default_folder() -> Option<PathBuf> {
-    let from = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let state = from("XDG_STATE_HOME").filter(|path| path.is_absolute());
-    Some(state.or_else(|| Some(from("HOME")?.join(".local/state")))?.join("mainspring"))
+    folder_on(std::env::consts::OS, |name| std::env::var_os(name))
+}
+
+fn folder_on(system: &str, variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+    let from = |name| variable(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    if let Some(state) = from("XDG_STATE_HOME").filter(|path| path.is_absolute()) {
+        return Some(state.join("mainspring"));
+    }
+
+    let usual = || Some(from("HOME")?.join(".local/state/mainspring"));
+    match system {
+        "windows" => from("LOCALAPPDATA").map(|it| it.join("mainspring")).or_else(usual),
+        // The first release has its folder in the usual place there, too.
+        "macos" if !usual()?.exists() => {
+            Some(from("HOME")?.join("Library/Application Support/mainspring"))
+        }
+        _ => usual(),
+    }
 }
 
 pub(in crate::node) struct StateDir {
@@ -42,6 +59,18 @@ pub(in crate::node) struct StateDir {
 pub(in crate::node) struct Entry {
     path: PathBuf,
     _locked: File,
+}
+
+/// Another node of this user.
+pub(in crate::node) struct Neighbour {
+    pub(in crate::node) address: SocketAddr,
+    entry: PathBuf,
+}
+
+impl Neighbour {
+    pub(in crate::node) fn is_running(&self) -> bool {
+        open_regular(&self.entry).and_then(|file| is_locked(&file)).unwrap_or(false)
+    }
 }
 
 impl StateDir {
@@ -59,10 +88,10 @@ impl StateDir {
     /// Returns this user's secret. The first node makes it.
     pub(in crate::node) fn secret(&self) -> Result<Secret, StateDirError> {
         let path = self.folder.join("secret");
-        let file = match File::open(&path) {
+        let file = match open_regular(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.create_secret(&path)?;
-                File::open(&path)
+                open_regular(&path)
             }
             opened => opened,
         };
@@ -71,7 +100,7 @@ impl StateDir {
 
     /// Writes a new secret, unless `path` exists by then. Of two nodes that start at once, the first one wins.
     fn create_secret(&self, path: &Path) -> Result<(), StateDirError> {
-        let new = self.folder.join(format!("secret.{:016x}", fastrand::u64(..)));
+        let new = self.folder.join(format!("secret.{:016x}", random()));
         let mut file = create_private(&new).map_err(at(path))?;
         let mut write = || {
             writeln!(file, "{}", Secret::generate())?;
@@ -101,28 +130,30 @@ impl StateDir {
         let unique = format!("{}.{}", std::process::id(), address.port());
         let path = nodes.join(format!("{file_name}.{unique}"));
         // Other nodes find the file only when it is locked.
-        let new = self.folder.join(format!("node.{:016x}", fastrand::u64(..)));
+        let new = self.folder.join(format!("node.{:016x}", random()));
         let write = || {
             let mut file = create_private(&new)?;
-            file.lock()?;
             writeln!(file, "{address}\n{cluster}")?;
+            lock(&file)?;
             std::fs::rename(&new, &path)?;
             Ok(file)
         };
-        write().map(|locked| Entry { path: path.clone(), _locked: locked }).map_err(at(&path))
+        let locked =
+            write().inspect_err(|_| drop(std::fs::remove_file(&new))).map_err(at(&path))?;
+        Ok(Entry { path, _locked: locked })
     }
 
-    /// Returns the addresses of the nodes of a cluster that run now, this one included.
-    pub(in crate::node) fn living(&self, cluster: &str) -> Result<Vec<SocketAddr>, StateDirError> {
+    /// Returns the nodes of a cluster that run now, this one included.
+    pub(in crate::node) fn living(&self, cluster: &str) -> Result<Vec<Neighbour>, StateDirError> {
         let nodes = self.folder.join("nodes");
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&nodes).map_err(at(&nodes))? {
             let path = entry.map_err(at(&nodes))?.path();
             let Some((file, address, of)) = read_entry(&path) else { continue };
-            match file.try_lock_shared() {
-                Ok(()) => drop(std::fs::remove_file(&path)),
-                Err(TryLockError::WouldBlock) => found.extend((of == cluster).then_some(address)),
-                Err(TryLockError::Error(error)) => return Err(at(&path)(error)),
+            if !is_locked(&file).map_err(at(&path))? {
+                drop(std::fs::remove_file(&path));
+            } else if of == cluster {
+                found.push(Neighbour { address, entry: path });
             }
         }
         Ok(found)
@@ -140,9 +171,9 @@ impl Drop for Entry {
 fn read_entry(path: &Path) -> Option<(File, SocketAddr, String)> {
     let (name, port) = path.file_name()?.to_str()?.rsplit_once('.')?;
     let _process: u32 = name.rsplit_once('.')?.1.parse().ok()?;
-    // Opening a pipe would block.
+    // A link is a file of the user.
     path.symlink_metadata().ok().filter(|metadata| metadata.is_file())?;
-    let file = File::open(path).ok()?;
+    let file = open_regular(path).ok()?;
     let text = io::read_to_string((&file).take(4096)).ok()?;
     let mut lines = text.lines();
     let address: SocketAddr = lines.next()?.parse().ok()?;
@@ -150,9 +181,30 @@ fn read_entry(path: &Path) -> Option<(File, SocketAddr, String)> {
     (port == address.port().to_string()).then_some((file, address, cluster))
 }
 
+/// Opens a file, but no folder, device or pipe: opening or reading these could block.
+fn open_regular(path: &Path) -> io::Result<File> {
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::new(ErrorKind::InvalidInput, "it is not a regular file"));
+    }
+    File::open(path)
+}
+
+/// Marks an entry as that of a running node. On Windows, an exclusive lock would keep other nodes from reading it.
+fn lock(entry: &File) -> io::Result<()> {
+    Ok(if cfg!(windows) { entry.try_lock_shared() } else { entry.try_lock() }?)
+}
+
+fn is_locked(entry: &File) -> io::Result<bool> {
+    match if cfg!(windows) { entry.try_lock() } else { entry.try_lock_shared() } {
+        Ok(()) => Ok(false),
+        Err(TryLockError::WouldBlock) => Ok(true),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
 fn create_private(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
+    options.read(true).write(true).create_new(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.open(path)
@@ -167,4 +219,32 @@ fn read_secret(file: File) -> io::Result<Secret> {
     let mut text = String::new();
     (&file).take(4096).read_to_string(&mut text)?;
     text.parse().map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::folder_on;
+
+    #[test]
+    fn the_default_folder_follows_the_system() {
+        let home = tempfile::tempdir().unwrap();
+        let folder = |system, state: &str| {
+            let variable = |name: &str| match name {
+                "HOME" => Some(home.path().into()),
+                "LOCALAPPDATA" => Some(home.path().join("AppData/Local").into()),
+                _ => Some(home.path().join(state).into()).filter(|_| !state.is_empty()),
+            };
+            folder_on(system, variable).unwrap().strip_prefix(&home).unwrap().display().to_string()
+        };
+        assert_eq!(folder("linux", ""), ".local/state/mainspring");
+        assert_eq!(folder("windows", ""), "AppData/Local/mainspring");
+        assert_eq!(folder("macos", ""), "Library/Application Support/mainspring");
+        for system in ["linux", "windows", "macos"] {
+            assert_eq!(folder(system, "state"), "state/mainspring");
+            assert_eq!(folder_on(system, |_| None), None);
+        }
+
+        std::fs::create_dir_all(home.path().join(".local/state/mainspring")).unwrap();
+        assert_eq!(folder("macos", ""), ".local/state/mainspring");
+    }
 }

@@ -13,7 +13,7 @@ use crate::node::identity::NAME_MAX;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The name of the node or of the cluster is empty, longer than 40 bytes, or has control characters.
+    /// The name of the node or of the cluster is empty, longer than 255 bytes, or has control characters.
     Name(String),
     /// An address is none, or cannot be used.
     Address {
@@ -36,7 +36,7 @@ pub enum StartError {
     },
     /// The certificates cannot be used.
     Certificate(String),
-    /// The system has no folder for the state of programs: `HOME` is not set.
+    /// The system has no folder for the state of programs: `HOME` is not set, or on Windows `LOCALAPPDATA`.
     NoHome,
     /// The thread of the node could not be started.
     Thread(io::Error),

@@ -1,8 +1,11 @@
 //! `Builder`: the settings of a node, and its start.
 //!
-//! `error` says why a start fails. `thread` runs a node that has no runtime of the program.
+//! `error` says why a start fails. `socket` chooses where the node listens. `thread` runs a node that has no runtime of
+//! the program. `start` puts the node together.
 
 mod error;
+mod socket;
+mod start;
 mod thread;
 
 pub use error::StartError;
@@ -14,24 +17,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, TokioRuntime};
+use quinn::AsyncUdpSocket;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 
-use super::access::{CertificateFiles, Credentials, Entry, Secret, StateDir, default_folder};
-use super::connect::socket::{
-    Socket, bind, check_address, default_address, reachable_address, resolve,
-};
-use super::connect::{accept, dial_members, keep_joined};
-use super::core::{Core, Limits, Tasks, Transport};
-use super::event::Feed;
-use super::gossip::Gossip;
-use super::identity::{Contact, NodeId, is_name};
-use super::link::transport_config;
-use super::peers::Peers;
-use super::registry::Registry;
-use crate::Engine;
-use crate::cluster::{Config, Membership};
+use super::access::{CertificateFiles, Secret};
+use super::connect::Resolver;
+use super::core::Limits;
+use crate::cluster::Config;
 
 /// The settings of a new node. Created by [`Node::builder`](super::Node::builder).
 ///
@@ -54,6 +46,7 @@ pub struct Builder {
     listen: Option<String>,
     advertise: Option<String>,
     join: Vec<String>,
+    resolver: Resolver,
     identity: Option<Identity>,
     state_dir: Option<PathBuf>,
     runtime: Option<Handle>,
@@ -89,6 +82,7 @@ impl Builder {
             listen: None,
             advertise: None,
             join: Vec::new(),
+            resolver: Resolver::system(),
             identity: None,
             state_dir: None,
             runtime: None,
@@ -99,7 +93,7 @@ impl Builder {
         }
     }
 
-    /// Sets the name of the node: a random one by default.
+    /// Sets the name of the node: a random one by default. It has at most [`NAME_MAX`](super::NAME_MAX) bytes.
     ///
     /// A node that starts again under its name replaces its earlier run. As long as that one answers, the new one is
     /// refused.
@@ -117,7 +111,9 @@ impl Builder {
     /// Sets the address at which the node listens, such as `0.0.0.0:7001`.
     ///
     /// By default it is a free port of the loopback interface, or of all interfaces if the node [joins](Self::join) one
-    /// on another machine.
+    /// on another machine, or a host name. `[::]:7001` serves IPv6 and IPv4.
+    ///
+    /// The socket needs an address, so [`start`](Self::start) waits up to two seconds for the lookup of a host name.
     ///
     /// Beyond the loopback interface, the node needs a [secret](Self::secret) or [certificates](Self::certificates).
     pub fn listen(mut self, address: impl Into<String>) -> Self {
@@ -129,7 +125,10 @@ impl Builder {
     /// address translation.
     ///
     /// By default it is the address at which the node listens. If that is `0.0.0.0` or `[::]`, it is the one from which
-    /// this machine would send to the first node to join, or to the internet.
+    /// this machine sends to the other node.
+    ///
+    /// A host name is looked up in the background, again and again. A loopback address is stated only to nodes on this
+    /// machine.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
@@ -138,7 +137,7 @@ impl Builder {
     /// Adds addresses of other nodes, such as `10.0.0.2:7001` or `orders.example.org:7001`. One that answers is enough.
     ///
     /// The node tries them for as long as it runs, so the nodes of a cluster can start in any order. Its own address
-    /// among them does no harm.
+    /// among them does no harm. A host name is looked up every five seconds, and all its addresses are tried.
     ///
     /// ```
     /// # use mainspring::{Engine, node::*};
@@ -152,6 +151,31 @@ impl Builder {
     /// ```
     pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
         self.join.extend(addresses.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets the function that finds the addresses of a host name: the system's lookup by default.
+    ///
+    /// The function gets the name with its port, as it was given. It runs on a thread of its own, and may block. The
+    /// node does not call it for an IP address, or for `localhost`.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, node::*};
+    /// let builder = Node::builder().secret(Secret::generate()).listen("127.0.0.1:0");
+    /// let first = builder.clone().start(&Engine::new())?;
+    /// let address = first.address();
+    /// let builder = builder.join(["orders:7001"]).resolver(move |_| Ok(vec![address]));
+    /// let second = builder.start(&Engine::new())?;
+    ///
+    /// let up = Event::MemberUp(first.id().clone());
+    /// assert!(second.events().messages().any(|(_, event)| event == up));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn resolver(
+        mut self,
+        look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
+    ) -> Self {
+        self.resolver = Resolver(Arc::new(look_up));
         self
     }
 
@@ -178,7 +202,8 @@ impl Builder {
 
     /// Sets the folder in which the nodes of one user find each other, if they have neither secret nor certificates.
     ///
-    /// By default it is `mainspring` in `$XDG_STATE_HOME`, or in `~/.local/state`.
+    /// By default it is `mainspring` in `$XDG_STATE_HOME`. Without that variable it is in `~/.local/state`, on macOS in
+    /// `~/Library/Application Support`, and on Windows in `%LOCALAPPDATA%`.
     pub fn state_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.state_dir = Some(folder.into());
         self
@@ -247,152 +272,4 @@ impl Builder {
         self.simulation = Some(Simulation { socket, life });
         self
     }
-
-    /// Starts the node. Its messages get their numbers from `engine`.
-    ///
-    /// The call does not wait for other nodes.
-    ///
-    /// # Errors
-    ///
-    /// If a setting is invalid, or something is missing: see [`StartError`].
-    pub fn start(self, engine: &Engine) -> Result<super::Node, StartError> {
-        let name = self.name.clone().unwrap_or_else(random_name);
-        self.check(&name)?;
-
-        // All that can fail without a runtime comes before the thread.
-        let listen = self.listen.as_deref().unwrap_or_else(|| default_address(&self.join));
-        let (socket, listens_at) = self.bind(listen).map_err(invalid_address(listen))?;
-        let (credentials, state_dir) = self.find_credentials(listens_at)?;
-        let (mut server, mut client) = credentials.into_configs()?;
-        let transport = Arc::new(transport_config(self.limits, self.idle_timeout));
-        server.transport_config(transport.clone());
-        client.transport_config(transport);
-        let address = match &self.advertise {
-            Some(address) => resolve(address).map_err(invalid_address(address))?,
-            None => reachable_address(listens_at, &self.join),
-        };
-
-        let (runtime, thread) = match &self.runtime {
-            Some(runtime) => (runtime.clone(), None),
-            None => NodeThread::start().map(|(handle, thread)| (handle, Some(thread)))?,
-        };
-        let entered = runtime.enter();
-        let config = EndpointConfig::default();
-        let endpoint = socket.register().and_then(|socket| {
-            Endpoint::new_with_abstract_socket(config, Some(server), socket, Arc::new(TokioRuntime))
-        });
-        drop(entered);
-        let mut endpoint = endpoint.map_err(invalid_address(listen))?;
-        endpoint.set_default_client_config(client);
-
-        let contact = Contact { name: name.into(), address };
-        let members = self.new_membership(contact.clone());
-        let (wanted, wishes) = mpsc::unbounded_channel();
-        let events = Arc::new(Feed::remembering(engine));
-        let peers = Arc::<Peers>::default();
-        let id = NodeId { name: contact.name, life: members.me().life() };
-        let gossip = Gossip::new(members, peers.clone(), events.clone(), runtime.clone(), wanted);
-        let core = Arc::new(Core {
-            id,
-            engine: engine.clone(),
-            limits: self.limits,
-            tasks: Tasks::new(runtime),
-            transport: Transport::new(endpoint, self.cluster.clone(), address),
-            peers,
-            gossip: Arc::new(gossip),
-            topics: Registry::default(),
-            events,
-        });
-
-        // From here on, the node ends with this value.
-        let mut node = super::Node::new(core.clone(), thread);
-        if let Some(state_dir) = state_dir {
-            *node.entry.get_mut() = Some(join_local_nodes(&core, state_dir, &self.cluster)?);
-        }
-        core.tasks.spawn(core.gossip.clone().run_timers());
-        core.tasks.spawn(accept(core.clone()));
-        core.tasks.spawn(dial_members(core.clone(), wishes));
-        for address in self.join {
-            let first_dial = core.transport.add_first_dial();
-            core.tasks.spawn(keep_joined(core.clone(), address, first_dial, || true));
-        }
-        Ok(node)
-    }
-
-    /// Checks the names, and the form of the addresses to join.
-    fn check(&self, name: &str) -> Result<(), StartError> {
-        if let Some(invalid) = [name, &self.cluster].into_iter().find(|name| !is_name(name)) {
-            return Err(StartError::Name(invalid.to_owned()));
-        }
-        for address in &self.join {
-            check_address(address).map_err(invalid_address(address))?;
-        }
-        Ok(())
-    }
-
-    fn bind(&self, listen: &str) -> io::Result<(Socket, SocketAddr)> {
-        match &self.simulation {
-            Some(Simulation { socket, .. }) => {
-                Ok((Socket::Simulated(socket.clone()), socket.local_addr()?))
-            }
-            None => bind(listen),
-        }
-    }
-
-    /// Returns the credentials, and the folder with other nodes if they are only this user's.
-    fn find_credentials(
-        &self,
-        listens_at: SocketAddr,
-    ) -> Result<(Credentials, Option<StateDir>), StartError> {
-        match &self.identity {
-            Some(Identity::Secret(secret)) => Ok((Credentials::from_secret(secret)?, None)),
-            Some(Identity::Files(files)) => Ok((Credentials::from_files(files)?, None)),
-            None if !listens_at.ip().is_loopback() => {
-                Err(StartError::NoSecret { address: listens_at })
-            }
-            None => {
-                let folder = self.state_dir.clone().or_else(default_folder);
-                let state_dir = StateDir::open(&folder.ok_or(StartError::NoHome)?)?;
-                Ok((Credentials::from_secret(&state_dir.secret()?)?, Some(state_dir)))
-            }
-        }
-    }
-
-    fn new_membership(&self, contact: Contact) -> Membership<Contact> {
-        let config = Config { cluster: self.cluster.clone(), ..self.membership.clone() };
-        let members = Membership::new(contact, config, fastrand::u64(..));
-        match &self.simulation {
-            Some(simulation) => members.with_life(simulation.life),
-            None => members,
-        }
-    }
-}
-
-/// Adds the node to the state folder, and joins the nodes of its cluster that are there.
-fn join_local_nodes(
-    core: &Arc<Core>,
-    state_dir: StateDir,
-    cluster: &str,
-) -> Result<Entry, StartError> {
-    // First this node, so that of two that start at once, one finds the other.
-    let entry = state_dir.add(&core.id.name, cluster, core.transport.address())?;
-
-    let state_dir = Arc::new(state_dir);
-    for found in state_dir.living(cluster)? {
-        let (state_dir, cluster) = (state_dir.clone(), cluster.to_owned());
-        let is_there = move || state_dir.living(&cluster).is_ok_and(|all| all.contains(&found));
-        let first_dial = core.transport.add_first_dial();
-        core.tasks.spawn(keep_joined(core.clone(), found.to_string(), first_dial, is_there));
-    }
-    Ok(entry)
-}
-
-fn random_name() -> String {
-    let letters = std::iter::repeat_with(|| fastrand::alphanumeric().to_ascii_lowercase());
-    ["node-".to_owned(), letters.take(6).collect()].concat()
-}
-
-fn invalid_address(address: &str) -> impl FnOnce(io::Error) -> StartError {
-    let address = address.to_owned();
-    move |error| StartError::Address { address, error }
 }

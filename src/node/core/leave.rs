@@ -7,7 +7,7 @@
 //! | 3 | the other nodes handle what was sent, and get the last states of objects | |
 //! | 4 | the links that are left report what is open, to both ends | the same |
 //! | 5 | the members are told | |
-//! | 6 | the connections close | the same |
+//! | 6 | the connections close, and then the socket | the same |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +77,16 @@ pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
     }
 }
 
+/// Closes the connections and the socket of a node that is being aborted, without its runtime.
+///
+/// The links have no time for their last words. Their other ends learn only that this node has left.
+pub(in crate::node) fn cut_off(core: &Core) {
+    core.topics.all().iter().for_each(|topic| topic.end_links(true));
+    core.peers.end_all();
+    core.port.flush();
+    core.port.close();
+}
+
 /// Waits while subscribers work on messages of this node: that work may send to other nodes.
 async fn finish_local_work(core: &Core) {
     let find = || core.topics.all().iter().flat_map(|topic| topic.given()).collect::<Vec<_>>();
@@ -140,5 +150,6 @@ async fn shut_down(core: &Core) {
     core.topics.end();
     core.events.end();
     core.transport.close().await;
+    core.port.close();
     core.tasks.end();
 }

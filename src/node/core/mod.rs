@@ -1,19 +1,24 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
-//! `tasks` and `transport` are two of the parts. `leave` ends them all.
+//! `tasks`, `port`, `address` and `transport` are four of the parts. `leave` ends them all.
 
+mod address;
 mod leave;
+mod port;
 mod tasks;
 mod transport;
 
-pub(super) use leave::{abort, leave};
+pub(super) use address::{OwnAddress, canonical, obstacle};
+pub(super) use leave::{abort, cut_off, leave};
+pub(super) use port::Port;
 pub(super) use tasks::Tasks;
 pub(super) use transport::{FirstDial, Transport};
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::SendStream;
+use quinn::{AsyncUdpSocket, Connection, SendStream};
 
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
@@ -45,6 +50,8 @@ pub(crate) struct Core {
     pub(super) engine: Engine,
     pub(super) limits: Limits,
     pub(crate) tasks: Tasks,
+    pub(super) port: Arc<Port>,
+    pub(super) address: OwnAddress,
     pub(crate) transport: Transport,
     pub(super) peers: Arc<Peers>,
     pub(super) gossip: Arc<Gossip>,
@@ -57,9 +64,40 @@ impl Core {
         self.events.send(event);
     }
 
+    /// Returns the address of the socket. After the end, it is the node's address at its start.
+    pub(super) fn listens_at(&self) -> SocketAddr {
+        self.port.local_addr().unwrap_or_else(|_| self.transport.address())
+    }
+
+    /// Whether a dial of this address would reach this node itself.
+    pub(super) fn is_at(&self, address: SocketAddr) -> bool {
+        self.address.is_own(address, self.listens_at())
+    }
+
+    /// Returns the address that this node states on a connection.
+    pub(super) fn address_for(&self, connection: &Connection) -> SocketAddr {
+        let chosen = self.address.choose(canonical(connection.remote_address()), self.listens_at());
+        self.gossip.set_address(|| self.address.get());
+        chosen
+    }
+
+    /// Takes the addresses of the name that the user advertises.
+    pub(super) fn advertise(&self, addresses: Vec<SocketAddr>) {
+        self.address.advertise(addresses, self.listens_at());
+        self.gossip.set_address(|| self.address.get());
+    }
+
+    /// Adds the full name to an id that has come over the wire, if this node knows it.
+    pub(super) fn named(&self, id: NodeId) -> NodeId {
+        match self.peers.get(&id.name) {
+            Some(peer) => id.with_name(peer.id.name()),
+            None => self.gossip.named(id).with_name(self.id.name()),
+        }
+    }
+
     /// Refuses a subscriber. That is an event at this node, too.
     pub(super) fn refuse(&self, peer: &Peer, stream: SendStream, reason: Refusal) {
-        let address = peer.address;
+        let address = peer.latest_address();
         self.tell(&Event::Refused { address, has_asked: false, reason: reason.clone() });
         let reason = match reason {
             // Such a node knows no codecs, and would ask again without end.
@@ -89,12 +127,12 @@ impl Core {
     pub(super) fn stats(&self) -> NodeStats {
         let peer = |peer: Arc<Peer>| PeerStats {
             id: peer.id.clone(),
-            address: peer.address,
+            address: peer.latest_address(),
             round_trip: peer.connection().map(|connection| connection.rtt()),
         };
         NodeStats {
             id: self.id.clone(),
-            address: self.transport.address(),
+            address: self.address.get(),
             peers: self.peers.all().into_iter().map(peer).collect(),
             topics: self.topics.stats(),
         }

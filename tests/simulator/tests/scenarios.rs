@@ -259,6 +259,43 @@ fn most_may_end_at_once() {
     }
 }
 
+/// Goal: the last members go on soon, and keep each other.
+#[test]
+fn the_last_members_go_on() {
+    for seed in seeds() {
+        for (members, left, within) in
+            [(3, 1, 20.0), (21, 1, 20.0), (64, 1, 20.0), (21, 2, 20.0), (21, 5, 25.0)]
+        {
+            let mut world = World::<Member>::settled(members, Network::lan(0.0), seed);
+            world.run(Duration::from_secs(5));
+            (left..members as u32).for_each(|id| world.crash(id));
+            let took = world.run_until(Duration::from_secs(600), World::all_know_all);
+            println!("{left} of {members} are left: all know after {took:?}");
+            assert!(took.is_some_and(|took| periods(took) <= within), "seed {seed}: {took:?}");
+            assert_eq!(world.totals.false_ends, 0, "seed {seed}: {left} of {members}");
+        }
+    }
+}
+
+/// Goal: a member that has taken itself for the last one ends no life elsewhere when it is heard again.
+#[test]
+fn a_member_that_was_alone_harms_no_other() {
+    for seed in seeds() {
+        for seconds in [5, 10, 15, 16, 17, 18, 20, 30] {
+            let mut world = World::<Member>::settled(21, Network::lan(0.0), seed);
+            world.assign(5, 1);
+            for is_cut in [true, false] {
+                world.cut(0, 1, is_cut);
+                world.cut(1, 0, is_cut);
+                world.run(Duration::from_secs(if is_cut { seconds } else { 60 }));
+            }
+            assert!(world.all_know_all(), "seed {seed}, {seconds} s: {}", world.share_known());
+            let others = world.false_ends.iter().filter(|((id, _), _)| *id != 5);
+            assert_eq!(others.count(), 0, "seed {seed}, {seconds} s: {:?}", world.false_ends);
+        }
+    }
+}
+
 /// Goal: a member that leaves is known to have left, also with loss.
 #[test]
 fn a_farewell_is_known_to_all() {

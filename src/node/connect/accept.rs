@@ -1,0 +1,128 @@
+//! Accepting connections, and refusing nodes that do not belong.
+
+use std::sync::Arc;
+
+use quinn::{Connection, Incoming};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::dial::{HANDSHAKE, begin};
+use super::failure::refusal_by_tls;
+use super::introduction::Introduction;
+use super::serve::ping;
+use crate::node::core::{Core, canonical};
+use crate::node::event::Event;
+use crate::node::peers::Established;
+use crate::node::reason::Refusal;
+use crate::node::wire::{
+    Close, FrameError, Hello, Ready, Welcome, read_extended, read_frame, write_frame,
+};
+
+/// How many connections may be in their handshake or greeting: all nodes of the largest cluster may dial at once.
+const GREETINGS_MAX: usize = 512;
+
+/// Accepts connections for as long as the node runs.
+pub(in crate::node) async fn accept(core: Arc<Core>) {
+    let greetings = Arc::new(Semaphore::new(GREETINGS_MAX));
+    core.address.ready().await;
+    while let Some(incoming) = core.transport.accept().await {
+        // Under load, a dialler first proves its address. So forged addresses cannot take all places.
+        if greetings.available_permits() < GREETINGS_MAX / 2 && incoming.may_retry() {
+            incoming.retry().ok();
+            continue;
+        }
+        let Ok(greeting) = greetings.clone().try_acquire_owned() else {
+            incoming.refuse(); // the dialler tries again
+            continue;
+        };
+        let accepting = core.clone();
+        core.tasks.spawn(async move {
+            let address = canonical(incoming.remote_address());
+            if let Err(reason) = welcome(&accepting, incoming).await {
+                accepting.events.send(&Event::Refused { address, has_asked: false, reason });
+            }
+            drop(greeting);
+        });
+    }
+}
+
+/// Learns who has opened a connection. The error is a refusal that the other side has been told, too.
+async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<(), Refusal> {
+    let Ok(connecting) = incoming.accept() else { return Ok(()) };
+    let connection = match timeout(HANDSHAKE, connecting).await {
+        Ok(Ok(connection)) => connection,
+        Ok(Err(error)) => return refusal_by_tls(&error).map_or(Ok(()), Err),
+        Err(_) => return Ok(()),
+    };
+    let greeted = timeout(HANDSHAKE, greet_back(core, &connection)).await;
+    let (close, result) = match greeted {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(GreetingError::Refused(reason))) => (Close::Refused, Err(reason)),
+        Ok(Err(GreetingError::Broken)) => {
+            let reason = connection.close_reason().as_ref().and_then(refusal_by_tls);
+            (Close::Replaced, reason.map_or(Ok(()), Err))
+        }
+        Ok(Err(GreetingError::Malformed)) | Err(_) => (Close::Malformed, Ok(())),
+    };
+    connection.close(close.into(), b"");
+    result
+}
+
+enum GreetingError {
+    Refused(Refusal),
+    Broken,
+    Malformed,
+}
+
+impl From<FrameError> for GreetingError {
+    fn from(error: FrameError) -> Self {
+        match error {
+            FrameError::Broken | FrameError::Reset(_) => Self::Broken,
+            FrameError::Malformed => Self::Malformed,
+        }
+    }
+}
+
+async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), GreetingError> {
+    let (mut send, mut recv) = connection.accept_bi().await.map_err(|_| GreetingError::Broken)?;
+    let (hello, introduction): (Hello, _) = read_extended(&mut recv).await?;
+    let introduction: Introduction = introduction.unwrap_or_default();
+    let hello = Hello { id: introduction.complete(hello.id), ..hello };
+    let abilities = introduction.abilities;
+    if !hello.is_valid() {
+        return Err(GreetingError::Malformed);
+    }
+    if let Some(reason) = find_refusal(core, &hello).await {
+        write_frame(&mut send, &Welcome::Refused(reason.clone())).await?;
+        send.finish().ok();
+        connection.closed().await; // the other side has read it
+        return Err(GreetingError::Refused(reason));
+    }
+    let welcome = Welcome::Accepted { id: core.id.clone(), address: core.address_for(connection) };
+    write_frame(&mut send, &(welcome, Introduction::of(&core.id))).await?;
+    let ready: Ready = read_frame(&mut recv).await?;
+    let new =
+        Established { connection: connection.clone(), is_own: false, dial: hello.dial, abilities };
+    match core.peers.add_accepted(&core.id, (hello.id, hello.address), new, &ready) {
+        Some(peer) => begin(core, peer, connection.clone()),
+        None => connection.close(Close::Replaced.into(), b"there is another connection"),
+    }
+    Ok(())
+}
+
+async fn find_refusal(core: &Core, hello: &Hello) -> Option<Refusal> {
+    if let Err(refusal) = core.transport.check_cluster(hello) {
+        return Some(refusal);
+    }
+    let owner = if hello.id.name == core.id.name {
+        (hello.id != core.id).then_some(core.address.get())
+    } else {
+        // A process that was killed and started again gets in at once: its old life does not answer.
+        let old = core.peers.get(&hello.id.name).filter(|peer| peer.id.life != hello.id.life);
+        match old.as_ref().and_then(|old| old.connection()) {
+            Some(connection) if ping(&connection).await => old.map(|old| old.latest_address()),
+            _ => None,
+        }
+    };
+    owner.map(|address| Refusal::NameTaken { name: hello.id.to_string(), address })
+}

@@ -1,0 +1,222 @@
+//! Opening connections, and using each connection until it ends.
+//!
+//! A handshake costs a millisecond or two, and a new node needs one with each member. So a node dials an address only
+//! once at a time, and only a few new nodes at once. Of two members, the later one dials first.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::{Connection, ConnectionError};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::failure::{DialError, refusal_by_tls};
+use super::introduction::Introduction;
+use super::serve::serve;
+use crate::base::{RetryPauses, log};
+use crate::node::core::{Core, canonical, obstacle};
+use crate::node::event::Event;
+use crate::node::gossip::Wanted;
+use crate::node::identity::{Contact, NodeId};
+use crate::node::peers::{Established, Peer};
+use crate::node::reason::Ended;
+use crate::node::wire::{Close, Hello, Welcome, read_extended, write_frame};
+
+/// How long a node has for its first answer.
+pub(super) const ANSWER: Duration = Duration::from_secs(3);
+/// How long a node that has answered has for the rest of the handshake. On a busy machine, giving up only adds work.
+pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
+/// The pauses between two attempts.
+pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// How long a dial keeps its turn. So addresses that do not answer delay the others only a little.
+const TURN: Duration = Duration::from_millis(500);
+/// How long a node waits for a later member to dial it.
+const HEAD_START: Duration = Duration::from_millis(500);
+
+/// A pause of about this length, so that nodes that have failed together do not try again together.
+pub(super) fn jitter(pause: Duration) -> Duration {
+    pause.mul_f64(0.75 + fastrand::f64() / 2.0)
+}
+
+/// Connects to members of the cluster when the membership wants to talk to them.
+pub(in crate::node) async fn dial_members(
+    core: Arc<Core>,
+    mut wanted: mpsc::UnboundedReceiver<Wanted>,
+) {
+    while let Some(Wanted { contact, is_newcomer }) = wanted.recv().await {
+        let Contact { name, address } = contact;
+        if name == core.id.name || core.peers.is_connected(&name) {
+            continue;
+        }
+        let Some(dialling) = core.peers.try_to_dial(address) else {
+            continue;
+        };
+        let dialler = core.clone();
+        core.tasks.spawn(async move {
+            if is_newcomer {
+                sleep(HEAD_START).await;
+            }
+            let dialled = async {
+                if !dialler.peers.is_connected(&name) {
+                    // The membership asks again if this fails.
+                    drop(dial(&dialler, address, None).await);
+                }
+            };
+            in_turn(&dialler, dialled).await;
+            dialler.gossip.note_dialled(&name);
+            drop(dialling);
+        });
+    }
+}
+
+/// Runs a dial when few others are under way.
+pub(super) async fn in_turn<R>(core: &Core, dial: impl Future<Output = R>) -> R {
+    let turn = core.peers.wait_for_turn().await;
+    let mut dial = pin!(dial);
+    if let Ok(result) = timeout(TURN, &mut dial).await {
+        return result;
+    }
+    drop(turn);
+    dial.await
+}
+
+/// Connects again to a node that may still run.
+async fn reconnect(core: Arc<Core>, peer: Arc<Peer>) {
+    let mut pauses = RetryPauses::new(PAUSE_MIN, PAUSE_MAX);
+    loop {
+        tokio::select! {
+            () = sleep(jitter(pauses.take())) => {}
+            _ = peer.connected() => return, // or this run of the node is over
+        }
+        let address = peer.latest_address();
+        if let Some(_dialling) = core.peers.try_to_dial(address) {
+            drop(dial(&core, address, None).await);
+        }
+
+        // The membership declares only members dead. A node can end between its handshake and its first gossip.
+        if peer.connection().is_none() && !core.gossip.members().contains(&peer.id) {
+            return core.peers.end(&peer.id.name, peer.id.life, Ended::Down);
+        }
+    }
+}
+
+/// Returns the node that answers at an address. The new connection is closed if that node has a better one, or if it is
+/// `known` and has any.
+pub(super) async fn dial(
+    core: &Arc<Core>,
+    address: SocketAddr,
+    known: Option<&Peer>,
+) -> Result<NodeId, DialError> {
+    let result = try_dial(core, address, known).await;
+    match &result {
+        Err(DialError::NoAnswer(cause)) => {
+            log!(DEBUG, address = address, cause = cause; "the dial has failed")
+        }
+        Err(DialError::Refused(cause)) => {
+            log!(DEBUG, address = address, cause = cause; "the dial is refused")
+        }
+        _ => {}
+    }
+    result
+}
+
+async fn try_dial(
+    core: &Arc<Core>,
+    address: SocketAddr,
+    known: Option<&Peer>,
+) -> Result<NodeId, DialError> {
+    if let Some(cause) = obstacle(core.listens_at(), address) {
+        return Err(DialError::NoAnswer(cause));
+    }
+    core.address.ready().await;
+
+    let number = core.peers.next_dial();
+    let connecting = core.transport.connect(address);
+    let mut connecting = connecting.map_err(|error| DialError::NoAnswer(error.to_string()))?;
+    let no_answer = |_| DialError::NoAnswer("no answer".to_owned());
+    drop(timeout(ANSWER, connecting.handshake_data()).await.map_err(no_answer)??);
+    let connection = timeout(HANDSHAKE, connecting).await.map_err(no_answer)??;
+
+    let greeted = timeout(HANDSHAKE, greet(core, &connection, number, known)).await;
+    let greeted = greeted.map_err(no_answer).flatten();
+    if greeted.is_err() {
+        // If TLS has refused this node, only the end of the connection says so.
+        if let Some(refusal) = connection.close_reason().as_ref().and_then(refusal_by_tls) {
+            return Err(DialError::Refused(refusal));
+        }
+        close_needless(&connection);
+    }
+    greeted
+}
+
+fn close_needless(connection: &Connection) {
+    connection.close(Close::Replaced.into(), b"not needed");
+}
+
+async fn greet(
+    core: &Arc<Core>,
+    connection: &Connection,
+    dial: u64,
+    known: Option<&Peer>,
+) -> Result<NodeId, DialError> {
+    let (mut send, mut recv) = connection.open_bi().await?;
+    let address = core.address_for(connection);
+    let hello = Hello { address, ..core.transport.hello(core.id.clone(), dial) };
+    write_frame(&mut send, &(hello, Introduction::of(&core.id))).await?;
+
+    let (welcome, introduction) = read_extended(&mut recv).await?;
+    let introduction: Introduction = introduction.unwrap_or_default();
+    let (id, address) = match welcome {
+        Welcome::Accepted { id, .. } if id == core.id => return Err(DialError::Itself),
+        Welcome::Accepted { id, address } => (introduction.complete(id), address),
+        Welcome::Refused(reason) => return Err(DialError::Refused(reason)),
+    };
+
+    let abilities = introduction.abilities;
+    let new = Established { connection: connection.clone(), is_own: true, dial, abilities };
+    let is_needed = known.is_none_or(|known| known.id != id || known.connection().is_none());
+    let added = is_needed.then(|| core.peers.add_dialled(&core.id, (id.clone(), address), new));
+    let Some((peer, ready)) = added.flatten() else {
+        close_needless(connection);
+        return Ok(id);
+    };
+    // From here on the peer has this connection, so `begin` has to see its end.
+    let written = write_frame(&mut send, &ready).await;
+    send.finish().ok();
+    begin(core, peer, connection.clone());
+    written?;
+    Ok(id)
+}
+
+/// Uses a new connection until it ends.
+pub(super) fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
+    let (node, address) = (peer.id.clone(), canonical(connection.remote_address()));
+    core.events.send(&Event::Connected { node, address });
+    let contact = Contact { name: peer.id.name.clone(), address: peer.latest_address() };
+    core.gossip.meet(&peer.id, &contact);
+    for topic in core.topics.all() {
+        topic.meet(&peer);
+    }
+    if let Some(layer) = core.topics.layer() {
+        layer.meet(&peer);
+    }
+    let server = core.clone();
+    core.tasks.spawn(async move {
+        let reason = serve(&server, &peer, &connection).await;
+        if !peer.remove_connection(&connection) {
+            return; // another one has replaced it
+        }
+        let node = peer.id.clone();
+        if matches!(&reason, ConnectionError::ApplicationClosed(close)
+            if close.error_code == Close::Left.into())
+        {
+            return server.peers.end(&node.name, node.life, Ended::Left);
+        }
+        server.events.send(&Event::Disconnected { node, reason: reason.to_string() });
+        server.gossip.check(&contact);
+        reconnect(server, peer).await;
+    });
+}
