@@ -53,7 +53,12 @@ pub fn address(port: u16) -> SocketAddr {
 
 impl Network {
     pub fn plug(&mut self, node: Run, port: u16) -> Arc<Socket> {
-        let socket = Arc::new(Socket { node, port, address: Mutex::new(address(port)), queues: Mutex::default() });
+        let socket = Arc::new(Socket {
+            node,
+            port,
+            address: Mutex::new(address(port)),
+            queues: Mutex::default(),
+        });
         self.sockets.push(socket.clone());
         socket
     }
@@ -85,7 +90,8 @@ impl Network {
 
         let mut has_delivered = false;
         for datagram in std::mem::take(&mut self.datagrams) {
-            let Some(socket) = self.sockets.iter().find(|it| *it.address.lock() == datagram.to) else {
+            let Some(socket) = self.sockets.iter().find(|it| *it.address.lock() == datagram.to)
+            else {
                 continue;
             };
             if faults.iter().any(|fault| cuts(*fault, datagram.sender, socket.node)) {

@@ -14,7 +14,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use super::tls::Secret;
+use super::secret::Secret;
 use crate::node::identity::random;
 
 /// A folder cannot be used.

@@ -20,7 +20,7 @@ use std::time::Duration;
 use quinn::AsyncUdpSocket;
 use tokio::runtime::Handle;
 
-use super::access::{CertificateFiles, Secret};
+use super::access::{CertificateFiles, Secret, Secrets};
 use super::connect::Resolver;
 use super::core::Limits;
 use crate::cluster::Config;
@@ -70,7 +70,7 @@ impl std::panic::RefUnwindSafe for Simulation {}
 /// What shows that the node belongs to the cluster.
 #[derive(Clone, Debug)]
 enum Identity {
-    Secret(Secret),
+    Secrets(Secrets),
     Files(CertificateFiles),
 }
 
@@ -180,8 +180,15 @@ impl Builder {
     }
 
     /// Sets the secret of the cluster. Only nodes with the same one can connect.
-    pub fn secret(mut self, secret: Secret) -> Self {
-        self.identity = Some(Identity::Secret(secret));
+    pub fn secret(self, secret: Secret) -> Self {
+        self.secrets(secret.into())
+    }
+
+    /// Sets one or two secrets. Two nodes connect if they have a secret in common.
+    ///
+    /// [`Node::set_secrets`](super::Node::set_secrets) changes them later.
+    pub fn secrets(mut self, secrets: Secrets) -> Self {
+        self.identity = Some(Identity::Secrets(secrets));
         self
     }
 
@@ -189,6 +196,7 @@ impl Builder {
     /// authorities that have signed those of the other nodes.
     ///
     /// The names in the certificates do not matter. Each of them must be valid for clients and for servers.
+    /// [`Node::reload_certificates`](super::Node::reload_certificates) reads the files again.
     pub fn certificates(
         mut self,
         certificate: impl Into<PathBuf>,

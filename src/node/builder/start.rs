@@ -13,7 +13,7 @@ use super::{Builder, Identity, NodeThread, Simulation, StartError};
 use crate::Engine;
 use crate::cluster::{Config, Membership};
 use crate::node::Node;
-use crate::node::access::{Credentials, Entry, StateDir, default_folder};
+use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
 use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport};
 use crate::node::event::Feed;
@@ -54,7 +54,8 @@ impl Builder {
         let listen = self.listen.as_deref().unwrap_or("a free port");
         let (socket, listens_at) = self.bind(&seeds).map_err(invalid_address(listen))?;
         let (credentials, state_dir) = self.find_credentials(listens_at)?;
-        let (mut server, mut client) = credentials.into_configs()?;
+        let keys = Keys::new(credentials);
+        let (mut server, mut client) = keys.configs();
         let mut transport = transport_config(self.limits, self.idle_timeout);
         transport.initial_rtt(FIRST_ROUND_TRIP);
         let transport = Arc::new(transport);
@@ -86,7 +87,7 @@ impl Builder {
         let members = self.new_membership(Contact { name: short_name, address: address.get() });
         let id = NodeId::new(&name, members.me().life());
         let (wanted, wishes) = mpsc::unbounded_channel();
-        let events = Arc::new(Feed::remembering(engine));
+        let events = Arc::new(Feed::remembering(engine, name.into()));
         let peers = Arc::new(Peers::new());
         let gossip = Gossip::new(members, peers.clone(), events.clone(), runtime.clone(), wanted);
         let core = Arc::new(Core {
@@ -95,6 +96,7 @@ impl Builder {
             limits: self.limits,
             tasks: Tasks::new(runtime.clone()),
             transport: Transport::new(endpoint, self.cluster.clone(), address.get()),
+            keys,
             port,
             address,
             peers,
@@ -137,7 +139,7 @@ impl Builder {
         listens_at: SocketAddr,
     ) -> Result<(Credentials, Option<StateDir>), StartError> {
         match &self.identity {
-            Some(Identity::Secret(secret)) => Ok((Credentials::from_secret(secret)?, None)),
+            Some(Identity::Secrets(secrets)) => Ok((Credentials::from_secrets(secrets), None)),
             Some(Identity::Files(files)) => Ok((Credentials::from_files(files)?, None)),
             None if !listens_at.ip().is_loopback() => {
                 Err(StartError::NoSecret { address: listens_at })
@@ -145,7 +147,7 @@ impl Builder {
             None => {
                 let folder = self.state_dir.clone().or_else(default_folder);
                 let state_dir = StateDir::open(&folder.ok_or(StartError::NoHome)?)?;
-                Ok((Credentials::from_secret(&state_dir.secret()?)?, Some(state_dir)))
+                Ok((Credentials::from_secrets(&state_dir.secret()?.into()), Some(state_dir)))
             }
         }
     }

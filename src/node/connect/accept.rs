@@ -7,9 +7,9 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::dial::{HANDSHAKE, begin};
-use super::failure::refusal_by_tls;
 use super::introduction::Introduction;
 use super::serve::ping;
+use crate::node::access::refusal_by_tls;
 use crate::node::core::{Core, canonical};
 use crate::node::event::Event;
 use crate::node::peers::Established;

@@ -12,10 +12,11 @@ use quinn::{Connection, ConnectionError};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::failure::{DialError, refusal_by_tls};
+use super::failure::DialError;
 use super::introduction::Introduction;
 use super::serve::serve;
 use crate::base::{RetryPauses, log};
+use crate::node::access::refusal_by_tls;
 use crate::node::core::{Core, canonical, obstacle};
 use crate::node::event::Event;
 use crate::node::gossip::Wanted;
@@ -193,6 +194,8 @@ async fn greet(
 
 /// Uses a new connection until it ends.
 pub(super) fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
+    // New keys may have come during the handshake.
+    core.keys.review(&connection);
     let (node, address) = (peer.id.clone(), canonical(connection.remote_address()));
     core.events.send(&Event::Connected { node, address });
     let contact = Contact { name: peer.id.name.clone(), address: peer.latest_address() };

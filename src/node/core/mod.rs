@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use quinn::{AsyncUdpSocket, Connection, SendStream};
 
+use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
@@ -53,10 +54,11 @@ pub(crate) struct Core {
     pub(super) port: Arc<Port>,
     pub(super) address: OwnAddress,
     pub(crate) transport: Transport,
+    pub(super) keys: Arc<Keys>,
     pub(super) peers: Arc<Peers>,
     pub(super) gossip: Arc<Gossip>,
     pub(super) topics: Registry,
-    pub(super) events: Arc<Feed<Event>>,
+    pub(super) events: Arc<Feed>,
 }
 
 impl Core {
