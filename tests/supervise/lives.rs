@@ -268,11 +268,14 @@ fn disturb_random_trees(spawner: impl Spawner + Clone) {
             let (mut random, ledger) = (Rng::with_seed(seed), SharedLedger::default());
             // The root takes commands while the random tree is still starting.
             let tree = root(OneForOne, []).start(&spawner).wait().unwrap();
-            drop(tree.add(Child::supervisor(random_tree(&mut random, &ledger, "a", 0))));
-            // On a busy machine, 40 disturbances can pass before the first leaf begins.
+            let top = Child::supervisor(random_tree(&mut random, &ledger, "a", 0));
             let mut disturbances = 0;
             while disturbances < 40 || ledger.lock().lines.len() < 8 {
                 disturbances += 1;
+                if tree.supervisor("a").is_none() {
+                    // Also after a disturbance has made its first start fail, which removes it.
+                    drop(tree.add(top.clone()));
+                }
                 let top = tree.supervisor("a").filter(|_| random.u8(..8) > 0);
                 disturb(&mut random, top.as_ref().unwrap_or(&tree));
                 thread::sleep(Duration::from_micros(random.u64(..1000)));
