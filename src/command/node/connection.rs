@@ -51,7 +51,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 
-    /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring]
+    /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring on Linux]
     #[arg(long, visible_alias = "home", value_name = "DIR")]
     state_dir: Option<PathBuf>,
 

@@ -46,8 +46,8 @@ impl<const N: usize> Display for Labels<'_, N> {
 impl NodeStats {
     /// Returns the report in the OpenMetrics text format, which Prometheus and compatible systems read.
     ///
-    /// The text is a whole exposition, with its end. [`Node::open_metrics`](crate::node::Node::open_metrics) returns one
-    /// that also has the engine and the members.
+    /// The text is a whole exposition, with its end. [`Node::open_metrics`](crate::node::Node::open_metrics)
+    /// returns one that also has the engine and the members.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -16,15 +16,15 @@ use crate::process::send_signal;
 use crate::skipped::skip;
 
 /// A command that runs, with the lines of both its outputs.
-pub(super) struct Watched {
-    pub(super) process: Running,
+struct Watched {
+    process: Running,
     lines: Receiver<String>,
 }
 
 impl Watched {
-    pub(super) fn of(mut command: Command) -> Self {
+    fn of(mut command: Command, input: Stdio) -> Self {
         let (reader, writer) = std::io::pipe().unwrap();
-        command.stdin(Stdio::piped()).stdout(writer.try_clone().unwrap()).stderr(writer);
+        command.stdin(input).stdout(writer.try_clone().unwrap()).stderr(writer);
         let (sender, lines) = channel();
         let mut read = BufReader::new(reader).lines().map_while(Result::ok);
         std::thread::spawn(move || read.try_for_each(|line| sender.send(line)));
@@ -32,12 +32,12 @@ impl Watched {
     }
 
     fn start(user: &User, args: &str) -> Self {
-        Self::of(user.command(&words(args)))
+        Self::of(user.command(&words(args)), Stdio::piped())
     }
 
     /// Waits for a line with these words, and returns it.
     #[track_caller]
-    pub(super) fn expect(&self, wanted: &str) -> String {
+    fn expect(&self, wanted: &str) -> String {
         let (began, mut others) = (Instant::now(), String::new());
         loop {
             match self.lines.recv_timeout(Duration::from_secs(90).saturating_sub(began.elapsed())) {
@@ -50,12 +50,12 @@ impl Watched {
 
     /// Gives a publisher a line, and waits until a subscriber has printed it.
     #[track_caller]
-    pub(super) fn pass(&mut self, line: &str, to: &Self) {
+    fn pass(&mut self, line: &str, to: &Self) {
         self.type_in(line);
         to.expect(line);
     }
 
-    pub(super) fn type_in(&mut self, line: &str) {
+    fn type_in(&mut self, line: &str) {
         writeln!(self.process.0.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
@@ -148,24 +148,22 @@ fn sighup_changes_the_secret_and_no_line_is_lost() {
 
 #[test]
 fn a_command_with_a_secret_file_still_ends_with_its_terminal() {
+    if !Command::new("setsid").arg("--version").output().is_ok_and(|it| it.status.success()) {
+        return skip("the end of a terminal (no setsid)");
+    }
     let user = User::new();
     new_secret(&user, "secret");
     let (user_end, program_end) = open_terminal();
     let mut command = Command::new("setsid");
     command.args(["--ctty", env!("CARGO_BIN_EXE_mainspring")]).current_dir(user.0.path());
     command.args(words("subscribe t -v -l 127.0.0.1:0 --secret-file secret"));
-    let Ok(child) = command.stdin(program_end).stderr(Stdio::piped()).spawn() else {
-        return skip("the end of a terminal (no setsid)");
-    };
-    let mut subscriber = Running(child);
-    let mut log = BufReader::new(subscriber.0.stderr.take().unwrap()).lines();
-    assert!(log.any(|line| line.unwrap().contains("the node has started")));
+    let mut subscriber = Watched::of(command, program_end.into());
+    subscriber.expect("the node has started");
 
-    send_signal(&subscriber.0, "HUP");
-    assert!(log.any(|line| line.unwrap().contains("reloaded")));
+    subscriber.signal("HUP");
+    subscriber.expect("reloaded");
     drop(user_end);
-    assert!(log.all(|line| !line.unwrap().contains("reloaded")));
-    assert_eq!(code(subscriber.0.wait().unwrap()), Some(129));
+    assert_eq!(subscriber.finish(), Some(129));
 }
 
 #[test]
@@ -222,6 +220,34 @@ fn a_publisher_names_the_subscriber_that_it_cannot_reach() {
     assert!(note.starts_with("note: "), "{note}");
 }
 
+/// Two nodes advertise addresses at which nothing answers. So each reaches all nodes but the other one.
+#[test]
+fn a_broken_link_is_named_by_its_ends_and_by_members() {
+    let (user, seed) = (User::new(), free_address());
+    new_secret(&user, "secret");
+    let _seed = Watched::start(&user, &format!("subscribe t -l {seed} --secret-file secret"));
+    let cluster = format!("-j {seed} --secret-file secret");
+    let holes = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+    let [left, right] = [("left", &holes[0]), ("right", &holes[1])].map(|(name, hole)| {
+        let hole = hole.local_addr().unwrap();
+        Watched::start(&user, &format!("subscribe t --name {name} --advertise {hole} {cluster}"))
+    });
+    left.expect("note: waiting for right");
+    right.expect("note: waiting for left");
+
+    // On a busy machine, the two may not reach `members` in its time.
+    let shows = |option: &str, is_it: &dyn Fn(&str) -> bool| {
+        let shown = |_| user.run(&words(&format!("members {option} {cluster}"))).stdout;
+        assert!((0..20).map(shown).any(|output| is_it(text(&output))), "{option}");
+    };
+    let broken = r#""broken":[{"from":"left","to":"right"},{"from":"right","to":"left"}]"#;
+    shows("--json", &|output| output.contains(broken));
+    shows("--once", &|output| {
+        let mut rows = output.lines().map(str::trim);
+        output.contains("no link") && rows.any(|it| it.starts_with("left") && it.ends_with("right"))
+    });
+}
+
 /// Opening a pipe that has no writer blocks, as a lookup does whose name server is silent.
 #[test]
 fn a_signal_ends_a_command_whose_node_cannot_finish_its_start() {
@@ -246,7 +272,7 @@ fn the_log_shows_nodes_members_and_objects() {
     assert!(line.contains(" INFO mainspring::node") && line.contains("node=first"), "{line}");
     let line = observer.expect("an exposer gets a sink");
     assert!(line.contains("DEBUG mainspring::object") && line.contains("node=second"), "{line}");
-    exposer.signal("KILL");
+    exposer.signal("TERM");
     observer.expect(" mainspring::cluster");
 }
 
@@ -255,7 +281,7 @@ fn the_variable_selects_the_log_of_any_command() {
     let user = User::new();
     let mut command = user.command(&words("cat --pull --connect ipc://socket\x1b"));
     command.env("RUST_LOG", "mainspring::sp=debug");
-    let cat = Watched::of(command);
+    let cat = Watched::of(command, Stdio::null());
     let line = cat.expect("no pipe, trying again");
     assert!(line.contains(" WARN mainspring::sp") && line.contains("cause="), "{line}");
     assert!(line.contains("ipc://socket") && !line.contains('\x1b'), "{line}");
