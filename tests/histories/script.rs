@@ -175,6 +175,7 @@ impl Script {
         let settings = Settings {
             name,
             port: 10 * name as u16 + self.pick([0, 0, 1]),
+            joins: true,
             message_max: self.pick(LIMITS),
             capacity: self.pick([2, 8, 64, 1024]),
             inbox: self.pick([2, 256, 256]),

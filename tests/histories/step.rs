@@ -82,6 +82,8 @@ pub enum Step {
 pub struct Settings {
     pub name: char,
     pub port: u16,
+    /// It joins the members that there are at its start. Otherwise it waits for them.
+    pub joins: bool,
     pub message_max: usize,
     pub capacity: usize,
     pub inbox: usize,

@@ -146,7 +146,7 @@ impl World {
             .start_paused(true)
             .build()
             .unwrap();
-        let members = self.programs.values().filter(|it| it.is_member());
+        let members = self.programs.values().filter(|it| settings.joins && it.is_member());
         let seeds = members.map(|it| address(it.settings.port).to_string());
         let builder = Node::builder().secret(self.secret.clone()).join(seeds);
         let socket = self.network.plug(node, settings.port);

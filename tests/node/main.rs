@@ -3,13 +3,21 @@
 mod account;
 mod basics;
 mod codecs;
+mod embedding;
 mod ends;
 mod faults;
+mod finding;
 mod link;
 mod manual_drive;
+mod mesh;
 mod promises;
 mod refusals;
 mod regressions;
+#[cfg(target_os = "linux")]
+mod routes;
+#[cfg(target_os = "linux")]
+#[path = "../skipped/mod.rs"]
+mod skipped;
 #[cfg(unix)]
 mod state_folder;
 mod stranger;

@@ -57,10 +57,14 @@ pub(crate) fn connect<T: Message>(from: &Node, to: &Node) -> (Topic<T>, Receiver
     (topic, receiver)
 }
 
-/// The nodes "here" and "there". A busy machine does not make them declare each other dead.
+/// Starts a node that a busy machine does not make declare others dead.
+pub(crate) fn start(builder: Builder) -> Node {
+    builder.membership(Config::lan()).start(&Engine::new()).unwrap()
+}
+
+/// The nodes "here" and "there".
 pub(crate) fn pair() -> (Node, Node) {
     let nodes = Nodes::new();
-    let start = |builder: Builder| builder.membership(Config::lan()).start(&Engine::new()).unwrap();
     let there = start(nodes.builder("there", &[]));
     (start(nodes.builder("here", &[there.address()])), there)
 }

@@ -1,13 +1,16 @@
 //! The state folder and secret files. `version_1` has those that commit 368ed83 wrote, with a killed node's entry.
 
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::Command;
+use std::sync::mpsc;
 
 use mainspring::Engine;
 use mainspring::node::{Node, Secret, StartError};
 use tempfile::TempDir;
 
-use crate::support::connect;
+use crate::support::{LONG, connect};
 
 const SECRET: &str = include_str!("version_1/secret");
 const ENTRY_NAME: &str = "nodes/orders_1.26038.56584";
@@ -75,7 +78,44 @@ fn a_node_writes_its_entry_in_version_1_and_deletes_only_those_of_ended_nodes() 
 fn a_secret_that_links_to_no_file_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let secret = folder.path().join("secret");
-    std::os::unix::fs::symlink(folder.path().join("missing"), &secret).unwrap();
+    symlink(folder.path().join("missing"), &secret).unwrap();
     let error = Node::builder().state_dir(folder.path()).start(&Engine::new()).unwrap_err();
     assert!(matches!(error, StartError::File { path, .. } if path == secret));
+}
+
+#[test]
+fn whatever_lies_in_the_folder_a_start_works_or_names_the_file() {
+    type Make = fn(&Path);
+    let things: [Make; 7] = [
+        |path| {
+            assert!(
+                Command::new("mkfifo").args(["-m", "600"]).arg(path).status().unwrap().success()
+            )
+        },
+        |path| fs::create_dir(path).unwrap(),
+        |path| symlink(path, path).unwrap(),
+        |path| symlink("/dev/zero", path).unwrap(),
+        |path| fs::write(path, "").unwrap(),
+        |path| fs::write(path, [0xff; 100]).unwrap(),
+        |path| File::create(path).unwrap().set_len(1 << 30).unwrap(),
+    ];
+    for (number, make) in things.into_iter().enumerate() {
+        for name in ["secret", "nodes", ENTRY_NAME] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            make(&path);
+
+            let builder = Node::builder().state_dir(folder.path());
+            let (started, has_started) = mpsc::channel();
+            std::thread::spawn(move || started.send(builder.start(&Engine::new()).map(drop)));
+            match has_started.recv_timeout(LONG).unwrap() {
+                Ok(()) => assert_ne!(name, "secret", "thing {number}"),
+                Err(StartError::File { path: named, .. }) if name != ENTRY_NAME => {
+                    assert_eq!(named, path)
+                }
+                Err(error) => panic!("thing {number} as {name}: {error}"),
+            }
+        }
+    }
 }

@@ -1,0 +1,114 @@
+//! A node inside a program: it shares ports, threads, runtimes and random numbers with other code.
+
+use std::collections::BTreeSet;
+use std::net::UdpSocket;
+use std::sync::Barrier;
+use std::time::Duration;
+
+use mainspring::Engine;
+use mainspring::node::{Down, Event, Node};
+use tokio::runtime::{self, Runtime};
+
+use crate::support::{LONG, Nodes, connect, done, pair, start, wait_for};
+
+fn one_thread() -> Runtime {
+    runtime::Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+fn two_threads() -> Runtime {
+    runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
+}
+
+#[test]
+fn the_port_is_free_after_leave_and_after_the_drop_whatever_handles_are_left() {
+    let (here, there) = pair();
+    let _handles = (connect::<u32>(&here, &there), connect::<u32>(&there, &here));
+    assert!(done(here.leave(LONG)));
+    UdpSocket::bind(here.address()).unwrap();
+
+    let address = there.address();
+    drop(there);
+    UdpSocket::bind(address).unwrap();
+}
+
+#[test]
+fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
+    for (runtime, is_in_task) in
+        [(one_thread(), false), (one_thread(), true), (two_threads(), false), (two_threads(), true)]
+    {
+        let nodes = Nodes::new();
+        let there = start(nodes.builder("there", &[]));
+        let here =
+            start(nodes.builder("here", &[there.address()]).runtime(runtime.handle().clone()));
+        let mut receiver = there.topic::<u32>("t").unwrap().subscribe().unwrap();
+        let topic = here.topic::<u32>("t").unwrap();
+        runtime.block_on(async {
+            topic.publisher().send_async(7).await.unwrap();
+            receiver.recv_async().await.unwrap();
+        });
+
+        let end = async move {
+            let address = here.address();
+            drop(here);
+            UdpSocket::bind(address).unwrap();
+        };
+        match is_in_task {
+            true => runtime.block_on(runtime.spawn(end)).unwrap(),
+            false => runtime.block_on(end),
+        }
+        // A runtime with one thread does not run again.
+        let lost = wait_for(&mut there.events(), |event| matches!(event, Event::Lost { .. }));
+        assert!(lost.to_string().ends_with("the node has left"), "{lost}");
+    }
+}
+
+#[test]
+fn a_node_that_is_dropped_while_it_leaves_goes_on_in_its_runtime() {
+    let (runtime, nodes) = (two_threads(), Nodes::new());
+    let there = start(nodes.builder("there", &[]));
+    let here = start(nodes.builder("here", &[there.address()]).runtime(runtime.handle().clone()));
+    let (topic, mut receiver) = connect::<u32>(&here, &there);
+    let mut events = there.events();
+    wait_for(&mut events, |event| matches!(event, Event::MemberUp(_)));
+    topic.publisher().send(7).unwrap();
+
+    let (address, leaving) = (here.address(), here.leave(LONG));
+    drop(here);
+    assert_eq!(receiver.recv_timeout(LONG).unwrap().1, 7);
+    receiver.try_recv().unwrap_err();
+    assert!(done(leaving));
+    UdpSocket::bind(address).unwrap();
+    wait_for(&mut events, |event| matches!(event, Event::MemberDown { cause: Down::Left, .. }));
+}
+
+#[test]
+fn nodes_start_at_once_in_threads_with_one_seed_and_a_new_state_folder() {
+    const THREADS: usize = 6;
+    let (folder, together) = (tempfile::tempdir().unwrap(), Barrier::new(THREADS));
+    let start = || {
+        fastrand::seed(7);
+        together.wait();
+        Node::builder().state_dir(folder.path().join("new")).start(&Engine::new()).unwrap()
+    };
+    let nodes = std::thread::scope(|scope| {
+        [(); THREADS].map(|()| scope.spawn(start)).map(|it| it.join().unwrap())
+    });
+    assert_eq!(BTreeSet::from_iter(nodes.iter().map(|it| it.id().name())).len(), THREADS);
+
+    let _receivers = nodes.each_ref().map(|it| it.topic::<u32>("t").unwrap().subscribe().unwrap());
+    done(nodes[0].topic::<u32>("t").unwrap().wait_for_subscribers(THREADS)).unwrap();
+}
+
+#[test]
+fn a_result_that_is_there_does_not_time_out_in_a_task_without_budget() {
+    let (here, there) = pair();
+    let (topic, _receiver) = connect::<u32>(&here, &there);
+    let runtime = one_thread();
+    // Each answer of one of tokio's channels takes a unit of the budget, which has 128.
+    let task = runtime.spawn(async move {
+        for _ in 0..1000 {
+            assert!(topic.wait_for_subscribers(1).wait_timeout(Duration::ZERO).is_some());
+        }
+    });
+    runtime.block_on(task).unwrap();
+}
