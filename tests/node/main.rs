@@ -3,16 +3,24 @@
 mod account;
 mod basics;
 mod codecs;
+mod embedding;
 mod ends;
 mod faults;
+mod finding;
 mod keys;
 mod link;
 mod manual_drive;
+mod mesh;
 #[cfg(feature = "openmetrics")]
 mod metrics;
 mod promises;
 mod refusals;
 mod regressions;
+#[cfg(target_os = "linux")]
+mod routes;
+#[cfg(target_os = "linux")]
+#[path = "../skipped/mod.rs"]
+mod skipped;
 #[cfg(unix)]
 mod state_folder;
 mod stranger;

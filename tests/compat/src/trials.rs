@@ -8,10 +8,11 @@ use crate::process::{Build, Outcome, expect};
 
 type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
 
-pub(crate) const ALL: [(&str, Trial); 10] = [
+pub(crate) const ALL: [(&str, Trial); 11] = [
     ("lines reach a running subscriber", running_subscriber),
     ("lines reach a later subscriber", later_subscriber),
     ("a secret file admits a node", secret_file),
+    ("a node with two secrets meets a node with either one", two_secrets),
     ("a key selects one subscriber from both builds", keys),
     ("a line that is too large is undelivered alone", large_line),
     ("lines for an ended subscriber are undelivered", ended_subscriber),
@@ -57,6 +58,26 @@ fn secret_file(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     let subscriber = to.command(&format!("subscribe t --secret-file secret -l {address}"))?;
     from.command(&format!("publish t lines --secret-file secret --join {address}"))?.succeed()?;
     subscriber.expect_lines(&lines)
+}
+
+fn two_secrets(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let lines = write_lines(from, 10)?;
+    let secrets = [from.command("secret")?.succeed()?, to.command("secret")?.succeed()?].concat();
+    fs::write(from.file("both"), secrets.join("\n"))?;
+    let file_of = |build: &Build<'_>| -> Outcome<_> {
+        let help = build.command("subscribe --help")?.succeed()?.concat();
+        Ok(if help.contains("--verbose") { "both" } else { "one" }) // the two came together
+    };
+    let (sending, receiving) = (file_of(from)?, file_of(to)?);
+
+    for secret in secrets {
+        fs::write(from.file("one"), secret)?;
+        let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
+        let subscriber = to.command(&format!("subscribe t --secret-file {receiving} -l {address}"))?;
+        from.command(&format!("publish t lines --secret-file {sending} -j {address}"))?.succeed()?;
+        subscriber.expect_lines(&lines)?;
+    }
+    Ok(())
 }
 
 fn keys(from: &Build<'_>, to: &Build<'_>) -> Outcome {
