@@ -143,6 +143,15 @@ pub enum Ended {
     Down,
     /// The subscriber cannot decode the messages.
     Undecodable,
+    /// The way between the two nodes has stayed [cut](super::Builder::cut_timeout), though both may be members.
+    Cut,
+}
+
+impl Ended {
+    /// The reason as another node is told it. The wire has no code for a cut, which each end finds out itself.
+    pub(super) fn on_wire(self) -> Self {
+        if self == Self::Cut { Self::Down } else { self }
+    }
 }
 
 impl fmt::Display for Ended {
@@ -153,6 +162,7 @@ impl fmt::Display for Ended {
             Self::Left => "the node has left",
             Self::Down => "the node is down",
             Self::Undecodable => "the subscriber cannot decode the messages",
+            Self::Cut => "the way to the node is cut",
         })
     }
 }

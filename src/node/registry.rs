@@ -1,9 +1,13 @@
 //! The topics of a node, by name, whatever their types, and the layer above the node.
+//!
+//! A topic that two looks in a row find unused is freed. A subscriber without a connection may have missed its whole
+//! life, so the registry keeps what such a subscriber has to be told: see [`Past`].
 
-use std::collections::BTreeMap;
+use std::any::Any;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Acquire, Ordering::Relaxed, fence};
 use std::sync::{Arc, OnceLock};
 use std::task::{Poll, ready};
 
@@ -11,7 +15,7 @@ use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::{oneshot, watch};
 
-use super::peers::{Peer, Place};
+use super::peers::{Peer, remember};
 use super::reason::Ended;
 use super::stats::TopicStats;
 use super::waiting::Waiting;
@@ -26,12 +30,42 @@ pub(super) struct Arrived {
     pub(super) terms: Option<SubscriberTerms>,
     pub(super) send: SendStream,
     pub(super) recv: RecvStream,
-    /// None if the peer has as many subscriptions as it may have.
-    pub(super) place: Option<Place>,
+    /// It has waited for the topic, so it has missed nothing since its arrival.
+    pub(super) has_waited: bool,
+}
+
+/// A link that has ended. A subscriber without a connection asks for it later.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PastLink {
+    pub(super) subscription: u64,
+    pub(super) link: u64,
+    pub(super) end: LinkEnd,
+}
+
+impl PastLink {
+    /// The end that a subscriber has to be told, if this link concerns its request.
+    pub(super) fn end_for(&self, request: &Subscribe) -> Option<LinkEnd> {
+        if self.subscription != request.subscription {
+            return None;
+        }
+        if self.link == request.link {
+            return Some(self.end);
+        }
+        (self.end.reason == Ended::Removed).then(|| LinkEnd::uncounted(Ended::Removed))
+    }
+}
+
+/// What is left of freed topics.
+#[derive(Default)]
+pub(super) struct Past {
+    /// Their last links.
+    pub(super) links: VecDeque<PastLink>,
+    /// None of their messages has a higher number.
+    pub(super) last_sent: Seq,
 }
 
 /// A topic of any type.
-pub(super) trait AnyTopic: std::any::Any + Send + Sync {
+pub(super) trait AnyTopic: Any + Send + Sync {
     /// Sends messages to a subscriber of another node.
     fn serve(self: Arc<Self>, subscription: Arrived);
 
@@ -54,16 +88,28 @@ pub(super) trait AnyTopic: std::any::Any + Send + Sync {
     /// Ends the links to subscribers on other nodes: at once, or when these have handled everything.
     fn end_links(&self, at_once: bool);
 
-    /// The links have ended: closes the receivers of what is undelivered.
+    /// Closes the receivers of what is undelivered, after the last link has reported.
     fn end(&self);
+
+    /// Ends the links with a node in both directions, because the way to it stays cut.
+    fn cut(&self, peer: &Arc<Peer>);
+
+    /// Whether the engine has no handle or member of the group, and no receiver of what is undelivered.
+    fn is_unused(&self) -> bool;
+
+    /// Gives the broadcasts their numbers.
+    fn assign_sent(&self);
+
+    /// Takes what has to outlast the topic.
+    fn take_past(&self) -> Past;
 
     fn stats(&self) -> TopicStats;
 
-    fn as_any(self: Arc<Self>) -> Arc<dyn std::any::Any + Send + Sync>;
+    fn as_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
 }
 
 /// What stands on the connections of a node, beside its topics: the shared objects.
-pub(crate) trait Layer: std::any::Any + Send + Sync {
+pub(crate) trait Layer: Any + Send + Sync {
     /// There is a connection to this node. The layer may be told twice.
     fn meet(self: Arc<Self>, peer: &Arc<Peer>);
 
@@ -98,11 +144,30 @@ struct Parked {
     _taken: oneshot::Sender<()>,
 }
 
+struct Entry {
+    topic: Arc<dyn AnyTopic>,
+    /// The last look has found the topic unused, and it was not asked for since.
+    is_idle: bool,
+}
+
+impl Entry {
+    /// True stays true while the table is locked: only a handle can make another one.
+    fn is_unused(&self) -> bool {
+        let has_handle = Arc::strong_count(&self.topic) > 1;
+        // Pairs with the release by which an `Arc` is dropped: what the last handle has made is seen below.
+        fence(Acquire);
+        !has_handle && self.topic.is_unused()
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Registry {
     /// By topic, in the order of arrival. The lock is held while a topic is opened, and comes before the others.
     parked: Mutex<BTreeMap<(String, u64), Parked>>,
-    topics: Mutex<BTreeMap<String, Arc<dyn AnyTopic>>>,
+    topics: Mutex<BTreeMap<String, Entry>>,
+    past: Mutex<Past>,
+    /// The settings that outlast their topics, by name.
+    pub(super) settings: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
     stage: Mutex<Stage>,
     /// Something that this node had accepted was not delivered.
     has_lost: AtomicBool,
@@ -155,29 +220,68 @@ impl Registry {
 
     /// Returns the topic of this name, unless the node has left. If there is none, `make` makes it, and it gets the
     /// subscriptions that wait for it before any caller can send.
-    pub(super) fn get_or_add(
+    pub(super) fn get_or_add<E>(
         &self,
         name: &str,
-        make: impl FnOnce() -> Arc<dyn AnyTopic>,
-    ) -> Option<Arc<dyn AnyTopic>> {
+        make: impl FnOnce() -> Result<Arc<dyn AnyTopic>, E>,
+    ) -> Result<Option<Arc<dyn AnyTopic>>, E> {
         let mut parked = self.parked.lock();
         if self.stage() == Stage::Closed {
-            return None;
+            return Ok(None);
         }
         if let Some(topic) = self.get(name) {
-            return Some(topic);
+            return Ok(Some(topic));
         }
-        let topic = make();
+        let topic = make()?;
         let of_topic = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
-        for (_, Parked { arrived, .. }) in parked.extract_if(of_topic, |_, _| true) {
+        for (_, Parked { mut arrived, .. }) in parked.extract_if(of_topic, |_, _| true) {
+            arrived.has_waited = true;
             topic.clone().serve(arrived);
         }
-        self.topics.lock().insert(name.to_owned(), topic.clone());
-        Some(topic)
+        self.topics.lock().insert(name.to_owned(), Entry { topic: topic.clone(), is_idle: false });
+        Ok(Some(topic))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<dyn AnyTopic>> {
-        self.topics.lock().get(name).cloned()
+        let mut topics = self.topics.lock();
+        let entry = topics.get_mut(name)?;
+        entry.is_idle = false;
+        Some(entry.topic.clone())
+    }
+
+    /// Frees the topics that are unused, and were so at the last call.
+    pub(super) fn free_unused(&self) {
+        let mut topics = self.topics.lock();
+        let mut idle = Vec::new();
+        let is_due = |_: &String, entry: &mut Entry| {
+            let was_idle = entry.is_idle;
+            entry.is_idle = entry.is_unused();
+            if entry.is_idle && !was_idle {
+                idle.push(entry.topic.clone());
+            }
+            entry.is_idle && was_idle
+        };
+        let freed: Vec<_> = topics.extract_if(.., is_due).map(|(_, entry)| entry.topic).collect();
+
+        // Under the lock: a subscriber finds the topic, or its past.
+        for Past { links, last_sent } in freed.iter().map(|topic| topic.take_past()) {
+            let mut past = self.past.lock();
+            past.last_sent = past.last_sent.max(last_sent);
+            links.into_iter().for_each(|link| remember(&mut past.links, link));
+        }
+        // A pass can run the program's code, and so can the drop of a topic.
+        drop(topics);
+        idle.iter().for_each(|topic| topic.assign_sent());
+    }
+
+    /// The end of a link whose topic was freed since.
+    pub(super) fn find_end(&self, request: &Subscribe) -> Option<LinkEnd> {
+        self.past.lock().links.iter().find_map(|past| past.end_for(request))
+    }
+
+    /// No message of a freed topic has a higher number.
+    pub(super) fn last_freed(&self) -> Seq {
+        self.past.lock().last_sent
     }
 
     /// Writes `answer` to a subscriber, and keeps its subscription until the topic is opened, or the subscriber goes.
@@ -221,7 +325,7 @@ impl Registry {
     }
 
     pub(super) fn all(&self) -> Vec<Arc<dyn AnyTopic>> {
-        self.topics.lock().values().cloned().collect()
+        self.topics.lock().values().map(|entry| entry.topic.clone()).collect()
     }
 
     /// Returns the statistics of all topics. After the end, they stay as they were.
@@ -236,5 +340,6 @@ impl Registry {
         self.all().iter().for_each(|topic| topic.end());
         self.parked.lock().clear();
         self.topics.lock().clear();
+        self.settings.lock().clear();
     }
 }

@@ -132,7 +132,7 @@ pub(super) struct SubscriberTerms {
     pub(super) offer: Offer,
 }
 
-/// Extends [`Subscribed::Accepted`].
+/// Extends [`Subscribed::Accepted`], and with an empty offer [`Subscribed::Waiting`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PublisherTerms {
     /// Before this link, the node had no message above this number that could concern the subscriber.
@@ -155,7 +155,7 @@ impl LinkEnd {
 
     pub(super) fn code(self, subscriber: Abilities) -> VarInt {
         let count = self.messages.filter(|_| subscriber.has_accounts()).map_or(0, |it| it + 1);
-        let reason = self.reason as u8;
+        let reason = self.reason.on_wire() as u8;
         VarInt::from_u64(count << 8 | u64::from(reason)).unwrap_or_else(|_| reason.into())
     }
 

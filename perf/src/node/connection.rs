@@ -1,5 +1,6 @@
-//! What the plain connections have in common: a certificate, and what they send.
+//! What the plain connections have in common: a socket, a certificate, and what they send.
 
+use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,15 @@ use super::{BATCH, Figures, SIZE, median_time, round_trips};
 
 /// The name in the certificate.
 pub(super) const NAME: &str = "far.end";
+
+/// A socket on the loopback interface, with buffers as large as those of a node.
+pub(super) fn bind() -> UdpSocket {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    let options = socket2::SockRef::from(&socket);
+    options.set_recv_buffer_size(4 << 20).expect("the system lowers the size");
+    options.set_send_buffer_size(4 << 20).expect("the system lowers the size");
+    socket
+}
 
 /// A server with a new certificate, and a client that trusts it.
 pub(super) fn tls() -> (ServerConfig, ClientConfig) {

@@ -1,37 +1,28 @@
-//! A stream of quinn, without anything around it.
+//! A stream of quinn, with the settings of mainspring's nodes, and without anything around it.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use mainspring::node::link::quic_settings;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Endpoint, ServerConfig};
+use quinn::{ClientConfig, Endpoint, ServerConfig, TokioRuntime};
+use tokio::runtime::Handle;
 
-use super::connection::{NAME, receive, send, tls};
+use super::connection::{NAME, bind, receive, send, tls};
 use super::{Ends, Figures};
 
+/// The default of a node.
+const UNHANDLED_MAX: usize = 1 << 20;
+
 pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
-    let (server, client) = tls();
-    let server = QuicServerConfig::try_from(server).expect("TLS 1.3 is there");
-    let client = QuicClientConfig::try_from(client).expect("TLS 1.3 is there");
-    let address = "127.0.0.1:0".parse().expect("an address");
-    let far = {
-        let _entered = ends.far.enter();
-        Endpoint::server(ServerConfig::with_crypto(Arc::new(server)), address)
-    };
-    let far = far.expect("a socket");
+    let (near, far) = endpoints(ends, UNHANDLED_MAX);
     let to = far.local_addr().expect("it is bound");
     ends.far.spawn(async move {
         let connection = far.accept().await.expect("the near end dials").await.expect("it may");
         let (answers, messages) = connection.accept_bi().await.expect("it opens a stream");
         receive(messages, answers).await;
     });
-    let near = {
-        let _entered = ends.near.enter();
-        Endpoint::client(address)
-    };
-    let mut near = near.expect("a socket");
-    near.set_default_client_config(ClientConfig::new(Arc::new(client)));
     let (done, figures) = channel();
     ends.near.spawn(async move {
         let connection = near.connect(to, NAME).expect("the address is valid");
@@ -40,4 +31,25 @@ pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
         done.send(send(messages, answers, time).await).ok();
     });
     figures.recv().expect("the near end has not failed")
+}
+
+/// Returns the near end, which dials, and the far end.
+pub(super) fn endpoints(ends: &Ends, unhandled_max: usize) -> (Endpoint, Endpoint) {
+    let (config, transport) = quic_settings(unhandled_max);
+    let transport = Arc::new(transport);
+    let (server, client) = tls();
+    let server = QuicServerConfig::try_from(server).expect("TLS 1.3 is there");
+    let client = QuicClientConfig::try_from(client).expect("TLS 1.3 is there");
+    let mut server = ServerConfig::with_crypto(Arc::new(server));
+    let mut client = ClientConfig::new(Arc::new(client));
+    server.transport_config(transport.clone());
+    client.transport_config(transport);
+
+    let start = |runtime: &Handle, server| {
+        let _entered = runtime.enter();
+        Endpoint::new(config.clone(), server, bind(), Arc::new(TokioRuntime)).expect("a socket")
+    };
+    let mut near = start(&ends.near, None);
+    near.set_default_client_config(client);
+    (near, start(&ends.far, Some(server)))
 }

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, TokioRuntime};
+use quinn::{AsyncUdpSocket, Endpoint, TokioRuntime};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -23,11 +23,11 @@ use super::connect::socket::{
     Socket, bind, check_address, default_address, reachable_address, resolve,
 };
 use super::connect::{accept, dial_members, keep_joined};
-use super::core::{Core, Limits, Tasks, Transport};
+use super::core::{Core, Limits, Tasks, Transport, keep_up};
 use super::event::Feed;
 use super::gossip::Gossip;
 use super::identity::{Contact, NodeId, is_name};
-use super::link::transport_config;
+use super::link::{endpoint_config, transport_config};
 use super::peers::Peers;
 use super::registry::Registry;
 use crate::Engine;
@@ -59,6 +59,7 @@ pub struct Builder {
     runtime: Option<Handle>,
     membership: Config,
     limits: Limits,
+    cut_timeout: Option<Duration>,
     idle_timeout: Duration,
     simulation: Option<Simulation>,
 }
@@ -93,7 +94,8 @@ impl Builder {
             state_dir: None,
             runtime: None,
             membership: Config::lan(),
-            limits: Limits { subscriptions: 128, unhandled_bytes: 1 << 20 },
+            limits: Limits::DEFAULT,
+            cut_timeout: None,
             idle_timeout: Duration::from_secs(15),
             simulation: None,
         }
@@ -219,6 +221,8 @@ impl Builder {
     }
 
     /// Sets how many subscriptions each other node may have at this one: 128 by default, and 1 to 10,000.
+    ///
+    /// A subscription counts only while this node has its topic.
     pub fn subscriptions_max(mut self, subscriptions: usize) -> Self {
         self.limits.subscriptions = subscriptions.clamp(1, 10_000);
         self
@@ -227,9 +231,35 @@ impl Builder {
     /// Sets how many bytes the node keeps for each subscriber on another node until it has handled them: 1 MiB by
     /// default.
     ///
-    /// A subscriber that is further behind applies backpressure. More bytes help where round trips take long.
+    /// A subscriber that is further behind applies backpressure.
+    ///
+    /// More bytes help where round trips take long. Set them on both nodes: the subscriber's node lets 256 KiB of a
+    /// subscription be on their way, plus what this limit has above its default. A subscription needs its rate times
+    /// the round trip, and gets along well with twice that.
     pub fn unhandled_max(mut self, bytes: usize) -> Self {
         self.limits.unhandled_bytes = bytes.max(1);
+        self
+    }
+
+    /// Sets how many bytes a UDP datagram may carry: 6,500 by default, and 1,200 to 6,500.
+    ///
+    /// Each connection finds out by probes what its network carries. Lower the limit for a tunnel that splits large
+    /// datagrams in spite of their flag. The lower limit of the two nodes counts.
+    pub fn datagram_max(mut self, bytes: u16) -> Self {
+        self.limits.datagram_bytes = bytes.clamp(Limits::DATAGRAM_MIN, Limits::DATAGRAM_MAX);
+        self
+    }
+
+    /// Sets how long the way to another member may be cut before the subscriptions between the two nodes end.
+    ///
+    /// The default is 5 seconds more than the [idle timeout](Self::idle_timeout), and at least 20 seconds. The node
+    /// looks twice a second. `Duration::MAX` waits for as long as the other node is a member.
+    ///
+    /// Until then nothing is lost, and the subscriber applies backpressure. Afterwards its messages are undelivered,
+    /// and it gets a [`Gap`](super::Gap), both with the reason [`Cut`](super::Ended::Cut). It subscribes anew when the
+    /// way is back.
+    pub fn cut_timeout(mut self, time: Duration) -> Self {
+        self.cut_timeout = Some(time);
         self
     }
 
@@ -277,7 +307,7 @@ impl Builder {
             None => NodeThread::start().map(|(handle, thread)| (handle, Some(thread)))?,
         };
         let entered = runtime.enter();
-        let config = EndpointConfig::default();
+        let config = endpoint_config(self.limits);
         let endpoint = socket.register().and_then(|socket| {
             Endpoint::new_with_abstract_socket(config, Some(server), socket, Arc::new(TokioRuntime))
         });
@@ -311,6 +341,7 @@ impl Builder {
         }
         core.tasks.spawn(core.gossip.clone().run_timers());
         core.tasks.spawn(accept(core.clone()));
+        core.tasks.spawn(keep_up(core.clone(), self.cut_timeout, self.idle_timeout));
         core.tasks.spawn(dial_members(core.clone(), wishes));
         for address in self.join {
             let first_dial = core.transport.add_first_dial();

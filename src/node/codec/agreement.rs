@@ -22,7 +22,7 @@ const SHAPE: u8 = 1;
 const CODEC: u8 = 2;
 
 /// What one end of a link says of its topic. The other end ignores the keys that it does not know.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::node) struct Offer(BTreeMap<u8, Vec<u8>>);
 
 impl Offer {

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::time::timeout;
 
-use crate::node::core::Core;
+use crate::node::codec::Offer;
+use crate::node::core::{Core, Limits};
 use crate::node::peers::Peer;
-use crate::node::reason::Refusal;
+use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
-    Close, FrameError, LAYER, PING, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
+    Close, FrameError, LAYER, LinkEnd, PING, PublisherTerms, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
     UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
 };
 
@@ -24,6 +26,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const STATE_MAX: usize = 1 << 20;
 /// The largest statistics.
 const STATUS_MAX: usize = 16 << 20;
+/// How many subscriptions of another node may wait for topics that this node has not.
+const WAITING_MAX: usize = 100_000;
 
 /// Serves a connection until it ends. Returns why it has.
 pub(super) async fn serve(
@@ -48,11 +52,12 @@ pub(super) async fn serve(
         }
     };
     let requests = async {
+        let streams = Arc::new(Streams::new(connection.clone(), core.limits));
         while let Ok((send, recv)) = connection.accept_bi().await {
-            let (server, peer, connection) = (core.clone(), peer.clone(), connection.clone());
+            let (server, peer, streams) = (core.clone(), peer.clone(), streams.clone());
             core.tasks.spawn(async move {
-                if let Err(FrameError::Malformed) = answer(&server, &peer, send, recv).await {
-                    connection.close(Close::Malformed.into(), b"malformed");
+                if let Err(FrameError::Malformed) = answer(&server, &peer, &streams, send, recv).await {
+                    streams.connection.close(Close::Malformed.into(), b"malformed");
                 }
             });
         }
@@ -64,6 +69,7 @@ pub(super) async fn serve(
 async fn answer(
     core: &Arc<Core>,
     peer: &Arc<Peer>,
+    streams: &Streams,
     mut send: SendStream,
     mut recv: RecvStream,
 ) -> Result<(), FrameError> {
@@ -75,7 +81,7 @@ async fn answer(
     match kind {
         [PING] => send.write_all(&kind).await?,
         [STATUS] => send.write_all(&core.stats().into_wire()).await?,
-        [SUBSCRIBE] => return subscribe(core, peer, send, recv).await,
+        [SUBSCRIBE] => return subscribe(core, peer, streams, send, recv).await,
         [LAYER] => {
             // The stream waits for the layer, as a subscription waits for its topic.
             tokio::select! {
@@ -105,6 +111,7 @@ async fn answer(
 async fn subscribe(
     core: &Arc<Core>,
     peer: &Arc<Peer>,
+    streams: &Streams,
     send: SendStream,
     mut recv: RecvStream,
 ) -> Result<(), FrameError> {
@@ -113,19 +120,64 @@ async fn subscribe(
         return Err(FrameError::Broken);
     };
     let (request, terms) = request?;
-    let place = peer.take_place(core.limits.subscriptions);
-    let arrived = Arrived { peer: peer.clone(), request, terms, send, recv, place };
-    if let Some(topic) = core.topics.get(&arrived.request.topic) {
+    let topic = core.topics.get(&request.topic);
+    // Messages have come over the link, so its topic was freed.
+    let is_over = topic.is_none() && request.received > 0;
+    let unknown_end = is_over.then(|| LinkEnd::uncounted(Ended::Down));
+    if let Some(end) = core.topics.find_end(&request).or(unknown_end) {
+        core.tell_end(peer, send, end);
+        return Ok(());
+    }
+
+    let arrived = Arrived { peer: peer.clone(), request, terms, send, recv, has_waited: false };
+    if let Some(topic) = topic {
         topic.serve(arrived);
-    } else if arrived.place.is_none() {
-        // It would wait for the topic in a place that it has not. It asks again.
-        let reason = Refusal::TooManySubscriptions { max: core.limits.subscriptions };
-        core.refuse(peer, arrived.send, reason);
-    } else {
-        let answer = encode_frame(&Subscribed::Waiting).filter(|_| peer.abilities.has_accounts());
+    } else if let Some(_waiting) = streams.add_waiting() {
+        let terms = PublisherTerms { sent_before: core.topics.last_freed(), offer: Offer::default() };
+        let answer = encode_frame(&(Subscribed::Waiting, terms));
+        let answer = answer.filter(|_| peer.abilities.has_accounts());
         core.topics.park(arrived, &answer.unwrap_or_default()).await;
+    } else {
+        core.refuse(peer, arrived.send, Refusal::TooManySubscriptions { max: WAITING_MAX });
     }
     Ok(())
+}
+
+/// The streams that the other node may open on a connection. The limit follows the subscriptions that wait for their
+/// topics: quinn takes memory for each stream that it allows.
+struct Streams {
+    connection: Connection,
+    limits: Limits,
+    waiting: Mutex<usize>,
+}
+
+/// Counts a subscription that waits for its topic.
+struct WaitingStream<'a>(&'a Streams);
+
+impl Streams {
+    fn new(connection: Connection, limits: Limits) -> Self {
+        Self { connection, limits, waiting: Mutex::new(0) }
+    }
+
+    /// None if too many subscriptions wait.
+    fn add_waiting(&self) -> Option<WaitingStream<'_>> {
+        let mut waiting = self.waiting.lock();
+        if *waiting == WAITING_MAX {
+            return None;
+        }
+        *waiting += 1;
+        self.connection.set_max_concurrent_bi_streams(self.limits.streams(*waiting));
+        Some(WaitingStream(self))
+    }
+}
+
+impl Drop for WaitingStream<'_> {
+    fn drop(&mut self) {
+        let Streams { connection, limits, waiting } = self.0;
+        let mut waiting = waiting.lock();
+        *waiting -= 1;
+        connection.set_max_concurrent_bi_streams(limits.streams(*waiting));
+    }
 }
 
 /// Asks whether a node answers.

@@ -1,14 +1,16 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
-//! `tasks` and `transport` are two of the parts. `leave` ends them all.
+//! `tasks` and `transport` are two of the parts. `upkeep` looks after the topics. `leave` ends them all.
 
 mod leave;
 mod tasks;
 mod transport;
+mod upkeep;
 
 pub(super) use leave::{abort, leave};
 pub(super) use tasks::Tasks;
 pub(super) use transport::{FirstDial, Transport};
+pub(super) use upkeep::keep_up;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +39,8 @@ pub(super) struct Limits {
     pub(super) subscriptions: usize,
     /// How many bytes are kept for a subscriber until it has handled them.
     pub(super) unhandled_bytes: usize,
+    /// The largest datagram that the node sends or accepts.
+    pub(super) datagram_bytes: u16,
 }
 
 /// Each part keeps its own state, and has its own locks.
@@ -75,7 +79,7 @@ impl Core {
     pub(super) fn tell_end(&self, peer: &Peer, mut stream: SendStream, end: LinkEnd) {
         match peer.abilities.has_accounts() {
             true => drop(stream.reset(end.code(peer.abilities))),
-            false => self.answer(stream, Subscribed::Ended(end.reason)),
+            false => self.answer(stream, Subscribed::Ended(end.reason.on_wire())),
         }
     }
 

@@ -10,15 +10,18 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! `docs/wire.md` has the bytes.
+//! `docs/wire.md` has the bytes. `settings` configures the connections, and `silence` tells when the way is cut.
 
 mod incoming;
 mod outgoing;
 mod settings;
+mod silence;
 
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
-pub(super) use settings::transport_config;
+pub use settings::quic_settings;
+pub(super) use settings::{endpoint_config, transport_config};
+pub(super) use silence::{Counts, Silence};
 
 use crate::base::varint;
 

@@ -1,28 +1,75 @@
-//! The settings of QUIC for the connections that carry links: streams, windows and keep-alives.
+//! The settings of QUIC for the connections that carry links: streams, windows, datagrams and keep-alives.
 
 use std::time::Duration;
 
-use quinn::{IdleTimeout, TransportConfig, VarInt};
+use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
 use crate::node::core::Limits;
 
-/// How many bytes of one subscription may be on their way: what a stuck subscriber can hold in the memory of its node.
-const STREAM_WINDOW: u32 = 256 << 10;
+/// The window of a stream is how many bytes of a subscription may be on their way. A stuck subscriber holds as many in
+/// the memory of its node. So the default of `unhandled_max` has this small window, and each further byte widens it.
+const WINDOW_MIN: usize = 256 << 10;
+/// How many bytes all streams of a connection may have on their way, unless one stream may have more than half of it.
+const SEND_WINDOW_MIN: u64 = 10 << 20;
+/// How many bytes of the membership's datagrams may be unread.
+const UNREAD_DATAGRAMS_MAX: usize = 256 << 10;
 /// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
 const OTHER_STREAMS: u32 = 64;
+/// The search for the largest datagram ends with a step of this size. On Ethernet it finds 1,446 bytes.
+const DATAGRAM_STEP: u16 = 64;
+
+impl Limits {
+    pub(in crate::node) const DEFAULT: Self =
+        Self { subscriptions: 128, unhandled_bytes: 1 << 20, datagram_bytes: Self::DATAGRAM_MAX };
+    /// What QUIC requires of each network.
+    pub(in crate::node) const DATAGRAM_MIN: u16 = 1200;
+    /// quinn passes ten datagrams to the system at once, and the system takes less than 64 KiB.
+    pub(in crate::node) const DATAGRAM_MAX: u16 = 6500;
+
+    /// How many bidirectional streams a node may open here while so many of its subscriptions wait for their topics.
+    pub(in crate::node) fn streams(self, waiting: usize) -> VarInt {
+        // quinn withholds up to an eighth of the limit. The waiting ones count twice, so that their number can double
+        // with each round trip.
+        let needed = (self.subscriptions + 2 * waiting) as u32 + OTHER_STREAMS;
+        (needed + needed.div_ceil(7)).into()
+    }
+
+    fn window(self) -> VarInt {
+        let window = WINDOW_MIN + self.unhandled_bytes.saturating_sub(Self::DEFAULT.unhandled_bytes);
+        u32::try_from(window).unwrap_or(u32::MAX).into()
+    }
+}
+
+/// Returns the settings of a node with this `unhandled_max`, for a bare connection that is compared with it.
+pub fn quic_settings(unhandled_max: usize) -> (EndpointConfig, TransportConfig) {
+    let limits = Limits { unhandled_bytes: unhandled_max, ..Limits::DEFAULT };
+    (endpoint_config(limits), transport_config(limits, Duration::from_secs(15)))
+}
+
+/// Returns the settings of the socket of a node.
+pub(in crate::node) fn endpoint_config(limits: Limits) -> EndpointConfig {
+    let mut endpoint = EndpointConfig::default();
+    endpoint.max_udp_payload_size(limits.datagram_bytes).expect("the builder has clamped the size");
+    endpoint
+}
 
 /// Returns the settings of each connection of a node.
 pub(in crate::node) fn transport_config(limits: Limits, idle_timeout: Duration) -> TransportConfig {
-    let streams = limits.subscriptions as u32 + OTHER_STREAMS;
+    // A connection begins with the smallest datagrams. It uses a larger size only after a probe of it has arrived.
+    let mut discovery = MtuDiscoveryConfig::default();
+    discovery.upper_bound(limits.datagram_bytes).minimum_change(DATAGRAM_STEP);
+
     let mut transport = TransportConfig::default();
     transport
-        .max_concurrent_bidi_streams(streams.into())
+        .max_concurrent_bidi_streams(limits.streams(0))
         .max_concurrent_uni_streams(OTHER_STREAMS.into())
-        .stream_receive_window(STREAM_WINDOW.into())
+        .stream_receive_window(limits.window())
+        .send_window(SEND_WINDOW_MIN.max(2 * limits.window().into_inner()))
         // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
         // each stream limits what arrives.
         .receive_window(VarInt::MAX)
-        .datagram_receive_buffer_size(Some(STREAM_WINDOW as usize))
+        .mtu_discovery_config(Some(discovery))
+        .datagram_receive_buffer_size(Some(UNREAD_DATAGRAMS_MAX))
         .keep_alive_interval(Some(idle_timeout / 3))
         .max_idle_timeout(IdleTimeout::try_from(idle_timeout).ok());
     transport

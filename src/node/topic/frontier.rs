@@ -99,6 +99,11 @@ impl Frontier {
         });
     }
 
+    /// Messages above the [known](Self::remote) number may be missing, up to `seq`.
+    pub(super) fn add_gap_up_to(&self, seq: Seq) {
+        self.add_gap(Seq::new(self.remote().get() + 1)..=seq);
+    }
+
     /// Waits until everything up to `seq` has come. Returns a number of this node that covers it.
     pub(super) async fn reached(&self, seq: Seq) -> Result<Seq, ReachedError> {
         let _waiter = Waiter::new(self, seq);

@@ -64,7 +64,8 @@ use subscription::Phase;
 
 /// A [`Group`] whose members may be on other nodes.
 ///
-/// This is a handle. Clones belong to the same topic. [`Node::topic`](super::Node::topic) returns it.
+/// This is a handle. Clones belong to the same topic. [`Node::topic`](super::Node::topic) returns it. The node
+/// [frees](super#many-topics) a topic that has neither a handle, a sender nor a subscriber.
 ///
 /// - [`broadcaster`](Self::broadcaster) sends to all subscribers, on all nodes.
 /// - An [`Outbox`](crate::Outbox) that has added the [`group`](Self::group) also sends to the subscriber that a key
@@ -362,12 +363,13 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if this node has left, or was dropped.
     pub fn wait_for_subscribers(&self, count: usize) -> Waiting<Result<(), TopicError>> {
-        let mut subscribers = self.state.subscribers.subscribe();
-        let ended = self.state.core.tasks.ended();
+        // The wait keeps the topic in use.
+        let state = self.state.clone();
         Waiting::new(async move {
+            let mut subscribers = state.subscribers.subscribe();
             tokio::select! {
                 Ok(_) = subscribers.wait_for(|&now| now >= count) => Ok(()),
-                () = ended => Err(TopicError::Left),
+                () = state.core.tasks.ended() => Err(TopicError::Left),
             }
         })
     }

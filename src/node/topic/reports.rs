@@ -1,6 +1,7 @@
 //! The receivers of what is undelivered. A report never waits for them, so a destructor can make one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
@@ -19,7 +20,15 @@ pub(super) fn try_clone<T: Clone>(value: &T) -> Option<T> {
 
 pub(super) struct Reports<T: Send + 'static> {
     /// None after the end.
-    readers: Mutex<Option<Vec<Reader<T>>>>,
+    own: Mutex<Option<Reporter<T>>>,
+    readers: Weak<Readers<T>>,
+}
+
+type Readers<T> = Mutex<Vec<Reader<T>>>;
+
+/// Keeps the receivers open, also after the [end](Reports::end).
+pub(super) struct Reporter<T: Send + 'static> {
+    _readers: Option<Arc<Readers<T>>>,
 }
 
 struct Reader<T: Send + 'static> {
@@ -29,14 +38,26 @@ struct Reader<T: Send + 'static> {
 
 impl<T: Clone + Send + 'static> Reports<T> {
     pub(super) fn new() -> Self {
-        Self { readers: Mutex::new(Some(Vec::new())) }
+        let own = Arc::default();
+        let readers = Arc::downgrade(&own);
+        Self { own: Mutex::new(Some(Reporter { _readers: Some(own) })), readers }
+    }
+
+    pub(super) fn reporter(&self) -> Reporter<T> {
+        Reporter { _readers: self.readers.upgrade() }
+    }
+
+    pub(super) fn has_receiver(&self) -> bool {
+        let is_read = |reader: &Reader<T>| !reader.address.has_left();
+        self.readers.upgrade().is_some_and(|readers| readers.lock().iter().any(is_read))
     }
 
     pub(super) fn subscribe(&self, engine: &Engine) -> Receiver<T> {
         let channel = engine.options().capacity(LANE).channel();
         let (sender, receiver) = channel.expect("the capacity is valid");
         // After the end, the sender is dropped, and the receiver closes.
-        if let Some(readers) = &mut *self.readers.lock() {
+        if let Some(readers) = self.readers.upgrade() {
+            let mut readers = readers.lock();
             readers.retain(|reader| !reader.address.has_left());
             readers.push(Reader { address: receiver.address(), sender });
         }
@@ -45,17 +66,18 @@ impl<T: Clone + Send + 'static> Reports<T> {
 
     /// Sends a report to all receivers. `None` stands for a value of which there is no copy.
     pub(super) fn send(&self, values: Vec<Option<T>>) {
-        let mut readers = self.readers.lock();
-        let Some([others @ .., last]) = readers.as_deref_mut() else { return };
+        let Some(readers) = self.readers.upgrade() else { return };
+        let mut readers = readers.lock();
+        let [others @ .., last] = &mut readers[..] else { return };
         for reader in others {
             reader.send(values.iter().map(|value| try_clone(value.as_ref()?)));
         }
         last.send(values.into_iter());
     }
 
-    /// The receivers close after what they have.
+    /// The receivers close after what they have, as soon as there is no [`Reporter`].
     pub(super) fn end(&self) {
-        self.readers.lock().take();
+        self.own.lock().take();
     }
 }
 

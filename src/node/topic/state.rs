@@ -18,18 +18,16 @@ use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::peers::remember;
 use crate::node::reason::{Ended, Refusal};
+use crate::node::registry::PastLink;
 use crate::node::wire::LinkEnd;
-use crate::{Address, Broadcaster, Group, Receiver};
+use crate::{Address, Broadcaster, Group, Receiver, Seq};
 
 pub(super) struct TopicState<T: Message> {
     pub(super) core: Arc<Core>,
     pub(super) name: String,
-    /// What both ends of a subscription call the messages' type, if they do.
-    pub(super) schema: Option<String>,
-    pub(super) encoding: Encoding<T>,
-    pub(super) message_max: usize,
-    /// How many messages the lanes to a subscriber hold.
-    pub(super) capacity: Option<usize>,
+    pub(super) settings: Arc<Settings<T>>,
+    /// No message of an earlier topic of this name has a higher number.
+    pub(super) sent_earlier: Seq,
     pub(super) group: Group<T>,
     /// Keeps the members open while the node runs, also if there is no other source.
     pub(super) source: Mutex<Option<Broadcaster<T>>>,
@@ -48,18 +46,20 @@ pub(super) struct TopicState<T: Message> {
     pub(super) subscribers: watch::Sender<usize>,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PastLink {
-    pub(super) subscription: u64,
-    pub(super) link: u64,
-    pub(super) end: LinkEnd,
+pub(super) struct Settings<T> {
+    /// What both ends of a subscription call the messages' type, if they do.
+    pub(super) schema: Option<String>,
+    pub(super) encoding: Encoding<T>,
+    pub(super) message_max: usize,
+    /// How many messages the lanes to a subscriber hold.
+    pub(super) capacity: Option<usize>,
 }
 
 impl<T: Message> TopicState<T> {
     /// Creates a receiver with the topic's name and sizes.
     pub(super) fn new_receiver<U: Send + 'static>(&self) -> Receiver<U> {
         let options = self.core.engine.options().name(&self.name);
-        let options = match self.capacity {
+        let options = match self.settings.capacity {
             Some(capacity) => options.capacity(capacity),
             None => options,
         };

@@ -18,7 +18,7 @@ use crate::node::event::Event;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
-use crate::node::registry::{AnyTopic, Arrived, Stage};
+use crate::node::registry::{AnyTopic, Arrived, Past, Stage};
 use crate::node::stats::{SubscriberStats, TopicStats};
 use crate::node::waiting::Waiting;
 use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, encode_frame};
@@ -84,26 +84,20 @@ impl<T: Message> TopicState<T> {
 
     /// Finds the format for a subscriber of another node.
     fn agree(&self, Arrived { request, terms, .. }: &Arrived) -> Result<Format<T>, Refusal> {
-        if let (Some(expected), Some(found)) = (&self.schema, &request.schema)
+        if let (Some(expected), Some(found)) = (&self.settings.schema, &request.schema)
             && expected != found
         {
             let (topic, expected, found) = (self.name.clone(), expected.clone(), found.clone());
             return Err(Refusal::OtherSchema { topic, expected, found });
         }
-        let format = self.encoding.sending(terms.as_ref().map(|terms| &terms.offer));
+        let format = self.settings.encoding.sending(terms.as_ref().map(|terms| &terms.offer));
         format.map_err(|mismatch| self.other_codec(mismatch))
     }
 
     /// Why the link that is asked for cannot begin. It is not running.
     fn find_end(&self, request: &Subscribe) -> Option<LinkEnd> {
-        let past_links = self.past_links.lock();
-        for past in past_links.iter().filter(|past| past.subscription == request.subscription) {
-            if past.link == request.link {
-                return Some(past.end);
-            }
-            if past.end.reason == Ended::Removed {
-                return Some(LinkEnd::uncounted(Ended::Removed));
-            }
+        if let Some(end) = self.past_links.lock().iter().find_map(|past| past.end_for(request)) {
+            return Some(end);
         }
         if request.received > 0 {
             return Some(LinkEnd::uncounted(Ended::Down));
@@ -129,7 +123,7 @@ impl<T: Message> TopicState<T> {
 impl<T: Message> AnyTopic for TopicState<T> {
     fn serve(self: Arc<Self>, arrived: Arrived) {
         let format = self.agree(&arrived);
-        let Arrived { peer, request, terms, send, recv, place } = arrived;
+        let Arrived { peer, request, terms, send, recv, has_waited } = arrived;
         let format = match format {
             Ok(format) => format,
             Err(reason) => return self.core.refuse(&peer, send, reason),
@@ -145,7 +139,7 @@ impl<T: Message> AnyTopic for TopicState<T> {
         if let Some(end) = self.find_end(&request) {
             return self.core.tell_end(&peer, send, end);
         }
-        let Some(place) = place else {
+        let Some(place) = peer.take_place(self.core.limits.subscriptions) else {
             let reason = Refusal::TooManySubscriptions { max: self.core.limits.subscriptions };
             return self.core.refuse(&peer, send, reason);
         };
@@ -154,19 +148,20 @@ impl<T: Message> AnyTopic for TopicState<T> {
         let name = format!("{} at {}", self.name, peer.id);
         let (receiver, joined_at) = self.group.admit(name, share(&peer.id, request.subscription));
         let last = if had_message { joined_at } else { self.group.last_broadcast().min(joined_at) };
+        let last = if has_waited { last } else { last.max(self.sent_earlier) };
         let (remote, commands) =
             Remote::new(peer.clone(), &request, receiver.address(), self.audience.add());
         remote.tell(Command::Attach { received, send, recv });
         remotes.push(remote.clone());
         drop(remotes);
         let allowed = terms.and_then(|terms| usize::try_from(terms.message_max).ok());
-        let message_max = self.message_max.min(allowed.unwrap_or(usize::MAX));
+        let message_max = self.settings.message_max.min(allowed.unwrap_or(usize::MAX));
         let account =
             Account::new(self.clone(), remote.clone(), (receiver, joined_at), format, message_max);
 
         self.count_subscribers();
         self.core.tell(&Event::Subscribed { node: peer.id.clone(), topic: self.name.clone() });
-        let terms = PublisherTerms { sent_before: last, offer: self.encoding.offer() };
+        let terms = PublisherTerms { sent_before: last, offer: self.settings.encoding.offer() };
         let answer = encode_frame(&(Subscribed::Accepted { joined_at }, terms));
         let answer = answer.expect("an offer fits into a frame").into();
         let publishing = Publishing::new(self.clone(), remote, account, answer, commands, place);
@@ -223,6 +218,33 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn end(&self) {
         self.undelivered.end();
+    }
+
+    fn cut(&self, peer: &Arc<Peer>) {
+        for remote in self.remotes.lock().iter().filter(|it| Arc::ptr_eq(&it.peer, peer)) {
+            remote.tell(Command::End(Ended::Cut));
+        }
+        self.locals.lock().iter().for_each(|local| local.subscription.cut(&peer.id));
+    }
+
+    fn is_unused(&self) -> bool {
+        // Each broadcaster and each outbox has a handle of the group. The topic has two: its own, and the source's.
+        let has_sender = Arc::strong_count(&self.group.state) > 2;
+        !has_sender && self.group.is_empty() && !self.undelivered.has_receiver()
+    }
+
+    fn assign_sent(&self) {
+        self.group.assign_sent();
+    }
+
+    fn take_past(&self) -> Past {
+        let links = std::mem::take(&mut *self.past_links.lock());
+        // The numbers of the messages to single subscribers are not known.
+        let last_sent = match links.iter().any(|past| past.end.messages != Some(0)) {
+            true => self.core.engine.clock().now(),
+            false => self.group.last_broadcast(),
+        };
+        Past { links, last_sent }
     }
 
     fn stats(&self) -> TopicStats {

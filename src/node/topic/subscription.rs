@@ -61,6 +61,8 @@ pub(super) struct History {
 pub(super) struct Followed {
     pub(super) peer: Arc<Peer>,
     pub(super) origin: Arc<Origin>,
+    /// Tells the task that the way to the peer stays cut.
+    pub(super) cut: Notify,
 }
 
 /// The receipts of a link, to which the subscriber's workers add.
@@ -122,13 +124,20 @@ impl Subscription {
         if latest.upgrade().is_some_and(|latest| Arc::ptr_eq(&latest.peer, peer)) {
             return None;
         }
-        let followed = Arc::new(Followed { peer: peer.clone(), origin: origin.clone() });
+        let followed = Arc::new(Followed { peer: peer.clone(), origin: origin.clone(), cut: Notify::new() });
         *latest = Arc::downgrade(&followed);
         Some(followed)
     }
 
     pub(super) fn origin(&self, node: &NodeId) -> Option<Arc<Origin>> {
         self.origins.lock().get(node).cloned()
+    }
+
+    /// Gives up the link to a node, because the way to it stays cut.
+    pub(super) fn cut(&self, node: &NodeId) {
+        if let Some(followed) = self.origin(node).and_then(|it| it.followed.lock().upgrade()) {
+            followed.cut.notify_one();
+        }
     }
 
     /// This run of the node does not come back.

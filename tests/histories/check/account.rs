@@ -130,7 +130,7 @@ fn reason(facts: &Facts<'_>, message: &Message<'_>, line: Line, report: &Report)
             };
             facts.log.entries().any(|(line, entry)| window.contains(&line) && is_removal(entry))
         }
-        Undeliverable::Ended(Ended::Down) => may_break,
+        Undeliverable::Ended(Ended::Down | Ended::Cut) => may_break,
         Undeliverable::Ended(Ended::Dropped | Ended::Left) => {
             may_break || subs.any(|sub| window.contains(&facts.aborted(sub)))
         }

@@ -21,7 +21,7 @@ use crate::node::link::{Entry, Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
 use crate::node::topic::loss::{Undeliverable, Undelivered};
 use crate::node::topic::remote::Remote;
-use crate::node::topic::reports::try_clone;
+use crate::node::topic::reports::{Reporter, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::wire::LinkEnd;
 use crate::{Receiver, RecvError, Seq, TryRecvError};
@@ -49,6 +49,8 @@ pub(in crate::node::topic) struct Account<T: Message> {
 /// The messages that were taken out of the group, and are not acknowledged.
 struct Open<T: Message> {
     topic: Arc<TopicState<T>>,
+    /// Keeps the receivers of what is undelivered open until the last report.
+    _reporter: Reporter<Undelivered<T>>,
     remote: Arc<Remote<T>>,
     format: Format<T>,
     message_max: usize,
@@ -78,6 +80,7 @@ impl<T: Message> Account<T> {
         message_max: usize,
     ) -> Self {
         let open = Open {
+            _reporter: topic.undelivered.reporter(),
             topic,
             remote,
             format,

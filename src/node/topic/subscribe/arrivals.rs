@@ -69,7 +69,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             to.subscription.add_observer(&receipts);
         }
         Self {
-            incoming: Incoming::new(joined_at, format.wire_max(to.topic.message_max)),
+            incoming: Incoming::new(joined_at, format.wire_max(to.topic.settings.message_max)),
             sender: to.source.clone(),
             to,
             from,
@@ -185,7 +185,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     }
 
     fn book_gap(&mut self, seq: Seq, reason: &Undeliverable) -> Result<(), Failure> {
-        let Followed { peer, origin } = &*self.from;
+        let Followed { peer, origin, .. } = &*self.from;
         origin.frontier.add_gap(seq..=seq);
         let Undeliverable::NotDecodable(error) = reason else {
             self.receipts.receipts.lock().add_gap(None);

@@ -62,6 +62,33 @@ impl<T: Message, U: Wrap<T>> Destination<T, U> {
         let missed = gap.missed();
         self.topic.core.engine.notify(&self.address, Notice::gap(gap, missed)).ok()
     }
+
+    /// Sends a gap between two links, unless the subscriber knows of it.
+    fn send_gap(
+        &self,
+        from: &Followed,
+        history: &mut History,
+        count: Option<u64>,
+        reason: Ended,
+    ) -> Option<Ticket> {
+        let was_silent = !history.has_sent;
+        if !was_silent {
+            self.subscription.note_loss();
+        }
+        if history.is_in_gap {
+            return None;
+        }
+        history.is_in_gap = count.is_none() && !was_silent;
+        let (node, reason) = (from.peer.id.clone(), Undeliverable::Ended(reason));
+        self.tell(Gap { node, count, reason, was_silent })
+    }
+
+    /// Sends a gap between two links, and waits for its number. The receiver must not close before that.
+    async fn tell_gap(&self, from: &Followed, history: &mut History, count: Option<u64>, reason: Ended) {
+        if let Some(ticket) = self.send_gap(from, history, count, reason) {
+            ticket.await.ok();
+        }
+    }
 }
 
 /// Subscribes at another node, unless a task does so.
@@ -94,6 +121,8 @@ enum Outcome {
     Refused(Refusal),
     /// The peer has gone.
     Over(Ended),
+    /// The way to the peer stays cut.
+    Cut,
     /// The subscription has ended before it had a link.
     Withdrawn,
 }
@@ -113,19 +142,26 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             _ => {}
         }
         if was_open {
-            topic.core.tell(&Event::Lost { node, topic: topic.name.clone(), reason });
+            self.tell_lost(reason);
         }
+    }
+
+    fn tell_lost(&self, reason: Ended) {
+        let (node, topic) = (self.from.peer.id.clone(), &self.to.topic);
+        topic.core.tell(&Event::Lost { node, topic: topic.name.clone(), reason });
     }
 
     /// Receives over one link after the other. Returns the reason if the other node has ended that.
     async fn follow_links(&mut self) -> Option<Ended> {
-        let peer = self.from.peer.clone();
+        let from = self.from.clone();
+        let peer = &from.peer;
         let mut is_refused = false;
         loop {
             let outcome = tokio::select! {
                 biased;
                 outcome = self.follow_stream() => outcome,
                 reason = peer.over() => Outcome::Over(reason),
+                () = from.cut.notified() => Outcome::Cut,
             };
             let mut pause = PAUSE;
             match outcome {
@@ -138,6 +174,13 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
                 Outcome::Over(reason) => {
                     self.end_link(LinkEnd::uncounted(reason)).await;
                     return Some(reason);
+                }
+                Outcome::Cut => {
+                    let was_attached = from.origin.frontier.standing() == Standing::Attached;
+                    self.end_link(LinkEnd::uncounted(Ended::Cut)).await;
+                    if was_attached && self.to.subscription.is_open() {
+                        self.tell_lost(Ended::Cut);
+                    }
                 }
                 Outcome::Refused(reason @ Refusal::TooManySubscriptions { .. }) => {
                     if !std::mem::replace(&mut is_refused, true) {
@@ -160,6 +203,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
                 }
                 Outcome::Stopped(Stop::Failed(Failure::Closed)) => {
                     self.to.subscription.note_loss();
+                    self.link = None;
                     return None;
                 }
                 Outcome::Stopped(Stop::Failed(failure)) => {
@@ -224,13 +268,13 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
         let topic = &self.to.topic;
         let request = Subscribe {
             topic: topic.name.clone(),
-            schema: topic.schema.clone(),
+            schema: topic.settings.schema.clone(),
             subscription: self.to.subscription.id,
             link: self.link_id,
             received: self.link.as_ref().map_or(0, Arrivals::received),
         };
-        let message_max = topic.message_max as u64;
-        let terms = SubscriberTerms { message_max, offer: topic.encoding.offer() };
+        let message_max = topic.settings.message_max as u64;
+        let terms = SubscriberTerms { message_max, offer: topic.settings.encoding.offer() };
         send.write_all(&[SUBSCRIBE]).await.map_err(|_| BROKEN)?;
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
@@ -249,14 +293,28 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
         &mut self,
         Stream { send, recv }: &mut Stream,
     ) -> Result<(Seq, Option<PublisherTerms>), Outcome> {
-        let Self { link, from, history, phase, is_asking, .. } = self;
+        let Self { link, to, from, history, phase, is_asking, .. } = self;
+        let has_link = link.is_some();
         let answer = async {
             let stop = loop {
-                match read_extended(recv).await {
+                match read_extended::<_, PublisherTerms>(recv).await {
                     Ok((Subscribed::Accepted { joined_at }, terms)) => {
                         return Ok((joined_at, terms));
                     }
-                    Ok((Subscribed::Waiting, _)) => {
+                    // The link has ended, and its topic was freed.
+                    Ok((Subscribed::Waiting, _)) if has_link => {
+                        break Some(LinkEnd::uncounted(Ended::Down));
+                    }
+                    Ok((Subscribed::Waiting, terms)) => {
+                        // The topic may have come and gone while there was no connection.
+                        let freed = terms.map_or(Seq::ZERO, |terms| terms.sent_before);
+                        if freed > from.origin.frontier.remote() {
+                            from.origin.frontier.add_gap_up_to(freed);
+                            if history.has_begun {
+                                to.tell_gap(from, history, None, Ended::Down).await;
+                            }
+                            from.origin.frontier.advance(freed, Seq::ZERO);
+                        }
                         history.has_begun = true;
                         from.origin.frontier.set_standing(Standing::Attached);
                     }
@@ -283,7 +341,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
         tokio::select! {
             biased;
             answer = answer => answer,
-            () = withdrawing, if link.is_none() => Err(Outcome::Withdrawn),
+            () = withdrawing, if !has_link => Err(Outcome::Withdrawn),
         }
     }
 
@@ -299,16 +357,15 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             self.link_id = link_id;
         }
         let topic = &self.to.topic;
-        let format = topic.encoding.receiving(terms.as_ref().map(|terms| &terms.offer));
+        let format = topic.settings.encoding.receiving(terms.as_ref().map(|terms| &terms.offer));
         let format = format.map_err(|mismatch| Outcome::Refused(topic.other_codec(mismatch)))?;
 
         // Whether the node has sent something that no link has brought.
         let origin = self.from.origin.clone();
-        let known = origin.frontier.remote();
         let unknown = if self.history.has_begun { joined_at } else { Seq::ZERO };
         let sent_before = terms.map_or(unknown, |terms| terms.sent_before);
-        if sent_before > known {
-            origin.frontier.add_gap(Seq::new(known.get() + 1)..=sent_before.max(unknown));
+        if sent_before > origin.frontier.remote() {
+            origin.frontier.add_gap_up_to(sent_before.max(unknown));
             if self.history.has_begun {
                 self.history.has_sent = true;
                 self.tell_gap(None, Ended::Down).await;
@@ -342,7 +399,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
         let count = match (reason, messages) {
             _ if !self.history.has_begun => Some(0),
             // The publisher goes on without the subscriber, so the gap grows.
-            (Ended::Down | Ended::Undecodable, _) => None,
+            (Ended::Down | Ended::Undecodable | Ended::Cut, _) => None,
             (_, Some(messages)) => Some(messages.saturating_sub(received)),
             // The count was lost with the connection.
             (_, None) if is_counting => None,
@@ -356,24 +413,18 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
     }
 
     async fn tell_gap(&mut self, count: Option<u64>, reason: Ended) {
-        let was_silent = !self.history.has_sent;
-        if !was_silent {
-            self.to.subscription.note_loss();
-        }
-        if self.history.is_in_gap {
-            return;
-        }
-        self.history.is_in_gap = count.is_none() && !was_silent;
-        let (node, reason) = (self.from.peer.id.clone(), Undeliverable::Ended(reason));
-        if let Some(ticket) = self.to.tell(Gap { node, count, reason, was_silent }) {
-            // The receiver must not close before the gap has its number.
-            ticket.await.ok();
-        }
+        self.to.tell_gap(&self.from, self.history, count, reason).await;
     }
 }
 
 impl<T: Message, U: Wrap<T>> Drop for Subscribing<'_, T, U> {
     fn drop(&mut self) {
+        // The task was cancelled with its runtime, or it has panicked.
+        if let Some(link) = &self.link {
+            self.history.has_sent |= link.received() > 0;
+            drop(self.to.send_gap(&self.from, self.history, None, Ended::Left));
+            self.to.address.assign_sent();
+        }
         self.from.origin.frontier.set_standing(Standing::Over);
     }
 }
