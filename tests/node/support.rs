@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use mainspring::cluster::Config;
@@ -103,6 +103,9 @@ pub(crate) struct Relay {
 struct State {
     /// Of a hundred datagrams, so many are lost.
     loss: AtomicU32,
+    /// The bytes of all datagrams that have come, and of the largest one.
+    bytes: AtomicUsize,
+    largest: AtomicUsize,
     has_ended: AtomicBool,
 }
 
@@ -129,7 +132,7 @@ impl Relay {
                         let mut buffer = [0; 65536];
                         while !passing.has_ended.load(Relaxed) {
                             if let Ok(len) = back.recv(&mut buffer)
-                                && !passing.loses()
+                                && !passing.loses(len)
                             {
                                 home.send_to(&buffer[..len], from).ok();
                             }
@@ -137,7 +140,7 @@ impl Relay {
                     });
                     way
                 });
-                if !passing.loses() {
+                if !passing.loses(len) {
                     way.send(&buffer[..len]).ok();
                 }
             }
@@ -149,10 +152,20 @@ impl Relay {
     pub(crate) fn lose(&self, percent: u32) {
         self.state.loss.store(percent, Relaxed);
     }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.bytes.load(Relaxed)
+    }
+
+    pub(crate) fn largest_datagram(&self) -> usize {
+        self.state.largest.load(Relaxed)
+    }
 }
 
 impl State {
-    fn loses(&self) -> bool {
+    fn loses(&self, len: usize) -> bool {
+        self.bytes.fetch_add(len, Relaxed);
+        self.largest.fetch_max(len, Relaxed);
         fastrand::u32(0..100) < self.loss.load(Relaxed)
     }
 }

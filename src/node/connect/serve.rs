@@ -14,8 +14,8 @@ use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
-    Close, FrameError, LAYER, LinkEnd, PING, PublisherTerms, QUESTION, Question, STATUS, SUBSCRIBE, Subscribe, Subscribed,
-    UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
+    Close, FrameError, LAYER, LinkEnd, PING, PublisherTerms, QUESTION, Question, STATUS, SUBSCRIBE,
+    Subscribe, Subscribed, UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
 };
 
 /// How long a node has to answer a ping.
@@ -56,7 +56,9 @@ pub(super) async fn serve(
         while let Ok((send, recv)) = connection.accept_bi().await {
             let (server, peer, streams) = (core.clone(), peer.clone(), streams.clone());
             core.tasks.spawn(async move {
-                if let Err(FrameError::Malformed) = answer(&server, &peer, &streams, send, recv).await {
+                if let Err(FrameError::Malformed) =
+                    answer(&server, &peer, &streams, send, recv).await
+                {
                     streams.connection.close(Close::Malformed.into(), b"malformed");
                 }
             });
@@ -133,7 +135,8 @@ async fn subscribe(
     if let Some(topic) = topic {
         topic.serve(arrived);
     } else if let Some(_waiting) = streams.add_waiting() {
-        let terms = PublisherTerms { sent_before: core.topics.last_freed(), offer: Offer::default() };
+        let terms =
+            PublisherTerms { sent_before: core.topics.last_freed(), offer: Offer::default() };
         let answer = encode_frame(&(Subscribed::Waiting, terms));
         let answer = answer.filter(|_| peer.abilities.has_accounts());
         core.topics.park(arrived, &answer.unwrap_or_default()).await;

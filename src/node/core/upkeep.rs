@@ -22,7 +22,11 @@ const CUT_TIMEOUT: Duration = Duration::from_secs(20);
 const REDIAL: Duration = Duration::from_secs(5);
 
 /// Runs as long as the node. If the runtime drops the future before that, the topics close.
-pub(in crate::node) fn keep_up(core: Arc<Core>, cut_timeout: Option<Duration>, idle_timeout: Duration) -> impl Future<Output = ()> {
+pub(in crate::node) fn keep_up(
+    core: Arc<Core>,
+    cut_timeout: Option<Duration>,
+    idle_timeout: Duration,
+) -> impl Future<Output = ()> {
     // Made here, since a runtime can drop a future that it has never polled.
     let closing = Closing(core);
     let cut_timeout = cut_timeout.unwrap_or_else(|| CUT_TIMEOUT.max(idle_timeout + REDIAL));

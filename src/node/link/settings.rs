@@ -35,7 +35,8 @@ impl Limits {
     }
 
     fn window(self) -> VarInt {
-        let window = WINDOW_MIN + self.unhandled_bytes.saturating_sub(Self::DEFAULT.unhandled_bytes);
+        let window =
+            WINDOW_MIN + self.unhandled_bytes.saturating_sub(Self::DEFAULT.unhandled_bytes);
         u32::try_from(window).unwrap_or(u32::MAX).into()
     }
 }

@@ -60,8 +60,9 @@ mod tests {
     #[test]
     fn only_what_stays_unanswered_counts_as_a_cut() {
         let mut silence = Silence::default();
-        let counts =
-            |connection, sent, acknowledgements| Some(Counts { connection, sent, acknowledgements });
+        let counts = |connection, sent, acknowledgements| {
+            Some(Counts { connection, sent, acknowledgements })
+        };
         for (step, (counts, expected)) in [
             (counts(1, 5, 5), 0),
             (counts(1, 5, 5), 0), // idle

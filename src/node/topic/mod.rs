@@ -49,7 +49,7 @@ use tokio::sync::oneshot;
 
 use crate::node::codec::Message;
 use crate::node::connect::{Unreached, wait_for_all};
-use crate::node::identity::NodeId;
+use crate::node::identity::{NodeId, random};
 use crate::node::reason::Ended;
 use crate::node::registry::AnyTopic;
 use crate::node::stats::TopicStats;
@@ -166,7 +166,7 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe(&self) -> Result<Receiver<T>, TopicError> {
-        let (state, id) = (&self.state, fastrand::u64(..));
+        let (state, id) = (&self.state, random());
         let (mut receiver, _) = state.group.admit(state.name.clone(), share(&state.core.id, id));
         let member = (receiver.address(), None);
         let is_added = state.add_local(id, &mut receiver, member);
@@ -193,7 +193,7 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe_with_origin(&self) -> Result<Receiver<Received<T>>, TopicError> {
-        let (state, id) = (&self.state, fastrand::u64(..));
+        let (state, id) = (&self.state, random());
         let mut receiver = state.new_receiver();
         let address = receiver.address();
         let name = format!("{}, with origin", state.name);

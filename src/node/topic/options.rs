@@ -14,10 +14,9 @@ use super::state::{Settings, TopicState};
 use crate::Group;
 use crate::node::codec::{Codec, Encoding, Message};
 use crate::node::core::Core;
+use crate::node::identity::is_name;
 use crate::node::registry::AnyTopic;
 
-/// The longest name of a topic, in bytes.
-const NAME_MAX: usize = 255;
 /// The default of the largest message.
 const MESSAGE_MAX: usize = 1 << 20;
 /// The longest name of a schema, in bytes.
@@ -148,16 +147,21 @@ impl<'a> TopicOptions<'a> {
         encoding: Encoding<T>,
     ) -> Result<Topic<T>, TopicError> {
         let Self { core, schema, message_max, capacity, is_temporary } = self;
-        let is_name = (1..=NAME_MAX).contains(&name.len()) && !name.chars().any(char::is_control);
-        if !is_name || schema.as_ref().is_some_and(|schema| schema.len() > SCHEMA_MAX) {
+        if !is_name(name) || schema.as_ref().is_some_and(|schema| schema.len() > SCHEMA_MAX) {
             return Err(TopicError::Name);
         }
         let group = new_group(core, name, capacity)?;
         let topic = core.topics.get_or_add(name, || {
             let earlier = core.topics.settings.lock().get(name).cloned();
             if let Some(earlier) = earlier {
-                let settings = earlier.downcast::<Settings<T>>().map_err(|_| TopicError::OtherType)?;
-                return Ok(new_topic(core, name, new_group(core, name, settings.capacity)?, settings));
+                let settings =
+                    earlier.downcast::<Settings<T>>().map_err(|_| TopicError::OtherType)?;
+                return Ok(new_topic(
+                    core,
+                    name,
+                    new_group(core, name, settings.capacity)?,
+                    settings,
+                ));
             }
             let settings = Arc::new(Settings { schema, encoding, message_max, capacity });
             if !is_temporary {
@@ -205,6 +209,7 @@ fn new_topic<T: Message>(
             source,
             remotes: Mutex::default(),
             past_links: Mutex::default(),
+            earlier: Mutex::default(),
             locals: Mutex::default(),
             audience: Audience::default(),
             undelivered: Reports::new(),

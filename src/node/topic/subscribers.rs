@@ -28,7 +28,7 @@ use crate::{Address, Progress, Receiver, Seq, Ticket};
 pub(super) fn share(node: &NodeId, subscription: u64) -> u64 {
     // FNV-1a. The group mixes it further.
     let mut hasher = FnvHasher::default();
-    hasher.write(node.name().as_bytes());
+    hasher.write(node.short_name().as_bytes());
     hasher.write(&node.life().to_le_bytes());
     hasher.write(&subscription.to_le_bytes());
     hasher.finish()
@@ -249,11 +249,12 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn stats(&self) -> TopicStats {
         self.group.assign_sent();
-        let remotes = self.remotes.lock().clone();
-        let subscribers = remotes.iter().map(|remote| {
+        let with_earlier = |it: &Arc<Remote<T>>| (it.clone(), self.earlier.lock().of(&it.peer.id));
+        let remotes: Vec<_> = self.remotes.lock().iter().map(with_earlier).collect();
+        let subscribers = remotes.into_iter().map(|(remote, sent_earlier)| {
             let (sent, handled) = remote.counts();
             let waiting = remote.address.unread();
-            SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting }
+            SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting, sent_earlier }
         });
         let is_open = |it: &&Arc<Local<T>>| it.subscription.is_open();
         TopicStats {
@@ -279,7 +280,7 @@ mod tests {
     /// Nodes of all versions have to send a key to the same subscription.
     #[test]
     fn subscriptions_keep_their_shares() {
-        let node = |name: &str, life| NodeId { name: name.into(), life };
+        let node = |name: &str, life| NodeId::new(name, life);
         assert_eq!(share(&node("a", 1), 0), 0x2909_9ddd_133b_47cd);
         assert_eq!(share(&node("trader-7", 1_700_000_000_000_000), 42), 0x0a49_863d_8d4a_7875);
     }

@@ -124,7 +124,8 @@ impl Subscription {
         if latest.upgrade().is_some_and(|latest| Arc::ptr_eq(&latest.peer, peer)) {
             return None;
         }
-        let followed = Arc::new(Followed { peer: peer.clone(), origin: origin.clone(), cut: Notify::new() });
+        let followed =
+            Arc::new(Followed { peer: peer.clone(), origin: origin.clone(), cut: Notify::new() });
         *latest = Arc::downgrade(&followed);
         Some(followed)
     }

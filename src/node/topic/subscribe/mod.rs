@@ -32,6 +32,7 @@ use super::subscription::{Followed, History, Phase, Subscription};
 use crate::node::codec::Message;
 use crate::node::core::GOODBYE;
 use crate::node::event::Event;
+use crate::node::identity::random;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{
@@ -84,7 +85,13 @@ impl<T: Message, U: Wrap<T>> Destination<T, U> {
     }
 
     /// Sends a gap between two links, and waits for its number. The receiver must not close before that.
-    async fn tell_gap(&self, from: &Followed, history: &mut History, count: Option<u64>, reason: Ended) {
+    async fn tell_gap(
+        &self,
+        from: &Followed,
+        history: &mut History,
+        count: Option<u64>,
+        reason: Ended,
+    ) {
         if let Some(ticket) = self.send_gap(from, history, count, reason) {
             ticket.await.ok();
         }
@@ -99,7 +106,7 @@ pub(super) fn follow<T: Message, U: Wrap<T>>(to: &Arc<Destination<T, U>>, peer: 
     core.tasks.spawn_link(async move {
         let origin = from.origin.clone();
         let history = &mut *origin.history.lock().await;
-        let link_id = fastrand::u64(..);
+        let link_id = random();
         Subscribing { link: None, link_id, is_asking: false, to, from, history, phase }.run().await;
     });
 }
@@ -391,7 +398,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             received = link.received();
         }
         let had_link = self.link.take().is_some();
-        self.link_id = fastrand::u64(..);
+        self.link_id = random();
         self.is_asking = false;
         self.history.has_sent |= received.max(messages.unwrap_or(0)) > 0;
 
