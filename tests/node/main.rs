@@ -10,6 +10,7 @@ mod finding;
 mod keys;
 mod link;
 mod manual_drive;
+mod many_topics;
 mod mesh;
 #[cfg(feature = "openmetrics")]
 mod metrics;
@@ -25,3 +26,4 @@ mod skipped;
 mod state_folder;
 mod stranger;
 mod support;
+mod ways;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use mainspring::node::{Event, Node, Refusal};
+use mainspring::node::{Ended, Event, Node, Refusal};
 use mainspring::{Receiver, RecvTimeoutError};
 use parking_lot::Mutex;
 
@@ -89,7 +89,13 @@ impl Refusals {
                     }
                 }
                 Event::Replaced => return Some(Error::Replaced),
-                Event::Refused { .. } | Event::Unreachable { .. } => note(&event),
+                Event::Refused { .. }
+                | Event::Unreachable { .. }
+                | Event::Unsubscribed {
+                    reason: Ended::Down | Ended::Cut, undelivered: 1.., ..
+                } => {
+                    note(&event);
+                }
                 _ => {}
             }
         }

@@ -41,7 +41,8 @@ pub(super) fn watch(node: &Node) -> ! {
             }
         }
 
-        let patience = |id| if is_connected(&stats, id) { LOOKS_CONNECTED } else { LOOKS_UNCONNECTED };
+        let patience =
+            |id| if is_connected(&stats, id) { LOOKS_CONNECTED } else { LOOKS_UNCONNECTED };
         let due = unchanged.iter().filter(|(id, looks)| **looks >= patience(id));
         let asked: Vec<_> = due.map(|(id, _)| id).filter(|id| !named.contains(id)).collect();
         if !asked.is_empty() {

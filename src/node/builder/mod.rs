@@ -52,6 +52,7 @@ pub struct Builder {
     runtime: Option<Handle>,
     membership: Config,
     limits: Limits,
+    cut_timeout: Option<Duration>,
     idle_timeout: Duration,
     simulation: Option<Simulation>,
 }
@@ -87,7 +88,8 @@ impl Builder {
             state_dir: None,
             runtime: None,
             membership: Config::lan(),
-            limits: Limits { subscriptions: 128, unhandled_bytes: 1 << 20 },
+            limits: Limits::DEFAULT,
+            cut_timeout: None,
             idle_timeout: Duration::from_secs(15),
             simulation: None,
         }
@@ -252,6 +254,8 @@ impl Builder {
     }
 
     /// Sets how many subscriptions each other node may have at this one: 128 by default, and 1 to 10,000.
+    ///
+    /// A subscription counts only while this node has its topic.
     pub fn subscriptions_max(mut self, subscriptions: usize) -> Self {
         self.limits.subscriptions = subscriptions.clamp(1, 10_000);
         self
@@ -260,9 +264,35 @@ impl Builder {
     /// Sets how many bytes the node keeps for each subscriber on another node until it has handled them: 1 MiB by
     /// default.
     ///
-    /// A subscriber that is further behind applies backpressure. More bytes help where round trips take long.
+    /// A subscriber that is further behind applies backpressure.
+    ///
+    /// More bytes help where round trips take long. Set them on both nodes: the subscriber's node lets 256 KiB of a
+    /// subscription be on their way, plus what this limit has above its default. A subscription needs its rate times
+    /// the round trip, and gets along well with twice that.
     pub fn unhandled_max(mut self, bytes: usize) -> Self {
         self.limits.unhandled_bytes = bytes.max(1);
+        self
+    }
+
+    /// Sets how many bytes a UDP datagram may carry: 6,500 by default, and 1,200 to 6,500.
+    ///
+    /// Each connection finds out by probes what its network carries. Lower the limit for a tunnel that splits large
+    /// datagrams in spite of their flag. The lower limit of the two nodes counts.
+    pub fn datagram_max(mut self, bytes: u16) -> Self {
+        self.limits.datagram_bytes = bytes.clamp(Limits::DATAGRAM_MIN, Limits::DATAGRAM_MAX);
+        self
+    }
+
+    /// Sets how long the way to another member may be cut before the subscriptions between the two nodes end.
+    ///
+    /// The default is 5 seconds more than the [idle timeout](Self::idle_timeout), and at least 20 seconds. The node
+    /// looks twice a second. `Duration::MAX` waits for as long as the other node is a member.
+    ///
+    /// Until then nothing is lost, and the subscriber applies backpressure. Afterwards its messages are undelivered,
+    /// and it gets a [`Gap`](super::Gap), both with the reason [`Cut`](super::Ended::Cut). It subscribes anew when the
+    /// way is back.
+    pub fn cut_timeout(mut self, time: Duration) -> Self {
+        self.cut_timeout = Some(time);
         self
     }
 

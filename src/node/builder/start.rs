@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{Endpoint, EndpointConfig};
+use quinn::Endpoint;
 use tokio::sync::mpsc;
 
 use super::socket::{Socket, bind, bind_default};
@@ -15,11 +15,11 @@ use crate::cluster::{Config, Membership};
 use crate::node::Node;
 use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
-use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport};
+use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
-use crate::node::link::transport_config;
+use crate::node::link::{endpoint_config, transport_config};
 use crate::node::peers::Peers;
 use crate::node::registry::Registry;
 
@@ -77,7 +77,7 @@ impl Builder {
         let entered = runtime.enter();
         let socket = socket.register().map_err(invalid_address(listen))?;
         let port = Arc::new(Port::new(socket, runtime.clone()));
-        let config = EndpointConfig::default();
+        let config = endpoint_config(self.limits);
         let endpoint =
             Endpoint::new_with_abstract_socket(config, Some(server), port.clone(), port.clone());
         let mut endpoint = endpoint.map_err(invalid_address(listen))?;
@@ -112,6 +112,7 @@ impl Builder {
         }
         core.tasks.spawn(core.gossip.clone().run_timers());
         core.tasks.spawn(accept(core.clone()));
+        core.tasks.spawn(keep_up(core.clone(), self.cut_timeout, self.idle_timeout));
         core.tasks.spawn(dial_members(core.clone(), wishes));
         if let Some(host) = advertised.filter(Host::is_name) {
             core.tasks.spawn(advertise(core.clone(), host));

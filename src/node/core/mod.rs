@@ -1,18 +1,21 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
-//! `tasks`, `port`, `address` and `transport` are four of the parts. `leave` ends them all.
+//! `tasks`, `port`, `address` and `transport` are four of the parts. `upkeep` looks after the topics. `leave`
+//! ends them all.
 
 mod address;
 mod leave;
 mod port;
 mod tasks;
 mod transport;
+mod upkeep;
 
 pub(super) use address::{OwnAddress, canonical, obstacle};
 pub(super) use leave::{abort, cut_off, leave};
 pub(super) use port::Port;
 pub(super) use tasks::Tasks;
 pub(super) use transport::{FirstDial, Transport};
+pub(super) use upkeep::keep_up;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,6 +46,8 @@ pub(super) struct Limits {
     pub(super) subscriptions: usize,
     /// How many bytes are kept for a subscriber until it has handled them.
     pub(super) unhandled_bytes: usize,
+    /// The largest datagram that the node sends or accepts.
+    pub(super) datagram_bytes: u16,
 }
 
 /// Each part keeps its own state, and has its own locks.
@@ -115,7 +120,7 @@ impl Core {
     pub(super) fn tell_end(&self, peer: &Peer, mut stream: SendStream, end: LinkEnd) {
         match peer.abilities.has_accounts() {
             true => drop(stream.reset(end.code(peer.abilities))),
-            false => self.answer(stream, Subscribed::Ended(end.reason)),
+            false => self.answer(stream, Subscribed::Ended(end.reason.on_wire())),
         }
     }
 

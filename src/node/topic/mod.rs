@@ -49,7 +49,7 @@ use tokio::sync::oneshot;
 
 use crate::node::codec::Message;
 use crate::node::connect::{Unreached, wait_for_all};
-use crate::node::identity::NodeId;
+use crate::node::identity::{NodeId, random};
 use crate::node::reason::Ended;
 use crate::node::registry::AnyTopic;
 use crate::node::stats::TopicStats;
@@ -64,7 +64,8 @@ use subscription::Phase;
 
 /// A [`Group`] whose members may be on other nodes.
 ///
-/// This is a handle. Clones belong to the same topic. [`Node::topic`](super::Node::topic) returns it.
+/// This is a handle. Clones belong to the same topic. [`Node::topic`](super::Node::topic) returns it. The node
+/// [frees](super#many-topics) a topic that has neither a handle, a sender nor a subscriber.
 ///
 /// - [`broadcaster`](Self::broadcaster) sends to all subscribers, on all nodes.
 /// - An [`Outbox`](crate::Outbox) that has added the [`group`](Self::group) also sends to the subscriber that a key
@@ -165,7 +166,7 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe(&self) -> Result<Receiver<T>, TopicError> {
-        let (state, id) = (&self.state, fastrand::u64(..));
+        let (state, id) = (&self.state, random());
         let (mut receiver, _) = state.group.admit(state.name.clone(), share(&state.core.id, id));
         let member = (receiver.address(), None);
         let is_added = state.add_local(id, &mut receiver, member);
@@ -192,7 +193,7 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe_with_origin(&self) -> Result<Receiver<Received<T>>, TopicError> {
-        let (state, id) = (&self.state, fastrand::u64(..));
+        let (state, id) = (&self.state, random());
         let mut receiver = state.new_receiver();
         let address = receiver.address();
         let name = format!("{}, with origin", state.name);
@@ -362,12 +363,13 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if this node has left, or was dropped.
     pub fn wait_for_subscribers(&self, count: usize) -> Waiting<Result<(), TopicError>> {
-        let mut subscribers = self.state.subscribers.subscribe();
-        let ended = self.state.core.tasks.ended();
+        // The wait keeps the topic in use.
+        let state = self.state.clone();
         Waiting::new(async move {
+            let mut subscribers = state.subscribers.subscribe();
             tokio::select! {
                 Ok(_) = subscribers.wait_for(|&now| now >= count) => Ok(()),
-                () = ended => Err(TopicError::Left),
+                () = state.core.tasks.ended() => Err(TopicError::Left),
             }
         })
     }

@@ -220,6 +220,23 @@ fn a_publisher_names_the_subscriber_that_it_cannot_reach() {
     assert!(note.starts_with("note: "), "{note}");
 }
 
+/// With the default times, the subscriber would be declared dead first.
+#[test]
+fn the_options_for_links_reach_the_node() {
+    let user = User::new();
+    let subscriber = Watched::start(&user, "subscribe t --name frozen");
+    let options = "--idle-timeout 1 --cut-timeout 200ms --unhandled-max 8MiB --datagram-max 1200";
+    let publisher = Watched::start(&user, &format!("publish t -v {options}"));
+    publisher.expect("frozen subscribes");
+    subscriber.signal("STOP");
+    publisher.expect("the way to the node is cut");
+
+    for wrong in ["--idle-timeout 0", "--datagram-max 1199", "--unhandled-max x"] {
+        let refused = user.run(&words(&format!("members {wrong}")));
+        assert!(code(refused.status) == Some(2) && text(&refused.stderr).contains("give a"));
+    }
+}
+
 /// Two nodes advertise addresses at which nothing answers. So each reaches all nodes but the other one.
 #[test]
 fn a_broken_link_is_named_by_its_ends_and_by_members() {

@@ -73,8 +73,10 @@ fn two_secrets(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     for secret in secrets {
         fs::write(from.file("one"), secret)?;
         let address = std::net::UdpSocket::bind("127.0.0.1:0")?.local_addr()?;
-        let subscriber = to.command(&format!("subscribe t --secret-file {receiving} -l {address}"))?;
-        from.command(&format!("publish t lines --secret-file {sending} -j {address}"))?.succeed()?;
+        let subscriber =
+            to.command(&format!("subscribe t --secret-file {receiving} -l {address}"))?;
+        from.command(&format!("publish t lines --secret-file {sending} -j {address}"))?
+            .succeed()?;
         subscriber.expect_lines(&lines)?;
     }
     Ok(())
