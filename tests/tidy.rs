@@ -23,6 +23,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/lane/consumer.rs",
     "src/engine/lane/producer.rs",
     "src/engine/lane/ring.rs",
+    "src/engine/send/outbox/any_box.rs",
     "src/engine/slot/retired.rs",
     "src/engine/slot/version.rs",
     "src/engine/slot/versions.rs",

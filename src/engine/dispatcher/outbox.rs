@@ -109,16 +109,16 @@ impl OutboxTurn<'_> {
     }
 
     /// Assigns the next window. False if it is empty, because the next message takes a step.
+    #[inline(never)]
     fn assign_window(&mut self, end: u64, is_granted: bool) -> bool {
         let keeps_flags = self.sources.keeps_flags();
         let source = &mut self.sources[self.id];
         let (start, ended) = (source.assigned, source.never_waits());
         let limit = WINDOW.min(end - start);
         let outbox = source.outbox_mut();
-        let mut len = 0;
-        while len < limit {
-            let index = outbox.log.target(start + len);
-            let Some(Some(target)) = outbox.targets.get_mut(usize::from(index)) else { break };
+        let (mut len, targets) = (0, &mut outbox.targets[..]);
+        for index in outbox.log.targets(start, limit) {
+            let Some(Some(target)) = targets.get_mut(usize::from(index)) else { break };
             if target.mask == 0 {
                 if !target.reserve_entry(self.destinations, ended, is_granted && len == 0) {
                     break;

@@ -123,6 +123,7 @@ impl<T> Producer<T> {
     }
 
     /// Returns how many slots are free, as far as the producer knows.
+    #[inline]
     pub(crate) fn free_slots(&self) -> u64 {
         self.limit.saturating_sub(self.tail)
     }

@@ -67,6 +67,14 @@ impl TargetLog {
         (position..end).take_while(|&at| self.target(at) == first).count() as u64
     }
 
+    /// Returns the targets of `len` positions, or of fewer if the log wraps. The caller has read a tail beyond them.
+    #[inline]
+    pub(crate) fn targets(&self, position: u64, len: u64) -> impl Iterator<Item = u16> {
+        let entries = &self.entries[position as usize & (self.entries.len() - 1)..];
+        // Relaxed: acquired with the tail.
+        entries[..entries.len().min(len as usize)].iter().map(|entry| entry.load(Relaxed))
+    }
+
     /// Returns the target at a position. The caller has read a tail beyond it.
     pub(crate) fn target(&self, position: u64) -> u16 {
         // Relaxed: acquired with the tail.

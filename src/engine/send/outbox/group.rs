@@ -83,6 +83,7 @@ impl Outbox {
     /// [`NoMember`](Reason::NoMember) if the group has no member. Another [reason](Reason) if there are too many
     /// targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error returns the
     /// value.
+    #[inline]
     pub fn send_keyed<T, K>(
         &mut self,
         group: GroupTarget<T>,
@@ -137,6 +138,7 @@ impl Outbox {
     /// [`NoMember`](Reason::NoMember) if the group has no member. Another [reason](Reason) if there are too many
     /// targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error returns the
     /// value.
+    #[inline]
     pub fn send_next<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
@@ -225,8 +227,37 @@ impl Outbox {
     }
 
     /// Sends to the selected member. If its receiver was dropped meanwhile, selects another one.
-    #[inline]
+    #[inline(always)]
     fn send_to_one<T: Send + 'static>(
+        &mut self,
+        group: GroupTarget<T>,
+        value: T,
+        selection: Selection,
+    ) -> Result<(), SendError<T>> {
+        let Some(writer) = self.select_at_once(group, selection) else {
+            return self.wait_and_send_to_one(group, value, selection);
+        };
+        writer.send(value).or_else(|error| self.send_to_another(group, error, selection))
+    }
+
+    /// Sends a value once more, if its member has gone.
+    #[cold]
+    fn send_to_another<T: Send + 'static>(
+        &mut self,
+        group: GroupTarget<T>,
+        error: SendError<T>,
+        selection: Selection,
+    ) -> Result<(), SendError<T>> {
+        if !self.has_lost_member(error.reason) {
+            return Err(error);
+        }
+        self.invalidate_members(group);
+        self.wait_and_send_to_one(group, error.value, selection)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn wait_and_send_to_one<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
         mut value: T,

@@ -14,15 +14,16 @@
 //! **In turn.** The next member whose lane has a free slot gets the message. If no lane has one, the outbox parks. All
 //! lanes to the members of a group have the same parker, so each member can wake the outbox.
 
-use std::any::Any;
 use std::collections::VecDeque;
 use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::task::{Context, Poll, ready};
 
 use super::Outbox;
+use super::any_box::AnyBox;
 use super::key_hash::mix;
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
+use super::target_writer::TargetWriter;
 use crate::engine::driver::{Shared, TaskWait, WaitFor, WaitStep};
 use crate::engine::error::{AddressError, Reason};
 use crate::engine::lane::{Lane, Producer};
@@ -39,12 +40,12 @@ use crate::sync::{Arc, unique_id};
 pub(super) struct GroupEntry {
     pub(super) id: u64,
     /// [`GroupRoutes`] of any type. `None` if the group was removed.
-    routes: Option<Box<dyn Any + Send + Sync>>,
+    routes: Option<AnyBox>,
 }
 
 impl GroupEntry {
     pub(super) fn new<T: Send + 'static>(routes: GroupRoutes<T>) -> Self {
-        Self { id: unique_id(), routes: Some(Box::new(routes)) }
+        Self { id: unique_id(), routes: Some(AnyBox::new(routes)) }
     }
 
     pub(super) fn is_removed(&self) -> bool {
@@ -56,8 +57,9 @@ impl GroupEntry {
     }
 
     /// Returns the routes, if this is the entry of the target `id`.
+    #[inline(always)]
     fn routes<T: Send + 'static>(&mut self, id: u64) -> Option<&mut GroupRoutes<T>> {
-        if self.id != id { None } else { self.routes.as_mut()?.downcast_mut() }
+        if self.id != id { None } else { self.routes.as_mut()?.get_mut() }
     }
 }
 
@@ -144,10 +146,15 @@ impl<T: Send + 'static> GroupRoutes<T> {
     }
 
     #[inline(always)]
-    fn select(&mut self, index: usize, selection: Selection) -> Target<T> {
+    fn end_turn(&mut self, index: usize, selection: Selection) {
         if let Selection::Next = selection {
             self.next = index + 1;
         }
+    }
+
+    #[inline(always)]
+    fn select(&mut self, index: usize, selection: Selection) -> Target<T> {
+        self.end_turn(index, selection);
         self.members[index].target
     }
 
@@ -165,6 +172,25 @@ impl Outbox {
     ) -> Result<&mut GroupRoutes<T>, Reason> {
         let entry = self.groups.get_mut(group.index);
         entry.and_then(|entry| entry.routes(group.id)).ok_or(Reason::UnknownTarget)
+    }
+
+    /// Selects the first candidate, if the members are known and its lane is known to have a free slot.
+    #[inline(always)]
+    pub(super) fn select_at_once<T: Send + 'static>(
+        &mut self,
+        group: GroupTarget<T>,
+        selection: Selection,
+    ) -> Option<TargetWriter<'_, T>> {
+        let Self { shared, log, log_tail, log_limit, targets, groups, .. } = self;
+        let routes = groups.get_mut(group.index)?.routes::<T>(group.id)?;
+        if routes.generation != Some(routes.group.state.generation()) || routes.members.is_empty() {
+            return None;
+        }
+        let first = routes.candidates(selection).start;
+        let target = routes.members[first].target;
+        let lane = find_lane(targets, target).filter(|lane| lane.producer.free_slots() > 0)?;
+        routes.end_turn(first, selection);
+        Some(TargetWriter::new(shared, log, log_tail, log_limit, lane, target.index))
     }
 
     /// Selects a member. With `waits`, the call blocks the thread until the member's lane has a free slot, or is

@@ -1,14 +1,14 @@
 //! `Target` and `GroupTarget`: name a receiver, or a group, to which an outbox sends. The table of targets has the
 //! lanes.
 
-use std::any::Any;
 use std::fmt;
 use std::marker::PhantomData;
 
-use crate::engine::lane::Producer;
+use super::any_box::AnyBox;
+use crate::engine::lane::{LaneState, Producer};
 use crate::engine::receive::Endpoint;
 use crate::engine::send::group::Group;
-use crate::sync::Arc;
+use crate::sync::{Arc, unique_id};
 
 /// Names a receiver to which an [`Outbox`](super::Outbox) sends.
 ///
@@ -102,15 +102,53 @@ impl<T> fmt::Debug for GroupTarget<T> {
 /// An entry of the outbox's table of targets.
 pub(super) struct TargetEntry {
     pub(super) id: u64,
-    pub(super) lane: Box<dyn AnyLane>,
+    /// A [`TargetLane`] of any type. The [`Target`] remembers the type.
+    lane: AnyBox,
+    state: Arc<LaneState>,
+    end_lane: fn(&mut AnyBox),
     /// The target was removed. The entry is free when the dispatcher has released the lane.
     pub(super) is_removed: bool,
     /// The lane belongs to a group target, so the user has no [`Target`] for it.
-    pub(super) is_of_group: bool,
+    is_of_group: bool,
+}
+
+impl TargetEntry {
+    pub(super) fn new<T: Send + 'static>(lane: TargetLane<T>, is_of_group: bool) -> Self {
+        Self {
+            id: unique_id(),
+            state: lane.producer.lane().state().clone(),
+            lane: AnyBox::new(lane),
+            end_lane: |lane| lane.get_mut().into_iter().for_each(TargetLane::<T>::end),
+            is_removed: false,
+            is_of_group,
+        }
+    }
+
+    /// Returns the lane, if the user has a target for it that leads to this receiver.
+    pub(super) fn lane_to<T: Send + 'static>(
+        &mut self,
+        receiver: &Arc<Endpoint<T>>,
+    ) -> Option<&TargetLane<T>> {
+        let lane: &TargetLane<T> = self.lane.get_mut()?;
+        let Recipients::Receiver { endpoint, .. } = &lane.to else { return None };
+        (!self.is_removed && !self.is_of_group && Arc::ptr_eq(endpoint, receiver)).then_some(lane)
+    }
+
+    /// Whether the entry can take another target.
+    pub(super) fn is_free(&self) -> bool {
+        self.is_removed && self.state.is_released()
+    }
+
+    /// Ends the lane, and removes the target.
+    pub(super) fn remove(&mut self) {
+        if !std::mem::replace(&mut self.is_removed, true) {
+            (self.end_lane)(&mut self.lane);
+        }
+    }
 }
 
 /// Finds the lane to a target, if the target is valid.
-#[inline]
+#[inline(always)]
 pub(super) fn find_lane<T: Send + 'static>(
     targets: &mut [TargetEntry],
     target: Target<T>,
@@ -119,19 +157,7 @@ pub(super) fn find_lane<T: Send + 'static>(
     if entry.id != target.id || entry.is_removed {
         return None;
     }
-    let lane: &mut dyn Any = &mut *entry.lane;
-    lane.downcast_mut()
-}
-
-/// A [`TargetLane`] of any type. The [`Target`] remembers the type.
-pub(super) trait AnyLane: Any + Send + Sync {
-    fn end(&mut self);
-    /// Whether the dispatcher has released the lane.
-    fn is_released(&self) -> bool;
-    /// Whether nothing more can be sent.
-    fn is_closed(&self) -> bool;
-    /// Identifies the receiver. `None` if the lane goes to all members of a group.
-    fn endpoint_id(&self) -> Option<*const ()>;
+    entry.lane.get_mut()
 }
 
 pub(super) struct TargetLane<T: Send + 'static> {
@@ -145,7 +171,7 @@ pub(super) enum Recipients<T: Send + 'static> {
     Group(Group<T>),
 }
 
-impl<T: Send + 'static> AnyLane for TargetLane<T> {
+impl<T: Send + 'static> TargetLane<T> {
     fn end(&mut self) {
         match &self.to {
             Recipients::Receiver { endpoint, key } => endpoint.end_lane(&mut self.producer, *key),
@@ -157,18 +183,8 @@ impl<T: Send + 'static> AnyLane for TargetLane<T> {
         }
     }
 
-    fn is_released(&self) -> bool {
-        self.producer.state().is_released()
-    }
-
-    fn is_closed(&self) -> bool {
+    /// Whether nothing more can be sent.
+    pub(super) fn is_closed(&self) -> bool {
         self.producer.is_closed() || self.producer.state().is_closed()
-    }
-
-    fn endpoint_id(&self) -> Option<*const ()> {
-        match &self.to {
-            Recipients::Receiver { endpoint, .. } => Some(Arc::as_ptr(endpoint).cast()),
-            Recipients::Group(_) => None,
-        }
     }
 }
