@@ -17,7 +17,7 @@ models! {
     a_new_lane_finds_its_place_in_the_ready_set, 2, 10;
     idle_lanes_are_read, 2, 1000;
     an_idle_outbox_is_read, 2, 80;
-    a_lane_that_joins_while_a_clock_waiter_watches, 2, 200;
+    a_lane_that_joins_while_a_clock_waiter_watches, 2, 100;
     a_wait_for_the_clock_ends_beside_a_lane_that_turns_idle, 2, 40;
     an_idle_lane_ends, 2, 100;
 }

@@ -26,7 +26,7 @@ models! {
     a_suspended_marker_stops_no_other_channel, 1, 100;
     a_suspended_notice_stops_no_other_channel, 1, 100;
     a_suspended_publisher_stops_no_other_channel, 1, 100;
-    a_suspended_reply_stops_no_other_channel, 1, 100;
+    a_suspended_reply_stops_no_other_channel, 1, 60;
     a_suspended_waiter_for_the_clock_stops_no_other_channel, 1, 100;
     a_suspended_sweep_stops_no_group_or_outbox, 1, 100;
     a_suspended_waker_keeps_no_message_from_a_waiter, 1, 50;

@@ -1,4 +1,4 @@
-//! Tasks that park again and again: with a fence in place of a heavy barrier, and without a pass.
+//! Receivers that park again and again: with a fence in place of a heavy barrier, and as tasks without a pass.
 
 use loom::thread;
 use mainspring::{Engine, Receiver, Sender};
@@ -9,6 +9,8 @@ use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
     a_task_on_fences_wakes_for_a_message, 3, 300;
+    a_thread_on_fences_wakes_for_a_message, 3, 100;
+    a_thread_woken_by_one_lane_sees_the_other, 2, 100;
     a_parked_task_wakes_for_a_message, 3, 30;
     a_parked_task_wakes_for_another_lane, 3, 100;
     a_task_woken_by_one_lane_sees_the_other, 3, 100;
@@ -45,6 +47,32 @@ fn a_task_on_fences_wakes_for_a_message() {
     must_reach(&["slept"]);
     let (mut tx, _other, rx) = has_fences(&engine(2, 2));
     hears(rx, &mut tx);
+}
+
+/// The receiver has parked so often that it relies on fences as a thread, too. The flags of both lanes are clear. Its
+/// last run was of a lane that has ended, so it does not spin: that would let the sender finish first.
+fn parks_often(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
+    let (tx, mut other, mut rx) = may_nap(engine);
+    other.send(0).unwrap();
+    tx.clone().send(0).unwrap();
+    assert_eq!(std::iter::from_fn(|| rx.try_recv().ok()).count(), 2);
+    (tx, other, rx)
+}
+
+fn a_thread_on_fences_wakes_for_a_message() {
+    let (mut tx, _other, mut rx) = parks_often(&engine(2, 2));
+    let receiver = thread::spawn(move || (rx.recv().unwrap().1, rx));
+    tx.send(1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// A sender sees it parked before it has set the flags of both lanes.
+fn a_thread_woken_by_one_lane_sees_the_other() {
+    let (mut tx, mut other, mut rx) = parks_often(&engine(2, 2));
+    let receiver = thread::spawn(move || (rx.recv().unwrap().1 + rx.recv().unwrap().1, rx));
+    tx.send(1).unwrap();
+    other.send(2).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 3);
 }
 
 fn a_parked_task_wakes_for_a_message() {

@@ -9,18 +9,22 @@ use mainspring::{Answer, AnswerError, Engine, Seq, TryAnswerError, parts};
 use crate::harness::{models, must_reach, reach};
 use crate::marks::by_hand;
 use crate::promises::engine;
-use crate::tasks::block_on;
+use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
-    a_wait_ends_with_the_answer, 3, 900;
+    a_wait_ends_with_the_answer, 3, 20;
     a_wait_ends_with_an_answer_of_another_pass, 2, 7000;
-    a_task_wakes_for_the_answer, 3, 1000;
-    a_wait_ends_with_a_dropped_reply, 3, 80;
+    a_task_wakes_for_the_answer, 3, 3;
+    a_wait_ends_with_a_dropped_reply, 3, 20;
     a_wait_for_an_answer_ends_with_the_engine, 3, 500;
+    a_task_wakes_for_an_answer_of_a_pass, 2, 100;
+    the_wait_of_a_task_ends_with_the_engine, 3, 20;
+    another_waiter_passes_the_end_on, 3, 100;
+    a_reply_wakes_for_the_end_of_its_answer, 3, 10;
     an_answer_races_with_the_end, 3, 400;
     an_answer_races_with_a_cancelled_wait, 3, 4;
-    a_reader_of_the_clock_finds_the_answer, 3, 50;
-    an_answer_is_below_later_messages, 2, 6000;
+    a_reader_of_the_clock_finds_the_answer, 3, 6;
+    an_answer_is_below_later_messages, 2, 1000;
 }
 
 /// A value whose drop is counted.
@@ -86,6 +90,50 @@ fn a_wait_for_an_answer_ends_with_the_engine() {
     parts::poison(&engine);
     assert_eq!(waiter.join().unwrap(), Err(AnswerError::Closed));
     assert!(reply.is_closed());
+}
+
+/// The task waits for the reply first, and then for its mark.
+fn a_task_wakes_for_an_answer_of_a_pass() {
+    must_reach(&["slept"]);
+    let engine = by_hand();
+    let (reply, answer) = engine.reply();
+    let waiter = thread::spawn(move || block_on(answer));
+    reply.send(7).unwrap();
+    engine.pass();
+    assert_eq!(waiter.join().unwrap(), Ok((Seq::new(1), 7)));
+}
+
+fn the_wait_of_a_task_ends_with_the_engine() {
+    must_reach(&["slept"]);
+    let engine = engine(1, 1);
+    let (_reply, answer) = engine.reply::<u8>();
+    let waiter = thread::spawn(move || block_on(answer));
+    parts::poison(&engine);
+    assert_eq!(waiter.join().unwrap(), Err(AnswerError::Closed));
+}
+
+/// A waiter for the clock leaves their common list while the engine ends, and wakes the others in its place.
+fn another_waiter_passes_the_end_on() {
+    let engine = engine(1, 1);
+    let (_reply, answer) = engine.reply::<u8>();
+    let clock = engine.clock();
+    let mut reached = Box::pin(async move { clock.reached(Seq::new(9)).await });
+    assert!(poll(&mut reached, &ThreadWaker::new()).is_pending());
+    let waiter = thread::spawn(move || {
+        drop(reached);
+        block_on(answer)
+    });
+    parts::poison(&engine);
+    assert_eq!(waiter.join().unwrap(), Err(AnswerError::Closed));
+}
+
+fn a_reply_wakes_for_the_end_of_its_answer() {
+    must_reach(&["slept"]);
+    let engine = engine(1, 1);
+    let (mut reply, answer) = engine.reply::<u8>();
+    let service = thread::spawn(move || block_on(reply.closed()));
+    drop(answer);
+    service.join().unwrap();
 }
 
 /// The answer has its number, or goes back, or is dropped with the waiting end; once.

@@ -27,7 +27,7 @@ models! {
     waits_for_different_numbers_end, 1, 500;
     a_task_wakes_for_the_progress_after_another, 2, 500;
     waits_for_different_progress_end, 1, 1000;
-    a_wait_for_the_progress_of_another_lane_ends, 2, 60;
+    a_wait_for_the_progress_of_another_lane_ends, 2, 30;
     a_dispatcher_thread_wakes_for_each_send, 1, 5000;
     a_dispatcher_thread_wakes_for_a_free_slot, 0, 700;
     a_dispatcher_thread_wakes_for_its_end, 2, 10;

@@ -22,6 +22,11 @@ pub fn pass_requests(engine: &Engine) -> u64 {
     requests
 }
 
+/// Returns whether a sender passes a fence for each message.
+pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
+    sender.writer.producer.state().needs_fence()
+}
+
 /// Returns how many passes there have been, or none while one is running.
 pub fn passes(engine: &Engine) -> Option<u64> {
     engine.shared.shards().iter().try_for_each(|shard| shard.try_query(|_| ()))?;

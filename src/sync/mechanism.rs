@@ -16,6 +16,10 @@ pub(crate) enum Mechanism {
     DirectWake,
     /// A sender wakes a parked thread before it runs the pass.
     EarlyWake,
+    /// A receiver's thread yields a while longer before it parks.
+    Lingering,
+    /// A receiver's thread asks its senders for fences, so that it parks without a heavy barrier.
+    ThreadFences,
     /// An outbox gets one run for each target of 64 messages.
     OutboxWindow,
     /// Passes do not poll lanes that were silent for long.
@@ -35,6 +39,8 @@ impl Mechanism {
             "coalescing" => Self::Coalescing,
             "direct-wake" => Self::DirectWake,
             "early-wake" => Self::EarlyWake,
+            "lingering" => Self::Lingering,
+            "thread-fences" => Self::ThreadFences,
             "outbox-window" => Self::OutboxWindow,
             "idle-lanes" => Self::IdleLanes,
             _ => return None,

@@ -1,10 +1,12 @@
 //! Marks, gates, notices and replies leave no memory behind.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use mainspring::{Drive, Engine, Event, Notice};
 
-use super::kept_by;
+use super::{asked_by, kept_by};
 
 /// Runs cycles in each drive that passes on this thread, with a new engine, and asserts that they leave no memory
 /// behind.
@@ -144,4 +146,17 @@ fn replies_leave_nothing_behind() {
             assert!(answer.try_take().is_err());
         },
     );
+}
+
+/// Goal: a question takes one allocation, also if its task parks. Method: polls before and after the answer.
+#[test]
+fn a_question_allocates_once() {
+    let (engine, mut cx) = (Engine::new(), Context::from_waker(Waker::noop()));
+    let (calls, _) = asked_by(|| {
+        let (reply, mut answer) = engine.reply();
+        (0..3).for_each(|_| assert!(Pin::new(&mut answer).poll(&mut cx).is_pending()));
+        reply.send(7).unwrap();
+        assert!(Pin::new(&mut answer).poll(&mut cx).is_ready());
+    });
+    assert_eq!(calls, 1);
 }

@@ -223,3 +223,23 @@ fn receivers_in_a_circle_go_on_in_order() {
         assert_eq!(*order.lock(), (1..=4000).collect::<Vec<u64>>());
     });
 }
+
+/// Goal: a batch that is read in place keeps behind the others, and publishes its progress after each message. Method:
+/// two members in a row; the second looks at its own progress in the closure.
+#[test]
+fn a_batch_in_place_stays_behind_and_publishes_each_message() {
+    let engine = Engine::new();
+    let group = engine.group::<u64>();
+    let (mut first, mut second) = (group.subscribe(), group.subscribe());
+    second.behind(&[first.progress()]).unwrap();
+    let progress = second.progress();
+    group.broadcaster().send_batch(1..=9).unwrap();
+
+    assert_eq!(first.try_recv_batch_ref(4, |_, _| ()), Ok(4));
+    let mut seen = Vec::new();
+    let look = |at: Seq, &value: &u64| seen.push((at.get(), value, progress.now().get()));
+    assert_eq!(second.try_recv_batch_ref(9, look), Ok(4));
+    assert_eq!(seen, [(1, 1, 0), (2, 2, 1), (3, 3, 2), (4, 4, 3)]);
+    assert_eq!(progress.now(), seq(4));
+    assert_eq!(second.try_recv_batch_ref(9, |_, _| ()), Err(TryRecvError::Empty));
+}

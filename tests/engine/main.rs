@@ -24,6 +24,7 @@ mod model;
 mod notices;
 #[cfg(feature = "openmetrics")]
 mod open_metrics;
+mod parking;
 mod progress;
 mod promises;
 mod regressions;

@@ -13,7 +13,7 @@
 use super::Shared;
 use super::mode::Drive;
 use crate::engine::wait::{Deadline, Parker, WaiterId};
-use crate::sync::{self, Arc, SPIN_ROUNDS, YIELD_ROUNDS};
+use crate::sync::{self, Arc, LINGER, Mechanism, SPIN_ROUNDS, YIELD_ROUNDS};
 
 /// What the closure of a waiter has to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub(crate) enum WaitFor {
         polls: u32,
         /// The receiver waits for the next message of one lane, and polls that lane itself.
         one_lane: bool,
-        /// All publishers that matter can be asked for fences. A task asks them, and then need not pass a heavy barrier
-        /// before it parks.
+        /// The waiter asks all publishers that matter for fences, and then need not pass a heavy barrier before it
+        /// parks. A thread also [lingers](Shared::linger) before it parks.
         fenced: bool,
     },
     /// Messages, or any move of the clock.
@@ -63,7 +63,7 @@ impl WaitFor {
     /// Messages or free slots. The first pass runs at once.
     pub(crate) const EAGER: Self = Self::Message { polls: 0, one_lane: false, fenced: false };
 
-    /// Whether a task may rely on the fences of the publishers.
+    /// Whether the waiter may rely on the fences of the publishers.
     pub(crate) fn is_fenced(self) -> bool {
         matches!(self, Self::Message { fenced: true, .. })
     }
@@ -102,15 +102,28 @@ impl Shared {
         if let Some(found) = self.spin(what, &mut waiter) {
             return Ok(found);
         }
+        if what.is_fenced()
+            && let Some(found) = self.linger(parker, deadline, &mut waiter)
+        {
+            return Ok(found);
+        }
         let mut clock_id = None;
         let result = loop {
             parker.register_thread();
             self.register_for_clock(&mut clock_id, parker, what);
             waiter(WaitStep::BeforePark);
-            if !what.is_locked() {
+            if what.is_fenced() && parker.has_fences() {
+                // Pairs with the fences of all publishers. An earlier heavy barrier has made sure that they pass them.
+                fence!("wait.fence", SeqCst);
+            } else if !what.is_locked() {
                 // Pairs with the light barriers of all publishers: they see the parker registered, or the last check
                 // finds what they have published.
                 heavy!("wait.heavy");
+                if what.is_fenced() {
+                    parker.confirm_fences();
+                }
+            }
+            if !what.is_locked() {
                 self.request_pass();
                 self.sweep_for(what);
             }
@@ -171,6 +184,30 @@ impl Shared {
             }
         }
         None
+    }
+
+    /// Goes on yielding for a short time, if that has often spared the receiver a park. To park and to be woken takes
+    /// about as long, and delays the message.
+    fn linger<R>(
+        &self,
+        parker: &Parker,
+        deadline: Option<Deadline>,
+        waiter: &mut impl FnMut(WaitStep) -> Option<R>,
+    ) -> Option<R> {
+        let time = LINGER.filter(|_| !self.is_manual() && Mechanism::Lingering.is_on())?;
+        let end = parker.lingering.begin().then(|| Deadline::after(time)).flatten()?;
+        let end = deadline.map_or(end, |deadline| deadline.min(end));
+        loop {
+            self.try_pass();
+            if let Some(found) = waiter(WaitStep::Check) {
+                parker.lingering.succeed();
+                return Some(found);
+            }
+            if end.has_passed() {
+                return None;
+            }
+            sync::yield_now();
+        }
     }
 
     /// Runs a pass for a waiter, if the drive allows that.
@@ -243,7 +280,8 @@ impl Shared {
         };
     }
 
-    pub(super) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
+    #[inline]
+    pub(crate) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
         if let Some(id) = id.take() {
             self.global.clock_waiters.remove(id);
         }

@@ -110,6 +110,12 @@ impl Shared {
         yields
     }
 
+    /// Whether a task that has not yielded yet should do so before it parks: see [`Self::yield_task_once`].
+    #[inline]
+    pub(crate) fn is_yield_worthwhile(&self) -> bool {
+        TASK_YIELDS > 0 && !self.has_many_threads() && self.may_poll_again()
+    }
+
     /// Whether tasks of several threads wait in this engine. Most likely, these threads belong to one executor.
     #[inline]
     fn has_many_threads(&self) -> bool {
@@ -223,9 +229,13 @@ impl TaskWait {
     /// Ends the wait. The registration is kept for the next wait at the same parker.
     #[inline]
     pub(crate) fn finish(&mut self) {
-        if self.stage == 0 {
-            return;
+        if self.stage != 0 {
+            self.finish_begun();
         }
+    }
+
+    #[inline(never)]
+    fn finish_begun(&mut self) {
         let previous = std::mem::take(&mut self.stage);
         let registration = self.registration.as_mut().filter(|_| previous == PARKED);
         let Some(Registration { shared, parker, clock_id }) = registration else { return };

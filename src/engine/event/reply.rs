@@ -1,40 +1,21 @@
 //! `Reply` and `Answer`: the two ends of a question. The `Reply` travels in the request, the `Answer` waits.
 //!
-//! ```text
-//!   Reply ──value──▶ OneShot ◀──takes it── Answer      OPEN ──send──▶ ANSWERED ──value taken──▶ FINISHED
-//!     │                 │                    ▲           │                                        ▲
-//!     └──its mark──▶ gets a number ──────────┘           ├──reply dropped──▶ UNANSWERED           │
-//!                                                        └──answer dropped────────────────────────┘
-//! ```
-//!
-//! **With a number.** `Reply::send` stores the value. Then it submits the mark, which nearly always gets its number at
-//! once. So the number is higher than that of all events that the replying thread knew of, and lower than that of
-//! everything that it sends afterwards. A thread that reads this number from the clock finds the answer in place. The
-//! `Answer` checks the mark alone, and the value once the mark is resolved.
-//!
-//! **Without a number.** A mark never gets a number if the reply was dropped, or if the engine was closed before. A
-//! dropped reply resolves its mark itself, which was never submitted. [`OneShotState`] tells the two cases apart.
-//!
-//! **Waiting.** The `Answer` registers at the mark ([`mark`](crate::engine::shared) has the argument) and for the end
-//! of the engine. It needs the second, since nothing resolves a mark that was not submitted when the engine ends.
-//!
-//! **The lock** is held for a few instructions, at most two threads contend for it, and no user code runs under it. The
-//! dispatcher knows the mark, never the value: the two ends drop the value.
+//! [`OneShot`] has what the two share, and tells how an answer gets its number. An `Answer` that waits leaves its waker
+//! there. It also registers for the end of the engine, since nothing else ends a question that stays open.
 
+use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::OnceLock;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
-use std::{fmt, mem};
 
+use super::oneshot::{Found, OneShot};
 use super::ticket::Ticket;
-use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::{MarkWait, Shared, TaskWait, WaitFor, WaitStep};
-use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError, WaitError};
-use crate::engine::shared::{Mark, MarkKind};
-use crate::engine::wait::{Deadline, Parker, ThreadBudget};
-use crate::sync::{Arc, Mutex};
+use crate::engine::clock::Seq;
+use crate::engine::driver::{MarkWait, Shared, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
+use crate::engine::wait::{Deadline, Parker, ThreadBudget, WaiterId};
+use crate::sync::Arc;
 
 /// Answers a question, once. It travels in the request.
 ///
@@ -69,8 +50,8 @@ pub struct Reply<R> {
     oneshot: Arc<OneShot<R>>,
     /// Whether `send` or `submit` was called.
     sent: bool,
-    /// The wait of [`closed`](Self::closed).
-    task_wait: TaskWait,
+    /// The wait of [`closed`](Self::closed). Made when a task waits there.
+    end_wait: Option<Box<(TaskWait, Arc<Parker>)>>,
 }
 
 /// Waits for the answer to a question, as a thread or as a task.
@@ -117,42 +98,37 @@ pub struct Reply<R> {
 #[must_use = "dropping an answer tells the `Reply` that nothing waits for it"]
 pub struct Answer<R> {
     oneshot: Arc<OneShot<R>>,
-    mark_wait: Option<MarkWait>,
+    /// `Waker::from`, which needs the bounds that only the constructor has.
+    to_waker: fn(Arc<OneShot<R>>) -> Waker,
+    /// Whether a task has polled the answer.
+    is_polled: bool,
+    /// Set while the task is registered for the end of the engine.
+    close_id: Option<WaiterId>,
+    /// Made when a task waits for a mark.
+    mark_wait: Option<Box<Option<MarkWait>>>,
     budget: ThreadBudget,
     /// Whether the value was taken.
     taken: bool,
 }
 
-/// What both ends share.
-struct OneShot<R> {
-    shared: Arc<Shared>,
-    mark: Arc<Mark>,
-    state: Mutex<OneShotState<R>>,
-    /// Where a task waits for the end of the answer. Made when a task does.
-    end_parker: OnceLock<Arc<Parker>>,
-}
-
-enum OneShotState<R> {
-    /// Both ends live, and there is no value yet.
-    Open,
-    /// The value is in place. Its mark is about to be submitted, or was.
-    Answered(R),
-    /// The reply was dropped.
-    Unanswered,
-    /// The value was taken or went back to the sender, or the answer was dropped.
-    Finished,
-}
-
 impl<R> Reply<R> {
-    pub(crate) fn pair(shared: &Arc<Shared>) -> (Self, Answer<R>) {
-        let mark = Mark::new(None, MarkKind::Plain);
-        let state = Mutex::new(OneShotState::Open);
-        let (shared, end_parker) = (shared.clone(), OnceLock::new());
-        let oneshot = Arc::new(OneShot { shared, mark, state, end_parker });
-        (
-            Self { oneshot: oneshot.clone(), sent: false, task_wait: TaskWait::default() },
-            Answer { oneshot, mark_wait: None, budget: ThreadBudget::default(), taken: false },
-        )
+    #[inline]
+    pub(crate) fn pair(shared: &Arc<Shared>) -> (Self, Answer<R>)
+    where
+        R: Send + 'static,
+    {
+        let oneshot = OneShot::new(shared.clone());
+        let reply = Self { oneshot: oneshot.clone(), sent: false, end_wait: None };
+        let answer = Answer {
+            oneshot,
+            to_waker: Waker::from,
+            is_polled: false,
+            close_id: None,
+            mark_wait: None,
+            budget: ThreadBudget::default(),
+            taken: false,
+        };
+        (reply, answer)
     }
 
     /// Sends the answer.
@@ -169,8 +145,11 @@ impl<R> Reply<R> {
     ///
     /// The engine can also be closed after this call, before the answer has its number. Then the [`Answer`] returns an
     /// error, and the value is dropped with it.
+    #[inline]
     pub fn send(mut self, value: R) -> Result<(), SendError<R>> {
-        self.answer(value)
+        self.sent = true;
+        let Err(value) = self.oneshot.put_numbered(value) else { return Ok(()) };
+        self.oneshot.put_marked(value).map(drop).map_err(SendError::closed)
     }
 
     /// Sends the answer, and returns a ticket for its sequence number.
@@ -197,8 +176,9 @@ impl<R> Reply<R> {
     /// The engine can also be closed after this call, before the answer has its number. Then the ticket and the
     /// [`Answer`] return an error, and the value is dropped with the `Answer`.
     pub fn submit(mut self, value: R) -> Result<Ticket, SendError<R>> {
-        self.answer(value)?;
-        Ok(Ticket::new(self.oneshot.shared.clone(), self.oneshot.mark.clone()))
+        self.sent = true;
+        let mark = self.oneshot.put_marked(value).map_err(SendError::closed)?;
+        Ok(Ticket::new(self.oneshot.shared.clone(), mark))
     }
 
     /// Returns whether `send` would fail: the [`Answer`] was dropped, or the engine is closed. True is final.
@@ -238,36 +218,27 @@ impl<R> Reply<R> {
             if self.is_closed() {
                 return Poll::Ready(());
             }
-            let Self { oneshot, task_wait, .. } = self;
-            let parker = oneshot.end_parker.get_or_init(Arc::default);
-            let check = |step| (step == WaitStep::Check && oneshot.has_no_answer()).then_some(());
+            let Self { oneshot, end_wait, .. } = self;
+            let (task_wait, parker) = &mut **end_wait.get_or_insert_default();
+            let parker = &*parker;
+            let check = |step| match step {
+                WaitStep::Check => oneshot.has_no_answer().then_some(()),
+                WaitStep::BeforePark => {
+                    oneshot.register_replier(parker.waker());
+                    None
+                }
+            };
             // Fails if the engine is closed.
             oneshot.shared.poll(task_wait, parker, cx, WaitFor::Answer, check).map(drop)
         })
     }
-
-    fn answer(&mut self, value: R) -> Result<(), SendError<R>> {
-        self.sent = true;
-        let OneShot { shared, mark, .. } = &*self.oneshot;
-        if shared.is_poisoned() {
-            // The end of the engine wakes the `Answer`.
-            return Err(SendError::closed(value));
-        }
-        self.oneshot.put(value).map_err(SendError::closed)?;
-        shared.submit_mark(mark);
-        // If the `Answer` was dropped meanwhile, the value is gone: it was sent, and not read.
-        match self.oneshot.has_no_seq().then(|| self.oneshot.take_value()).flatten() {
-            Some(value) => Err(SendError::closed(value)),
-            None => Ok(()),
-        }
-    }
 }
 
 impl<R> Drop for Reply<R> {
+    #[inline]
     fn drop(&mut self) {
-        if !self.sent && self.oneshot.set_unanswered() {
-            self.oneshot.mark.withdraw(Withdrawal::Refused);
-            self.oneshot.mark.wake();
+        if !self.sent {
+            self.oneshot.put_nothing();
         }
     }
 }
@@ -283,8 +254,7 @@ impl<R> Answer<R> {
     ///
     /// If the [`Reply`] was dropped, the engine is closed, or the answer was taken before.
     pub fn wait(&mut self) -> Result<(Seq, R), AnswerError> {
-        let outcome = self.wait_until(None).unwrap_or(Err(WaitError));
-        self.take(outcome)
+        self.wait_until(None).unwrap_or(Err(AnswerError::Closed))
     }
 
     /// Waits for the answer, for `timeout` at most, and takes it.
@@ -300,7 +270,7 @@ impl<R> Answer<R> {
     /// closed, or the answer was taken before.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Result<(Seq, R), AnswerTimeoutError> {
         match self.wait_until(Deadline::after(timeout)) {
-            Some(outcome) => Ok(self.take(outcome)?),
+            Some(outcome) => Ok(outcome?),
             None => Err(AnswerTimeoutError::Timeout),
         }
     }
@@ -311,117 +281,114 @@ impl<R> Answer<R> {
     ///
     /// If there is no answer yet, the [`Reply`] was dropped, the engine is closed, or the answer was taken before.
     pub fn try_take(&mut self) -> Result<(Seq, R), TryAnswerError> {
+        let found = self.oneshot.look(&mut None).or_else(|| self.oneshot.look_if_ended());
+        let outcome = match found.ok_or(TryAnswerError::Empty)? {
+            Found::Outcome(outcome) => outcome,
+            Found::Mark(mark) => {
+                let outcome = self.oneshot.final_outcome(&mark).ok_or(TryAnswerError::Empty)?;
+                self.oneshot.take_after(outcome)
+            }
+        };
+        Ok(self.finish(outcome)?)
+    }
+
+    /// None if the time is up.
+    fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         let oneshot = &*self.oneshot;
-        // The end of the engine is read before the last look at the mark, so that no number is missed.
-        let ended =
-            || oneshot.shared.is_poisoned().then(|| oneshot.outcome().unwrap_or(Err(WaitError)));
-        match oneshot.outcome().or_else(ended) {
-            Some(outcome) => Ok(self.take(outcome)?),
-            None => Err(TryAnswerError::Empty),
+        let outcome = match oneshot.look(&mut None).or_else(|| self.wait_for_reply(deadline))? {
+            Found::Outcome(outcome) => outcome,
+            Found::Mark(mark) => oneshot.take_after(oneshot.shared.wait_for_mark(
+                &mark,
+                WaitFor::Answer,
+                deadline,
+            )?),
+        };
+        Some(self.finish(outcome))
+    }
+
+    /// None if the time is up.
+    fn wait_for_reply(&self, deadline: Option<Deadline>) -> Option<Found<R>> {
+        let (oneshot, parker) = (&self.oneshot, Arc::new(Parker::default()));
+        let check = |step| match step {
+            WaitStep::Check => oneshot.look(&mut None),
+            WaitStep::BeforePark => {
+                oneshot.register_asker(parker.waker());
+                None
+            }
+        };
+        match oneshot.shared.wait(&parker, deadline, WaitFor::Answer, check) {
+            Ok(found) => Some(found),
+            Err(Unfinished::Poisoned) => Some(Found::Outcome(Err(AnswerError::Closed))),
+            Err(Unfinished::Timeout) => None,
         }
     }
 
-    /// Turns the outcome of the mark, or the end of the engine, into the answer.
-    fn take(&mut self, outcome: Result<Seq, WaitError>) -> Result<(Seq, R), AnswerError> {
+    /// A task needs no parker: the question has its waker, and stands in the list of waiters for the engine's end.
+    #[inline]
+    fn poll_reply(&mut self, cx: &Context<'_>) -> Poll<Found<R>> {
+        let oneshot = &self.oneshot;
+        let is_first = !std::mem::replace(&mut self.is_polled, true);
+        let yields = is_first && oneshot.shared.is_yield_worthwhile();
+        // The first poll seldom finds the reply. If it parks, it looks only once.
+        if (yields || !is_first)
+            && let Some(found) = oneshot.look(&mut None)
+        {
+            return Poll::Ready(found);
+        }
+        if yields {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        if let Some(found) = oneshot.look(&mut Some(cx.waker().clone())) {
+            return Poll::Ready(found);
+        }
+        let (waiters, waker) =
+            (&oneshot.shared.global.clock_waiters, (self.to_waker)(oneshot.clone()));
+        oneshot.shared.unregister_from_clock(&mut self.close_id);
+        self.close_id = Some(waiters.add_waker_for_close(waker));
+        oneshot.look_if_ended().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Ends a wait with its outcome.
+    #[inline]
+    fn finish(&mut self, outcome: Result<(Seq, R), AnswerError>) -> Result<(Seq, R), AnswerError> {
+        self.oneshot.shared.unregister_from_clock(&mut self.close_id);
         if self.taken {
             return Err(AnswerError::Taken);
         }
-        let taken = self.oneshot.take(outcome);
-        self.taken = taken.is_ok();
-        taken
-    }
-
-    fn wait_until(&self, deadline: Option<Deadline>) -> Option<Result<Seq, WaitError>> {
-        let OneShot { shared, mark, .. } = &*self.oneshot;
-        shared.wait_for_mark(mark, WaitFor::Answer, deadline)
+        self.taken = outcome.is_ok();
+        outcome
     }
 }
 
 impl<R> Future for Answer<R> {
     type Output = Result<(Seq, R), AnswerError>;
 
+    #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let answer = self.get_mut();
-        let OneShot { shared, mark, .. } = &*answer.oneshot;
-        let outcome = shared.poll_for_mark(mark, WaitFor::Answer, &mut answer.mark_wait, cx);
-        let outcome = ready!(answer.budget.confirm(outcome, cx));
-        Poll::Ready(answer.take(outcome))
+        ready!(answer.budget.poll_proceed(cx));
+        let outcome = match ready!(answer.poll_reply(cx)) {
+            Found::Outcome(outcome) => outcome,
+            Found::Mark(mark) => {
+                let Self { oneshot, mark_wait, .. } = answer;
+                let mark_wait = mark_wait.get_or_insert_default();
+                let outcome = oneshot.shared.poll_for_mark(&mark, WaitFor::Answer, mark_wait, cx);
+                oneshot.take_after(ready!(outcome))
+            }
+        };
+        // A future that is ready can be polled again, as a new one.
+        answer.budget = ThreadBudget::default();
+        Poll::Ready(answer.finish(outcome))
     }
 }
 
 impl<R> Drop for Answer<R> {
+    #[inline]
     fn drop(&mut self) {
-        if self.taken {
-            return;
-        }
-        let state = mem::replace(&mut *self.oneshot.state.lock(), OneShotState::Finished);
-        // No barrier: the waiter registers before it takes the lock. So it sees the new state, or is seen here.
-        if let Some(parker) = self.oneshot.end_parker.get()
-            && parker.has_waiter()
-        {
-            parker.wake();
-        }
-        // The value, if any, is dropped after the lock is released.
-        drop(state);
-    }
-}
-
-impl<R> OneShot<R> {
-    fn outcome(&self) -> Option<Result<Seq, WaitError>> {
-        self.mark.outcome(self.shared.clock())
-    }
-
-    /// Stores the value, or returns it if the answer was dropped.
-    fn put(&self, value: R) -> Result<(), R> {
-        let mut state = self.state.lock();
-        if let OneShotState::Finished = *state {
-            return Err(value);
-        }
-        *state = OneShotState::Answered(value);
-        Ok(())
-    }
-
-    /// Whether the [`Answer`] was dropped, before a value was sent.
-    fn has_no_answer(&self) -> bool {
-        matches!(*self.state.lock(), OneShotState::Finished)
-    }
-
-    /// Whether the engine ended before the mark had its number.
-    fn has_no_seq(&self) -> bool {
-        match self.outcome() {
-            Some(outcome) => outcome.is_err(),
-            // Once more: the mark may have got its number just before the end.
-            None => self.shared.is_poisoned() && !matches!(self.outcome(), Some(Ok(_))),
-        }
-    }
-
-    /// Takes the value, if there is one.
-    fn take_value(&self) -> Option<R> {
-        match mem::replace(&mut *self.state.lock(), OneShotState::Finished) {
-            OneShotState::Answered(value) => Some(value),
-            _ => None,
-        }
-    }
-
-    /// Notes that the reply was dropped. True if that ends the question.
-    fn set_unanswered(&self) -> bool {
-        let mut state = self.state.lock();
-        let is_open = matches!(*state, OneShotState::Open);
-        if is_open {
-            *state = OneShotState::Unanswered;
-        }
-        is_open
-    }
-
-    /// Takes the value of a mark that has its number; otherwise tells why there is none.
-    fn take(&self, outcome: Result<Seq, WaitError>) -> Result<(Seq, R), AnswerError> {
-        match outcome {
-            Ok(seq) => self.take_value().map(|value| (seq, value)).ok_or(AnswerError::Taken),
-            // A value stays in place: the `Reply` that is sending it takes it back.
-            Err(WaitError) => match *self.state.lock() {
-                OneShotState::Unanswered => Err(AnswerError::Dropped),
-                _ => Err(AnswerError::Closed),
-            },
+        if !self.taken {
+            self.oneshot.shared.unregister_from_clock(&mut self.close_id);
+            self.oneshot.abandon();
         }
     }
 }

@@ -22,6 +22,10 @@ use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
 use crate::sync::{Arc, Local};
 
+/// A sender passes fences for this many messages after its receiver has parked. They cost about as much as the heavy
+/// barrier that the receiver needs at its next park without them.
+const FENCED_MESSAGES: u64 = 1024;
+
 /// The read end of a lane.
 pub(crate) struct Consumer<T> {
     lane: LaneRef<T>,
@@ -35,8 +39,8 @@ pub(crate) struct Consumer<T> {
     cursor: Option<Arc<SubscriberCursor>>,
     /// Messages that were granted, and that the subscriber must not read since it was removed.
     missed: u64,
-    /// Whether it has asked the sender for a fence after each publication.
-    has_fences: bool,
+    /// The sender passes a fence after each publication, at least until this position is granted. 0 if it does not.
+    fences_until: u64,
 }
 
 impl<T> Consumer<T> {
@@ -44,7 +48,7 @@ impl<T> Consumer<T> {
     pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
         let lane = LaneRef::new(lane);
-        Self { lane, head, granted: head, owes_slots: false, cursor, missed: 0, has_fences: false }
+        Self { lane, head, granted: head, owes_slots: false, cursor, missed: 0, fences_until: 0 }
     }
 
     pub(crate) fn state(&self) -> &LaneState {
@@ -54,16 +58,44 @@ impl<T> Consumer<T> {
     /// Asks the sender for a fence after each publication. True if that is new: then a heavy barrier has to follow,
     /// also if another subscriber has asked before.
     pub(crate) fn request_fences(&mut self) -> bool {
-        let is_new = !std::mem::replace(&mut self.has_fences, true);
+        let is_new = !self.has_fences();
         if is_new {
             self.state().request_fences();
         }
+        // Other subscribers may rely on the flag, so a subscriber never clears it.
+        self.fences_until =
+            if self.is_subscriber() { u64::MAX } else { self.granted + FENCED_MESSAGES };
         is_new
     }
 
-    /// Whether this consumer has asked the sender for fences.
+    /// Whether the sender passes fences for this consumer.
+    #[inline]
     pub(crate) fn has_fences(&self) -> bool {
-        self.has_fences
+        self.fences_until != 0
+    }
+
+    /// Notes that the receiver parks, and relies on the fences that it has.
+    #[inline]
+    pub(crate) fn renew_fences(&mut self) {
+        if self.has_fences() {
+            self.fences_until = self.fences_until.max(self.granted + FENCED_MESSAGES);
+        }
+    }
+
+    /// Spares the sender its fences if the receiver has not parked for many messages.
+    #[inline]
+    pub(crate) fn end_unused_fences(&mut self) {
+        if (1..self.granted).contains(&self.fences_until) {
+            std::hint::cold_path();
+            self.fences_until = 0;
+            self.state().end_fences();
+        }
+    }
+
+    /// Whether the lane has other readers, or can have.
+    #[inline]
+    pub(crate) fn is_subscriber(&self) -> bool {
+        self.cursor.is_some()
     }
 
     /// Allows `len` more messages to be read. The caller has read a run that names them (I2).

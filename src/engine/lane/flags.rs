@@ -4,7 +4,7 @@
 //! | flag | set by | cleared by | the sender that finds it |
 //! |---|---|---|---|
 //! | `NEEDS_PASS` | a receiver that parks; a pass; a new lane has it | a pass | requests a pass |
-//! | `NEEDS_FENCE` | a task that parks | – | passes a fence, reads the flags again |
+//! | `NEEDS_FENCE` | a receiver that parks | the same, in a stream | passes a fence, reads the flags again |
 //! | `RECEIVER_GONE` | the receiver that leaves | – | takes messages back, or leaves them to it |
 //! | `DRAIN_AGAIN` | the sender, if not `DRAINED` | the receiver | – |
 //! | `DRAINED` | the receiver, unless `DRAIN_AGAIN` | – | owns what is still in the lane |
@@ -28,9 +28,9 @@
 //! their sequence numbers by itself (`receive/fast_path.rs`). A task that has only begun to park may still set
 //! `NEEDS_PASS`.
 //!
-//! **`NEEDS_FENCE` is never cleared.** One heavy barrier has told every sender of it, so a task that parks once for
-//! each message needs no other. The flag costs the sender some nanoseconds a message, less than parking a task costs
-//! anyway.
+//! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
+//! receiver that parks once for each message needs no other. The receiver clears the flag when it has read many
+//! messages without parking. The flag of a broadcaster's lane is never cleared, so only tasks set it there.
 
 /// A pass has to follow the next message.
 pub(crate) const NEEDS_PASS: u32 = 1;
@@ -51,7 +51,7 @@ pub(crate) const CLOSED: u32 = 1 << 7;
 /// It is being decided whether the last publication counts. With `CLOSING`, by a caller that closes the engine and
 /// checks whether all messages were received. Without it, by a pass that revokes the sender.
 pub(crate) const SUSPENDED: u32 = 1 << 8;
-/// The sender has to pass a fence after each publication, in place of the heavy barrier of a task that parks.
+/// The sender has to pass a fence after each publication, in place of the heavy barrier of a receiver that parks.
 pub(super) const NEEDS_FENCE: u32 = 1 << 9;
 /// The sender was ended from outside, at a position.
 pub(crate) const REVOKED: u32 = 1 << 10;

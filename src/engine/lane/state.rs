@@ -150,7 +150,7 @@ impl LaneState {
         self.sender.flags.load(Relaxed)
     }
 
-    /// The second step: passes the fence that a task has asked for.
+    /// The second step: passes the fence that a receiver has asked for.
     #[inline]
     pub(crate) fn complete_flags(&self, seen: u32) -> u32 {
         if seen & NEEDS_FENCE == 0 {
@@ -162,7 +162,7 @@ impl LaneState {
         if seen & NEEDS_PASS == 0 && is_parked() {
             return seen & !NEEDS_FENCE | WAKE_RECEIVER;
         }
-        // Pairs with the fence of a task that parks: it sees our tail, or we see its `NEEDS_PASS` or its waker.
+        // Pairs with the fence of a receiver that parks: it sees our tail, or we see its `NEEDS_PASS` or its waker.
         fence!("lane.attention.fence", SeqCst);
         // Relaxed: the fence orders it.
         let flags = self.sender.flags.load(Relaxed) & !NEEDS_FENCE;
@@ -176,7 +176,7 @@ impl LaneState {
     pub(crate) fn wake_receiver(&self) -> bool {
         let Some(receiver) = &self.receiver else { return false };
         receiver.wake();
-        // Pairs with the fence of a task that parks: its pass sees our tail, or we see its `NEEDS_PASS`.
+        // Pairs with the fence of a receiver that parks: its pass sees our tail, or we see its `NEEDS_PASS`.
         fence_after_write!("lane.call.fence");
         self.needs_pass()
     }
@@ -362,6 +362,18 @@ impl LaneState {
     pub(crate) fn request_fences(&self) {
         // Relaxed: the barrier orders it before the checks that follow.
         self.sender.flags.fetch_or(NEEDS_FENCE, Relaxed);
+    }
+
+    /// Revokes [`request_fences`](Self::request_fences). The caller is the lane's only reader.
+    pub(crate) fn end_fences(&self) {
+        // Relaxed: a sender that still sees the flag passes a fence too many.
+        self.sender.flags.fetch_and(!NEEDS_FENCE, Relaxed);
+    }
+
+    /// Whether the sender was asked for fences.
+    pub(crate) fn needs_fence(&self) -> bool {
+        // Relaxed: a report.
+        self.sender.flags.load(Relaxed) & NEEDS_FENCE != 0
     }
 
     /// Frees the slots before `head`.

@@ -25,29 +25,24 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
+    /// Each message is handled when `f` has returned.
     fn lend_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
-        if self.dependencies.is_some() {
-            return self.lend_one_by_one(max, f);
-        }
-        let (mut taken, mut last_seq) = (0, Local::of(&mut self.last_seq));
-        while taken < max && self.runs.find_run() {
-            taken += self.runs.lend_chunk(max - taken, |seq, value| {
-                last_seq.value = seq;
-                f(seq, value);
-            });
-        }
-        taken
-    }
-
-    fn lend_one_by_one(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
         let mut taken = 0;
         while taken < max && self.find_run() {
-            if self.begin_lending()
-                && let Some((seq, lent)) = self.lend()
-            {
-                taken += 1;
-                f(seq, &lent);
-            }
+            let mut last_seq = Local::of(&mut self.last_seq);
+            let mut lend = |seq, value: &T| {
+                last_seq.value = seq;
+                f(seq, value);
+            };
+            taken += match self.dependencies.as_deref_mut() {
+                None => self.runs.lend_chunk(max - taken, u64::MAX, lend),
+                Some(dependencies) => {
+                    self.runs.lend_chunk(max - taken, dependencies.limit(), |seq, value| {
+                        dependencies.begin_message(seq.get());
+                        lend(seq, value);
+                    })
+                }
+            };
         }
         self.publish_handled();
         taken

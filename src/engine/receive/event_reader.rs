@@ -10,7 +10,7 @@ use super::event::{Event, Found};
 use super::progress::{Dependencies, LastNotice};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, WaitFor, WaitStep};
+use crate::engine::driver::{Caller, Shared, WaitFor, WaitStep};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::sync::Arc;
 
@@ -97,6 +97,15 @@ impl<T: Send + 'static> EventReader<T> {
     pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
         let message =
             if self.dependencies.is_none() { self.runs.take_plain()? } else { return None };
+        self.last_seq = message.0;
+        Some(message)
+    }
+
+    /// The same, also if the run has gaps.
+    #[inline(always)]
+    pub(super) fn take_moved(&mut self) -> Option<(Seq, T)> {
+        let message =
+            if self.dependencies.is_none() { self.runs.take_moved()? } else { return None };
         self.last_seq = message.0;
         Some(message)
     }
@@ -389,7 +398,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// How the receiver has to wait for the next message.
-    pub(super) fn kind_of_wait(&self) -> WaitFor {
+    pub(super) fn kind_of_wait(&self, caller: Caller) -> WaitFor {
         if self.is_behind() {
             return WaitFor::DependentEvent;
         }
@@ -400,7 +409,7 @@ impl<T: Send + 'static> EventReader<T> {
         WaitFor::Message {
             polls: self.runs.pace,
             one_lane: self.waits_for_one_lane(),
-            fenced: true,
+            fenced: caller == Caller::Task || self.runs.parks_often(),
         }
     }
 
@@ -421,9 +430,18 @@ impl<T: Send + 'static> EventReader<T> {
         found
     }
 
-    /// Asks senders to pass fences, before a task parks for a message.
-    pub(super) fn request_fences(&mut self) {
-        self.runs.request_fences();
+    /// Does one step of a wait for a message.
+    #[inline]
+    pub(super) fn handle_message_step(
+        &mut self,
+        step: WaitStep,
+        what: WaitFor,
+        caller: Caller,
+    ) -> Option<Found<()>> {
+        if step == WaitStep::BeforePark && what.is_fenced() {
+            self.runs.request_fences(caller);
+        }
+        self.handle_step(step, Self::try_message)
     }
 
     /// Does one step of a wait.

@@ -14,7 +14,7 @@ use futures_core::stream::FusedStream;
 use super::event_reader::EventReader;
 use super::{Event, Receiver, to_result};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, WaitStep};
+use crate::engine::driver::Caller;
 use crate::engine::error::{RecvError, RecvTimeoutError};
 use crate::sync::Mechanism;
 
@@ -42,6 +42,7 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// [`Closed`](RecvError::Closed) if no message will come, and [`Notice`](RecvError::Notice) if a
     /// [notice](crate::Notice) comes next: [`recv_event_async`](Self::recv_event_async) takes it.
+    #[inline]
     pub fn recv_async(
         &mut self,
     ) -> impl Future<Output = Result<(Seq, T), RecvError>> + Send + Unpin + '_ {
@@ -206,7 +207,17 @@ impl<T: Send + 'static> Receiver<T> {
         Poll::Ready(to_result(events.end_wait(found)).map_err(RecvTimeoutError::without_limit))
     }
 
+    #[inline(always)]
     pub(crate) fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        match self.budget.spend_on(|| self.events.take_plain()) {
+            Some(message) => Poll::Ready(Ok(message)),
+            None => self.poll_other_message(cx),
+        }
+    }
+
+    /// Apart from `poll_message`, which has to be small enough for the caller's loop.
+    #[inline(never)]
+    fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         ready!(self.budget.poll_proceed(cx));
         let found = self.poll_next_message(cx);
         self.budget.record(found)
@@ -300,12 +311,9 @@ impl<T: Send + 'static> Receiver<T> {
     fn poll_run_with_pass(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvTimeoutError>> {
         let Self { shared, endpoint, events, task_wait, .. } = self;
         let parker = endpoint.inbox.parker();
-        let what = events.kind_of_wait();
+        let what = events.kind_of_wait(Caller::Task);
         let found = ready!(shared.poll(task_wait, parker, cx, what, |step| {
-            if step == WaitStep::BeforePark && what.is_fenced() {
-                events.request_fences();
-            }
-            events.handle_step(step, EventReader::try_message)
+            events.handle_message_step(step, what, Caller::Task)
         }));
         Poll::Ready(to_result(events.end_wait(found)))
     }
@@ -391,6 +399,7 @@ where
 pub(super) struct WaitGuard<'a, T: Send + 'static>(pub(super) &'a mut Receiver<T>);
 
 impl<'a, T: Send + 'static> WaitGuard<'a, T> {
+    #[inline]
     pub(super) fn new(receiver: &'a mut Receiver<T>) -> Self {
         // A task that parked here before may have waited for something else, and would be woken only for that.
         receiver.task_wait.finish();
@@ -399,6 +408,7 @@ impl<'a, T: Send + 'static> WaitGuard<'a, T> {
 }
 
 impl<T: Send + 'static> Drop for WaitGuard<'_, T> {
+    #[inline]
     fn drop(&mut self) {
         self.0.task_wait.finish();
     }

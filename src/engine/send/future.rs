@@ -84,9 +84,14 @@ impl<T: Send + 'static> Sending<'_, T> {
     }
 
     #[cold]
+    #[inline(never)]
     fn wait_and_send(&mut self, mut value: T, cx: &Context<'_>) -> Poll<Result<(), SendError<T>>> {
         loop {
             let Self { writer, value: place, wait } = self;
+            match writer.producer.push(value) {
+                Ok(()) => return self.publish(),
+                Err(refused) => value = refused,
+            }
             let wait = wait.get_or_insert_default();
             match wait.poll(&writer.shared, &mut writer.producer, cx) {
                 Poll::Ready(Ok(())) => {}
@@ -99,10 +104,6 @@ impl<T: Send + 'static> Sending<'_, T> {
                     return Poll::Pending;
                 }
             }
-            match writer.producer.push(value) {
-                Ok(()) => return self.publish(),
-                Err(refused) => value = refused,
-            }
         }
     }
 }
@@ -113,11 +114,12 @@ impl<T: Send + 'static> Future for Sending<'_, T> {
     /// # Panics
     ///
     /// If the future is polled after it was ready.
+    #[inline(always)]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let sending = self.get_mut();
         ready!(sending.writer.budget.poll_proceed(cx));
         let value = sending.value.take().expect("polled after it was ready");
-        match sending.writer.producer.push(value) {
+        match sending.writer.producer.push_if_known_free(value) {
             Ok(()) => sending.publish(),
             Err(value) => sending.wait_and_send(value, cx),
         }

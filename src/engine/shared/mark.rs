@@ -222,6 +222,12 @@ impl Mark {
         drop(previous);
     }
 
+    /// Removes a waiter that has given up.
+    pub(crate) fn unregister_waiter(&self, index: usize) {
+        let previous = self.waiters.lock()[index].take();
+        drop(previous);
+    }
+
     /// Wakes the waiters of a mark that has an outcome.
     pub(crate) fn wake(&self) {
         let waiters = std::mem::take(&mut *self.waiters.lock());

@@ -3,7 +3,7 @@
 //! ```text
 //!   least     the lowest number that a waiter needs         written under the lock, read by a thread that advances
 //!   waiters   by key
-//!   order     (seq, ticket, key), lowest first; some of these waiters have left
+//!   order     (seq, ticket, key), lowest first; some of these waiters have left; none at NEVER
 //! ```
 //!
 //! A thread that advances to a number wakes only the waiters that it reaches: ten thousand tasks that each wait for a
@@ -23,6 +23,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::task::Waker;
 
 use slab::Slab;
 use smallvec::SmallVec;
@@ -114,6 +115,12 @@ impl SeqWaiters {
         self.insert(Alarm::plain(parker), NEVER)
     }
 
+    /// Adds a waker without a parker, which is woken when the engine is closed.
+    #[inline]
+    pub(crate) fn add_waker_for_close(&self, waker: Waker) -> WaiterId {
+        self.insert(Alarm::for_waker(waker), NEVER)
+    }
+
     fn insert(&self, alarm: Alarm, seq: u64) -> WaiterId {
         let try_lock = |_| {
             self.list.try_lock().or_else(|| {
@@ -129,8 +136,12 @@ impl SeqWaiters {
         let ticket = list.next_ticket;
         list.next_ticket += 1;
         let key = list.waiters.insert(Waiter { ticket, alarm });
-        list.order.push(Reverse((seq, ticket, key)));
-        self.serve_and_release(list, None);
+        if seq == NEVER {
+            self.release_unchanged(list);
+        } else {
+            list.order.push(Reverse((seq, ticket, key)));
+            self.serve_and_release(list, None);
+        }
         WaiterId { key, ticket }
     }
 
@@ -145,7 +156,11 @@ impl SeqWaiters {
             return;
         };
         let gone = list.remove(id.key, id.ticket);
-        self.serve_and_release(list, None);
+        if list.order.is_empty() {
+            self.release_unchanged(list);
+        } else {
+            self.serve_and_release(list, None);
+        }
         // Only now, outside the lock: it may be the last owner of a waker.
         drop(gone);
     }
@@ -165,6 +180,14 @@ impl SeqWaiters {
         // Release: pairs with `take_reached`. A holder can take the number before the request is there.
         self.reached.fetch_max(now.saturating_add(1), ord!("waiters.reached.publish", Release));
         self.serve_or_request()
+    }
+
+    /// Releases a list whose order has not changed.
+    #[inline]
+    fn release_unchanged(&self, list: CombiningGuard<'_, List>) {
+        if list.release() {
+            self.serve_or_request();
+        }
     }
 
     fn serve_or_request(&self) -> bool {
@@ -223,6 +246,9 @@ impl List {
         {
             self.order.pop();
             taken.extend(self.remove(key, ticket));
+        }
+        if now >= Some(NEVER) {
+            taken.extend(self.waiters.drain().map(|waiter| waiter.alarm));
         }
         taken
     }

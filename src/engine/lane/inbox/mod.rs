@@ -389,6 +389,11 @@ impl InboxReader {
         self.inbox.park_count.store(self.park_count, ord!("inbox.sleeps.publish", Release));
     }
 
+    /// Returns how often the receiver has parked. The count wraps.
+    pub(crate) fn park_count(&self) -> u32 {
+        self.park_count
+    }
+
     /// Clears the request for a free entry, after one was freed. True if there was a request.
     fn take_capacity_request(&self) -> bool {
         // Pairs with the fence in `InboxWriter::request_capacity`.

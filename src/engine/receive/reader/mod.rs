@@ -12,11 +12,11 @@ use std::collections::VecDeque;
 
 use super::endpoint::{Endpoint, IncomingLane};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::{Caller, Shared};
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, MessageRef, Notice, NoticeKeys, PendingNotice, Run,
 };
-use crate::sync::{Arc, Local, Mechanism};
+use crate::sync::{Arc, Local, Mechanism, PARKS_BEFORE_FENCES};
 use run_seqs::RunSeqs;
 
 /// A run up to this length says that messages come one by one, so the receiver spins for the next.
@@ -114,6 +114,13 @@ impl<T: Send + 'static> RunReader<T> {
         if seqs.is_contiguous() { lane.pop_moved(|| Seq::new(seqs.next_adjacent())) } else { None }
     }
 
+    /// [Takes](Self::take_from_run) the next message, unless it has to be cloned.
+    #[inline(always)]
+    pub(super) fn take_moved(&mut self) -> Option<(Seq, T)> {
+        let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
+        lane.pop_moved(|| Seq::new(seqs.next_after_gap()))
+    }
+
     /// Whether the current run has a message left. If so, the caller has to [lend](Self::lend) it at once.
     #[inline]
     pub(super) fn begin_lending(&mut self) -> bool {
@@ -127,12 +134,21 @@ impl<T: Send + 'static> RunReader<T> {
         Some((Seq::new(seqs.next()), lane.lend()))
     }
 
-    /// Lends some messages of the current run to `f`, `max` at most. Returns how many.
+    /// Lends some messages of the current run to `f`: `max` at most, and none above `until`. Returns how many.
     #[inline(always)]
-    pub(super) fn lend_chunk(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
+    pub(super) fn lend_chunk(
+        &mut self,
+        max: usize,
+        until: u64,
+        mut f: impl FnMut(Seq, &T),
+    ) -> usize {
         let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
         let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
-        lane.0.lend_chunk(max as u64, |value| f(Seq::new(seqs.value.next()), value))
+        let (max, seqs) = (seqs.value.count_up_to(until).min(max as u64), &mut seqs.value);
+        match seqs.is_contiguous() {
+            true => lane.0.lend_chunk(max, |value| f(Seq::new(seqs.next_adjacent()), value)),
+            false => lane.0.lend_chunk(max, |value| f(Seq::new(seqs.next()), value)),
+        }
     }
 
     /// Passes some messages of the current run to `f`: `max` at most, and none above `until`. Returns how many.
@@ -162,18 +178,26 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Asks the senders of these lanes, and those who check whether the receiver is parked, to pass fences. Then the
-    /// receiver needs no heavy barrier for each message.
-    pub(super) fn request_fences(&mut self) {
+    /// receiver needs no heavy barrier for each message. A thread does not ask a broadcaster.
+    pub(super) fn request_fences(&mut self, caller: Caller) {
         let Self { lanes_to_rearm, current, other_lanes, .. } = self;
         let mut is_new = false;
         for &key in &*lanes_to_rearm {
             let current = current.as_mut().filter(|current| current.key == key);
             let lane = current.map(|current| &mut current.lane);
             if let Some(lane) = lane.or(other_lanes[key as usize].as_mut()) {
-                is_new |= lane.request_fences();
+                is_new |= match caller {
+                    Caller::Thread if lane.is_subscriber() => !lane.has_fences(),
+                    _ => lane.request_fences(),
+                };
             }
         }
         self.inbox.inbox().parker().request_fences(is_new);
+    }
+
+    /// Whether a thread asks for fences before it parks.
+    pub(super) fn parks_often(&self) -> bool {
+        self.inbox.park_count() >= PARKS_BEFORE_FENCES && Mechanism::ThreadFences.is_on()
     }
 
     /// [Requests wake-ups](Self::request_wakeups) if a lane has had a run since the last time.
@@ -264,6 +288,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     fn set_run(&mut self, len: u64, last: bool, first_seq: u64, mask: u64) {
         let Some(current) = &mut self.current else { return };
+        current.lane.end_unused_fences();
         current.lane.grant(len);
         current.last = last;
         current.seqs = RunSeqs::new(first_seq, mask);
@@ -346,6 +371,7 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(CurrentLane { key, lane, .. }) = &mut self.current else { return false };
         // A message that was lent and forgotten.
         lane.release_slots();
+        lane.renew_fences();
         lane.has_fences() & is_one && self.lanes_to_rearm[0] == *key
     }
 

@@ -19,11 +19,18 @@ impl RunSeqs {
 
     #[inline]
     pub(super) fn next(&mut self) -> u64 {
-        if !self.is_contiguous() {
-            std::hint::cold_path();
-            let gap = self.gaps.trailing_ones();
-            (self.passed, self.gaps) = (self.passed + u64::from(gap), self.gaps >> gap >> 1);
+        if self.is_contiguous() {
+            return self.next_adjacent();
         }
+        std::hint::cold_path();
+        self.next_after_gap()
+    }
+
+    /// The next sequence number, without a branch. The gap before it can be empty.
+    #[inline]
+    pub(super) fn next_after_gap(&mut self) -> u64 {
+        let gap = self.gaps.trailing_ones();
+        (self.passed, self.gaps) = (self.passed + u64::from(gap), self.gaps >> gap >> 1);
         self.next_adjacent()
     }
 

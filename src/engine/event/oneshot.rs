@@ -1,0 +1,217 @@
+//! What the two ends of a question share: one allocation, with the value, its number and the wakers.
+//!
+//! ```text
+//!            ┌─ send ──▶ NUMBERED ─┐
+//!   OPEN ────┼─ send ──▶ MARKED ───┴─ value taken ──▶ FINISHED
+//!            ├─ reply dropped ──▶ UNANSWERED             ▲
+//!            └─ answer dropped ──────────────────────────┘
+//! ```
+//!
+//! **Numbered.** The replying thread claims the number and stores the value under one lock. So the number is higher
+//! than that of all events that the thread knew of, and lower than that of everything that it sends afterwards. A
+//! thread that reads this number from the clock finds the answer in place.
+//!
+//! **Marked.** If a pass has to assign the number, or the caller wants a ticket, the value waits beside a
+//! [mark](Mark). The `Answer` takes it when the mark has its number.
+//!
+//! **The lock** is held for a few instructions, at most two threads contend for it, and no user code runs under it. The
+//! dispatcher never knows the value: the two ends drop it.
+
+use std::mem;
+use std::task::{Wake, Waker};
+
+use crate::engine::clock::Seq;
+use crate::engine::driver::Shared;
+use crate::engine::error::{AnswerError, WaitError};
+use crate::engine::shared::{ANSWER_WAITER, Mark, MarkKind};
+use crate::engine::wait::Parker;
+use crate::sync::{Arc, Mutex, wake_task};
+
+/// See the module's documentation.
+pub(super) struct OneShot<R> {
+    pub(super) shared: Arc<Shared>,
+    inner: Mutex<Inner<R>>,
+}
+
+struct Inner<R> {
+    state: State<R>,
+    /// Of the `Answer`, which waits for the reply.
+    asker: Option<Waker>,
+    /// Of the `Reply`, which waits for the end of the `Answer`.
+    replier: Option<Waker>,
+}
+
+enum State<R> {
+    /// Both ends live, and there is no value yet.
+    Open,
+    Numbered(Seq, R),
+    /// The mark is about to be submitted, or was.
+    Marked(Arc<Mark>, R),
+    /// The reply was dropped.
+    Unanswered,
+    /// The value was taken or went back to the sender, or the answer was dropped.
+    Finished,
+}
+
+/// What has become of the reply.
+pub(super) enum Found<R> {
+    Outcome(Result<(Seq, R), AnswerError>),
+    /// The value waits for the number of this mark.
+    Mark(Arc<Mark>),
+}
+
+impl<R> OneShot<R> {
+    #[inline]
+    pub(super) fn new(shared: Arc<Shared>) -> Arc<Self> {
+        let inner = Mutex::new(Inner { state: State::Open, asker: None, replier: None });
+        Arc::new(Self { shared, inner })
+    }
+
+    // ── the reply's side ───────────────────────────────────────────────────────────────────────────────────
+
+    /// Stores the value with the next number. Returns it if the answer was dropped, or the number needs a mark.
+    #[inline]
+    pub(super) fn put_numbered(&self, value: R) -> Result<(), R> {
+        let mut inner = self.inner.lock();
+        let State::Open = inner.state else { return Err(value) };
+        let (Some(seq), deferred) = self.shared.try_claim_one() else { return Err(value) };
+        inner.state = State::Numbered(seq, value);
+        let asker = inner.asker.take();
+        drop(inner);
+        self.shared.run_deferred(deferred);
+        asker.into_iter().for_each(wake_task);
+        Ok(())
+    }
+
+    /// Stores the value, and submits a mark for it. Returns the value if the answer was dropped, or the engine is
+    /// closed.
+    #[cold]
+    pub(super) fn put_marked(&self, value: R) -> Result<Arc<Mark>, R> {
+        if self.shared.is_poisoned() {
+            // The end of the engine wakes the `Answer`.
+            return Err(value);
+        }
+        let mark = Mark::new(None, MarkKind::Plain);
+        let mut inner = self.inner.lock();
+        let State::Open = inner.state else { return Err(value) };
+        inner.state = State::Marked(mark.clone(), value);
+        if let Some(asker) = inner.asker.take() {
+            mark.register_waiter(ANSWER_WAITER, &Parker::holding(asker));
+        }
+        drop(inner);
+        self.shared.submit_mark(&mark);
+        // If the `Answer` was dropped meanwhile, the value is gone: it was sent, and not read.
+        let is_refused = matches!(self.final_outcome(&mark), Some(Err(WaitError)));
+        is_refused.then(|| self.take_marked()).flatten().map_or(Ok(mark), Err)
+    }
+
+    /// Notes that the reply was dropped without an answer.
+    pub(super) fn put_nothing(&self) {
+        let mut inner = self.inner.lock();
+        let State::Open = inner.state else { return };
+        inner.state = State::Unanswered;
+        let asker = inner.asker.take();
+        drop(inner);
+        asker.into_iter().for_each(wake_task);
+    }
+
+    /// Whether the answer was dropped, before a value was sent.
+    pub(super) fn has_no_answer(&self) -> bool {
+        matches!(self.inner.lock().state, State::Finished)
+    }
+
+    /// Has the end of the answer wake this waker. A last check has to follow.
+    pub(super) fn register_replier(&self, waker: Waker) {
+        let previous = self.inner.lock().replier.replace(waker);
+        drop(previous);
+    }
+
+    // ── the answer's side ──────────────────────────────────────────────────────────────────────────────────
+
+    /// Has the reply wake this waker. A last look has to follow.
+    pub(super) fn register_asker(&self, waker: Waker) {
+        let previous = self.inner.lock().asker.replace(waker);
+        drop(previous);
+    }
+
+    /// Looks for the reply, and takes a value that has its number. None if the question is open. Then `waker`, if
+    /// there is one, is exchanged for the waker that was registered before.
+    #[inline]
+    pub(super) fn look(&self, waker: &mut Option<Waker>) -> Option<Found<R>> {
+        let mut inner = self.inner.lock();
+        Some(match &inner.state {
+            State::Open => {
+                if waker.is_some() {
+                    mem::swap(&mut inner.asker, waker);
+                }
+                return None;
+            }
+            State::Marked(mark, _) => Found::Mark(mark.clone()),
+            State::Unanswered => Found::Outcome(Err(AnswerError::Dropped)),
+            _ => match mem::replace(&mut inner.state, State::Finished) {
+                State::Numbered(seq, value) => Found::Outcome(Ok((seq, value))),
+                _ => Found::Outcome(Err(AnswerError::Closed)),
+            },
+        })
+    }
+
+    /// The last look, if the engine has ended: no number is claimed after that.
+    #[inline]
+    pub(super) fn look_if_ended(&self) -> Option<Found<R>> {
+        if !self.shared.is_poisoned() {
+            return None;
+        }
+        let asker = self.inner.lock().asker.take();
+        drop(asker);
+        self.look(&mut None).or(Some(Found::Outcome(Err(AnswerError::Closed))))
+    }
+
+    /// The outcome of the mark, or an error if the engine has ended without one.
+    pub(super) fn final_outcome(&self, mark: &Mark) -> Option<Result<Seq, WaitError>> {
+        let outcome = || mark.outcome(self.shared.clock());
+        // Once more: the mark may have got its number just before the end.
+        outcome().or_else(|| self.shared.is_poisoned().then(|| outcome().unwrap_or(Err(WaitError))))
+    }
+
+    /// Takes the value of a mark that has its number. Without a number, the value stays for the `Reply` to take back.
+    pub(super) fn take_after(&self, mark: Result<Seq, WaitError>) -> Result<(Seq, R), AnswerError> {
+        mark.ok().and_then(|seq| Some((seq, self.take_marked()?))).ok_or(AnswerError::Closed)
+    }
+
+    fn take_marked(&self) -> Option<R> {
+        match mem::replace(&mut self.inner.lock().state, State::Finished) {
+            State::Marked(_, value) => Some(value),
+            _ => None,
+        }
+    }
+
+    /// Notes that the answer was dropped, and drops a value that was not taken.
+    pub(super) fn abandon(&self) {
+        let finished = Inner { state: State::Finished, asker: None, replier: None };
+        let Inner { state, asker, replier } = mem::replace(&mut *self.inner.lock(), finished);
+        replier.into_iter().for_each(wake_task);
+        if let State::Marked(mark, _) = &state {
+            mark.unregister_waiter(ANSWER_WAITER);
+        }
+        // Both can run user code, so they are dropped after the lock is released.
+        drop((asker, state));
+    }
+
+    /// The number of a value that was not taken, or an error if there will be none. For `Debug`.
+    pub(super) fn outcome(&self) -> Option<Result<Seq, WaitError>> {
+        match &self.inner.lock().state {
+            State::Open | State::Finished => None,
+            State::Numbered(seq, _) => Some(Ok(*seq)),
+            State::Marked(mark, _) => mark.outcome(self.shared.clock()),
+            State::Unanswered => Some(Err(WaitError)),
+        }
+    }
+}
+
+/// A question stands for its `Answer` in the list of waiters for the engine's end.
+impl<R> Wake for OneShot<R> {
+    fn wake(self: Arc<Self>) {
+        let asker = self.inner.lock().asker.take();
+        asker.into_iter().for_each(wake_task);
+    }
+}
