@@ -12,6 +12,7 @@ use crate::child::Job;
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
 use crate::results::{Ablation, Document, Samples};
+use crate::scenario::AT_RATE;
 use crate::suite::Interrupt;
 use crate::trial::{Case, Effort, case};
 use crate::{format, progress};
@@ -19,7 +20,11 @@ use crate::{format, progress};
 /// Each mechanism, and the cases in which it should matter.
 #[rustfmt::skip]
 pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
-    ("membarrier",    &[case("one-to-one"), case("same-thread"), case("ping-pong").per("trip p50")]),
+    ("membarrier",    &[case("one-to-one"), case("same-thread"), case("ping-pong").per("trip p50"),
+                        #[cfg(target_os = "linux")] case("bystander").per("lost")]),
+    ("thread-fences", &[case("ping-pong-parked").per("way p50"),
+                        #[cfg(target_os = "linux")] case("bystander").per("lost")]),
+    ("lingering",     &[case("latency-under-load").setting(AT_RATE[0]).per("latency p50")]),
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),

@@ -96,6 +96,8 @@ pub(crate) enum Command {
     Report(ReportArgs),
     /// Measures the engine's figures of the manual, in rounds that each pass over all scenarios.
     Engine(Effort),
+    /// Measures the latencies at equal offered rates that the manual plots.
+    Latency(Effort),
     /// Compares the membership of clusters with foca's, on a simulated network.
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.

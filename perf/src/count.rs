@@ -39,7 +39,7 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
         progress::print_line(target.label());
         let ours = count(counted, ContenderId::Mainspring)?;
         let more = if peers.is_empty() && more.is_empty() { &rivals } else { more };
-        let is_wanted = |id: &_| more.contains(id) || peers.iter().any(|(peer, _)| peer == id);
+        let is_wanted = |id: &_| more.contains(id) || targets::names(peers, *id);
         for peer in scenario::Scenario::named(counted.scenario).contenders().filter(is_wanted) {
             let theirs = count(counted, peer)?;
             let [ours, theirs, ratio] = [ours, theirs, theirs / ours].map(gauge::digits);

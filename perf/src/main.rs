@@ -22,8 +22,8 @@
 //! 4. [`suite`], [`progress`] and [`failure`]: all trials.
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
 //! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
-//! 7. The parts of the manual: [`engine`], [`mod@node`], [`supervise`], [`route`], and
-//!    [`membership`], whose clusters are simulated.
+//! 7. The parts of the manual: [`engine`], [`latency`], [`mod@node`], [`supervise`], [`route`],
+//!    and [`membership`], whose clusters are simulated.
 
 mod ablation;
 mod child;
@@ -33,6 +33,7 @@ mod count;
 mod engine;
 mod failure;
 mod format;
+mod latency;
 mod load;
 mod membership;
 mod message;
@@ -85,8 +86,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
     match command {
         Command::List => tables::list(out)?,
         Command::Targets { scenario, run } => {
-            let trials = targets::of(&scenario).map(|(case, _)| targets::trial(case, run.effort));
-            run_trials(&trials.collect::<Vec<_>>(), &run, out)?;
+            run_trials(&targets::trials(&scenario, run.effort), &run, out)?;
         }
         Command::Ablation { mechanism, run } => print(&run, out, |document| {
             ablation::run(&mechanism, run.effort, &Interrupt::default(), document)
@@ -101,6 +101,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             writeln!(out, "{}", args.output.open().write(&document)?.display())?;
         }
         Command::Engine(effort) => engine::run(effort, out)?,
+        Command::Latency(effort) => latency::run(effort, out)?,
         Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,
         Command::Node(args) => {

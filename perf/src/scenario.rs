@@ -9,11 +9,14 @@
 //! | `trips`, `wakeups`, `under_load` | latencies |
 //! | `disturbed`, `background` | a stream beside a disturbance, and the threads that disturb |
 //! | `suspended` | a latency beside a thread that is suspended; Linux only |
+//! | `bystander` | what a channel costs a thread that does not use it; Linux only |
 //! | `tasks` | throughput and round trips between tasks |
 //!
 //! To add a scenario, write its function and add it to the table.
 
 mod background;
+#[cfg(target_os = "linux")]
+mod bystander;
 mod disturbed;
 mod flow;
 mod groups;
@@ -44,6 +47,8 @@ const BATCH_RECEIVED: usize = 64;
 
 /// The setting without a disturbance. It is the first of several settings, or the only one.
 pub(crate) const ALONE: &str = "alone";
+/// The settings of `latency-under-load`: [`gauge::RATES`], in million messages a second.
+pub(crate) const AT_RATE: [&str; 4] = ["at 0.1 M/s", "at 1 M/s", "at 5 M/s", "at 20 M/s"];
 /// The measure of a throughput: the time for one message.
 pub(crate) const MESSAGE: &str = "message";
 

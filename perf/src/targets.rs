@@ -10,63 +10,91 @@ use crate::format;
 use crate::load::CAPACITY;
 use crate::message::Payload;
 use crate::results::{Document, Pairing};
+use crate::scenario::AT_RATE;
 use crate::trial::{Case, Effort, Trial, case};
+
+/// Some peers, of which the fastest counts, and the wanted ratio.
+pub(crate) type Wanted = (&'static [ContenderId], f64);
+
+const CROSSFIRE: &[ContenderId] = &[Crossfire, CrossfireSpin];
+
+/// A peer that cannot carry a rate has a latency that grows, so it is not the fastest.
+const ANY: &[ContenderId] = &[Rtrb, Disruptor, Crossbeam, Crossfire, CrossfireSpin, Rapidfire];
+
+const fn latency(rate: usize, per: &'static str) -> (Case, &'static [Wanted]) {
+    (case("latency-under-load").setting(AT_RATE[rate]).per(per), &[(ANY, 0.8)])
+}
 
 /// Each case, with its peers and the wanted ratios.
 #[rustfmt::skip]
-pub(crate) const ALL: &[(Case, &[(ContenderId, f64)])] = &[
-    (case("one-to-one"),                                               &[(Disruptor, 1.0), (Rtrb, 0.7)]),
-    (case("one-to-one").batched(),                                     &[(Disruptor, 1.0), (Rtrb, 0.8)]),
-    (case("many-to-many"),                                             &[(Disruptor, 1.0)]),
-    (case("many-to-many").batched(),                                   &[(Disruptor, 1.0)]),
-    (case("diamond"),                                                  &[(Disruptor, 0.9)]),
-    (case("diamond").batched(),                                        &[(Disruptor, 0.9)]),
-    (case("ping-pong").per("trip p50"),                                &[(Crossbeam, 1.1), (Disruptor, 0.7)]),
-    (case("same-thread"),                                              &[(Crossbeam, 1.1)]),
-    (case("idle-wakeup").per("way p50"),                               &[(Crossbeam, 1.0)]),
-    (case("keyed"),                                                    &[(Crossbeam, 0.9)]),
-    (case("latency-under-load").setting("at 80 %").per("latency p50"), &[(Crossbeam, 1.0)]),
-    (case("churn").setting("churning").per("visit"),                   &[(Crossbeam, 0.1)]),
-    (case("churn").setting("sharing").per("visit"),                    &[(Crossbeam, 0.1)]),
-    (case("log-pipeline"),                                             &[(Crossbeam, 1.0)]),
+pub(crate) const ALL: &[(Case, &[Wanted])] = &[
+    (case("one-to-one"),                             &[(&[Disruptor], 1.0), (&[Rtrb], 0.7)]),
+    (case("one-to-one").batched(),                   &[(&[Disruptor], 1.0), (&[Rtrb], 0.8)]),
+    (case("many-to-many"),                           &[(&[Disruptor], 1.0)]),
+    (case("many-to-many").batched(),                 &[(&[Disruptor], 1.0)]),
+    (case("diamond"),                                &[(&[Disruptor], 0.9)]),
+    (case("diamond").batched(),                      &[(&[Disruptor], 1.0)]),
+    (case("ping-pong").per("trip p50"),              &[(&[Crossbeam], 1.3), (&[Disruptor], 0.7)]),
+    (case("same-thread"),                            &[(&[Crossbeam], 1.0)]),
+    (case("idle-wakeup").per("way p50"),             &[(&[Crossbeam], 1.0)]),
+    (case("keyed"),                                  &[(&[Crossbeam], 0.9), (CROSSFIRE, 0.9)]),
+    (case("by-turn"),                                &[(CROSSFIRE, 0.9)]),
+    latency(0, "latency p50"), latency(1, "latency p50"), latency(2, "latency p50"), latency(3, "latency p50"),
+    latency(0, "latency p99"), latency(1, "latency p99"), latency(2, "latency p99"), latency(3, "latency p99"),
+    (case("churn").setting("churning").per("visit"), &[(&[Crossbeam], 0.1)]),
+    (case("churn").setting("sharing").per("visit"),  &[(&[Crossbeam], 0.1)]),
+    (case("log-pipeline"),                           &[(&[Crossbeam], 1.0)]),
+    (case("async-four-to-one"),                      &[(CROSSFIRE, 1.0)]),
+    (case("local-one-to-one"),                       &[(CROSSFIRE, 1.0)]),
+    (case("async-ask").per("trip p50"),              &[(CROSSFIRE, 0.9)]),
     // Only the rivals count here.
-    (case("by-turn"),                                                  &[]),
-    (case("ping-pong-parked").per("way p50"),                          &[]),
-    (case("async-one-to-one"),                                         &[]),
-    (case("async-four-to-one"),                                        &[]),
-    (case("local-one-to-one"),                                         &[]),
-    (case("async-request-reply").per("trip p50"),                      &[]),
-    (case("async-ask").per("trip p50"),                                &[]),
-    (case("local-ask").per("trip p50"),                                &[]),
+    (case("ping-pong-parked").per("way p50"),        &[]),
+    (case("async-one-to-one"),                       &[]),
+    (case("async-request-reply").per("trip p50"),    &[]),
+    (case("local-ask").per("trip p50"),              &[]),
 ];
 
 /// Crates with which mainspring should be level in every case. The faster form of each counts.
-pub(crate) const RIVALS: [&[ContenderId]; 2] = [&[Crossfire, CrossfireSpin], &[Rapidfire]];
+pub(crate) const RIVALS: [&[ContenderId]; 2] = [CROSSFIRE, &[Rapidfire]];
 
 pub(crate) const LEGEND: &str = "\
 Wanted and measured: the peer's time divided by mainspring's, the median of the rounds in one placement of
-the cores. crossfire and rapidfire have a row where their median is the better one, or where they are the
-only peers. They are level if the interval reaches 1. A verdict needs 9 rounds. That of a void figure (~)
-has a question mark.";
+the cores. Of several peers or forms, the fastest has the row. Without a wanted ratio, crossfire and
+rapidfire have a row where their median is the better one, or where they are the only peers. They are level
+if the interval reaches 1. A verdict needs 9 rounds. That of a void figure (~) has a question mark.";
 
 /// Whether the targets need this peer in this trial.
 pub(crate) fn need(trial: &Trial, id: ContenderId) -> bool {
     ALL.iter().any(|(case, peers)| {
         (case.scenario, case.batch) == (trial.scenario.name, trial.load.batch)
-            && (RIVALS.concat().contains(&id) || peers.iter().any(|(peer, _)| *peer == id))
+            && (RIVALS.concat().contains(&id) || names(peers, id))
     })
 }
 
+/// Whether a peer has a target of its own among these.
+pub(crate) fn names(wanted: &[Wanted], id: ContenderId) -> bool {
+    wanted.iter().any(|(peers, _)| peers.contains(&id))
+}
+
 /// The cases of these scenarios with their peers, or all cases if no scenario is named.
-pub(crate) fn of(
-    scenarios: &[String],
-) -> impl Iterator<Item = (Case, &'static [(ContenderId, f64)])> {
+pub(crate) fn of(scenarios: &[String]) -> impl Iterator<Item = (Case, &'static [Wanted])> {
     let is_named = |case: Case| scenarios.iter().any(|name| name == case.scenario);
     ALL.iter().copied().filter(move |(case, _)| scenarios.is_empty() || is_named(*case))
 }
 
+/// The trials that measure these scenarios' targets, or all. Several measures of one run share a trial.
+pub(crate) fn trials(scenarios: &[String], effort: Effort) -> Vec<Trial> {
+    let mut cases: Vec<Case> = Vec::new();
+    for (case, _) in of(scenarios) {
+        if !cases.iter().any(|known| known.per(case.per) == case) {
+            cases.push(case);
+        }
+    }
+    cases.into_iter().map(|case| trial(case, effort)).collect()
+}
+
 /// The trial of a case, with the contenders that its targets need.
-pub(crate) fn trial(case: Case, effort: Effort) -> Trial {
+fn trial(case: Case, effort: Effort) -> Trial {
     let trial = case.trial(effort);
     let needed = trial.scenario.contenders().filter(|&id| id == Mainspring || need(&trial, id));
     Trial { contenders: needed.collect(), ..trial }
@@ -97,14 +125,15 @@ pub(crate) fn table(document: &Document) -> Option<String> {
                 format!("{verdict}{doubt}"),
             ]);
         };
-        for &(peer, wanted) in peers {
-            let placed = fastest(document, case, &[peer]);
+        for &(forms, wanted) in peers {
+            let placed = fastest(document, case, forms);
             unmeasured += usize::from(placed.is_empty());
             for found in placed {
                 judge(&found, format!("{wanted:.1}"), found.ratio.median >= wanted);
             }
         }
-        let rivals = RIVALS.iter().flat_map(|forms| fastest(document, case, forms));
+        let rivals = RIVALS.iter().filter(|forms| !names(peers, forms[0]));
+        let rivals = rivals.flat_map(|forms| fastest(document, case, forms));
         for found in rivals.filter(|found| found.ratio.median < 1.0 || peers.is_empty()) {
             judge(&found, "level".into(), found.ratio.high >= 1.0);
         }
@@ -179,12 +208,21 @@ mod tests {
     #[test]
     fn a_case_without_other_peers_shows_a_slower_rival() {
         let runs = [(Mainspring, ALONE, [10.0; 9]), (Crossfire, ALONE, [20.0; 9])];
-        assert!(table(&document("by-turn", &runs)).unwrap().contains("1 of 1."));
+        assert!(table(&document("async-one-to-one", &runs)).unwrap().contains("1 of 1."));
     }
 
     #[test]
     fn a_rival_has_one_row_and_only_if_it_is_faster() {
-        let table = keyed(&[(Crossfire, 9.0), (CrossfireSpin, 8.0), (Rapidfire, 11.0)]);
+        let rivals =
+            [(Crossfire, 9.0), (CrossfireSpin, 8.0), (Rapidfire, 11.0), (Mainspring, 10.0)];
+        let runs = rivals.map(|(id, ns)| (id, ALONE, [ns; 9]));
+        let table = table(&document("log-pipeline", &runs)).unwrap();
         assert!(table.contains("crossfire-spin | level") && table.contains("0 of 1."), "{table}");
+    }
+
+    #[test]
+    fn the_fastest_of_several_peers_has_the_only_row() {
+        let table = keyed(&[(Crossfire, 9.5), (CrossfireSpin, 8.0)]);
+        assert!(table.contains("crossfire-spin | 0.9") && table.contains("0 of 1."), "{table}");
     }
 }

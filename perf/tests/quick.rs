@@ -33,7 +33,8 @@ fn rows(scenario: &str) -> usize {
         "ping-pong-events" => 3 * 2 * 2,
         "ping-pong-parked" => 2 * 10,
         "idle-wakeup" => 3 * 10,
-        "latency-under-load" => 3 * 6 * 12,
+        "latency-under-load" => 4 * 5 * 12,
+        "bystander" => 2,
         "own-channels" => 2,
         "suspended-neighbour" => 3 * 2 * 2,
         "marks" => 2 * 3,
@@ -60,7 +61,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 39 + usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 39 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
@@ -189,6 +190,16 @@ fn the_record_of_the_engine_has_every_highlight_and_says_that_it_is_quick() {
             name == Some(highlight.name) && it["peer"] == highlight.peer
         };
         assert_eq!(record.iter().filter(is_it).count(), 1, "{highlight:?}");
+    }
+}
+
+#[test]
+fn the_record_of_the_latencies_has_each_peer_at_each_rate() {
+    let record = stored(&["latency", "--quick"]);
+    for rate in gauge::RATES {
+        for what in ["p50", "p99"].map(|quantile| gauge::latency_measure(quantile, rate)) {
+            assert_eq!(record.iter().filter(|it| it["what"] == *what).count(), 4, "{what}");
+        }
     }
 }
 

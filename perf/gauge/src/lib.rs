@@ -3,7 +3,7 @@
 //! ```text
 //!  runs, with the time of a cache line before and after each
 //!    └─▶ Tally ─▶ Record ─▶ perf/measured/PART.jsonl ─▶ blocks of README.md and docs/performance.md
-//!                    └─▶ a table on stdout                └─▶ docs/speed.svg
+//!                    └─▶ a table on stdout                └─▶ docs/*.svg
 //! ```
 //!
 //! Reading order:
@@ -11,10 +11,11 @@
 //! 1. `stats`: medians and their intervals. `machine`: its facts, and the time of a cache line.
 //! 2. `placement`: near and far cores. `figure`: the rounds of one placement, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
-//! 4. `text`, `table`, `headline` and `plot`: the output. `manual`: where it stands.
+//! 4. `text`, `table`, `headline`, `plot` and `latency`: the output. `manual`: where it stands.
 
 mod figure;
 mod headline;
+mod latency;
 mod machine;
 mod manual;
 mod placement;
@@ -27,6 +28,7 @@ mod text;
 
 pub use figure::{Better, Figure, ROUNDS_MIN, Sample};
 pub use headline::{HIGHLIGHTS, Highlight};
+pub use latency::{RATES, latency_measure};
 pub use machine::{Facts, Probe, facts, load, locked_version, package_version};
 pub use manual::{Page, stale_pages};
 pub use placement::{Placement, Placements};

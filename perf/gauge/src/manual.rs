@@ -6,14 +6,15 @@ use std::path::Path;
 use std::{fs, io};
 
 use crate::record::{Record, at};
-use crate::{headline, plot, table};
+use crate::{headline, latency, plot, table};
 
 const RECORDS: &str = "perf/measured";
 const README: &str = "README.md";
 const PERFORMANCE: &str = "docs/performance.md";
 const PLOT: &str = "docs/speed.svg";
+const LATENCY_PLOT: &str = "docs/latency.svg";
 
-/// Each part has a record, and a block in [`PERFORMANCE`].
+/// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
 const PARTS: [&str; 8] =
     ["engine", "node", "brokers", "objects", "sp", "supervise", "membership", "route"];
 
@@ -42,6 +43,11 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
         performance.fill(part, &block)?;
     }
 
+    let latencies = Record::read(&root.join(RECORDS), "latency")?;
+    let block = latencies.as_ref().map_or_else(|| unmeasured("latency"), latency::block);
+    performance.fill("latency", &block)?;
+    let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
+
     let engine = record("engine")?;
     let mut readme = Page { path: README, text: read(README)? };
     readme
@@ -49,7 +55,7 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     let plot = Page { path: PLOT, text: plot::svg(engine.as_ref()) };
 
     let is_stale = |page: &Page| !read(page.path).is_ok_and(|text| text == page.text);
-    Ok([performance, readme, plot].into_iter().filter(is_stale).collect())
+    Ok([performance, readme, plot, latency_plot].into_iter().filter(is_stale).collect())
 }
 
 impl Page {

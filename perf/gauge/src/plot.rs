@@ -9,6 +9,8 @@ use crate::stats::Interval;
 use crate::text::{digits, escape};
 use crate::{headline, table};
 
+const TITLE: &str = "The speed of mainspring beside other channels";
+
 const WIDTH: f64 = 760.0;
 /// The ends of the axis. The margins hold the labels and the numbers.
 const LEFT: f64 = 250.0;
@@ -18,9 +20,9 @@ const TOP: f64 = 76.0;
 const ROW: f64 = 38.0;
 const BAR: f64 = 13.0;
 
-const INK: &str = "#1f2328";
-const PALE: &str = "#59636e";
-const GRID: &str = "#d8dee4";
+pub(crate) const INK: &str = "#1f2328";
+pub(crate) const PALE: &str = "#59636e";
+pub(crate) const GRID: &str = "#d8dee4";
 
 /// The powers of two that the axis spans.
 struct Axis(RangeInclusive<i32>);
@@ -62,6 +64,7 @@ impl Axis {
 pub(crate) fn svg(engine: Option<&Record>) -> String {
     let Some(engine) = engine else {
         return card(
+            TITLE,
             48.0,
             &text(20.0, 29.0, "start", INK, "perf/figures engine measures and draws this plot."),
         );
@@ -100,7 +103,7 @@ pub(crate) fn svg(engine: Option<&Record>) -> String {
         table::machine(&engine.head)
     );
     body += &text(20.0, bottom + 42.0, "start", PALE, &method);
-    card(bottom + 58.0, &body)
+    card(TITLE, bottom + 58.0, &body)
 }
 
 /// Blue and orange, which readers with colour blindness can tell apart.
@@ -108,11 +111,11 @@ fn colour(placement: &str) -> &'static str {
     if placement == "far" { "#f0a24a" } else { "#4a90d9" }
 }
 
-fn card(height: f64, body: &str) -> String {
+pub(crate) fn card(title: &str, height: f64, body: &str) -> String {
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" \
          viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" font-size=\"12\" fill=\"{INK}\">\n\
-         <title>The speed of mainspring beside other channels</title>\n\
+         <title>{title}</title>\n\
          <rect width=\"{WIDTH}\" height=\"{height}\" rx=\"8\" fill=\"#f6f8fa\"/>\n{body}</svg>\n"
     )
 }
@@ -123,7 +126,7 @@ fn rectangle(x: f64, y: f64, width: f64, colour: &str) -> String {
     )
 }
 
-fn text(x: f64, y: f64, anchor: &str, colour: &str, text: &str) -> String {
+pub(crate) fn text(x: f64, y: f64, anchor: &str, colour: &str, text: &str) -> String {
     format!(
         "<text x=\"{x:.1}\" y=\"{y}\" text-anchor=\"{anchor}\" fill=\"{colour}\">{}</text>\n",
         escape(text)

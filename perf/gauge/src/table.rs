@@ -42,7 +42,7 @@ pub(crate) fn for_page(record: &Record) -> String {
     paragraphs.join("\n\n")
 }
 
-fn method(head: &Head) -> String {
+pub(crate) fn method(head: &Head) -> String {
     let Head { part, method, date, rounds, .. } = head;
     let plural = if *rounds == 1 { "" } else { "s" };
     let mut text = format!(

@@ -17,8 +17,17 @@ impl Repository {
         let block = |name| {
             format!("Before.\n<!-- figures: {name} -->\nold\n<!-- end of figures -->\nAfter.\n")
         };
-        let parts =
-            ["engine", "node", "brokers", "objects", "sp", "supervise", "membership", "route"];
+        let parts = [
+            "engine",
+            "latency",
+            "node",
+            "brokers",
+            "objects",
+            "sp",
+            "supervise",
+            "membership",
+            "route",
+        ];
         let repository = Self(tempfile::tempdir().unwrap());
         fs::create_dir(repository.0.path().join("docs")).unwrap();
         repository.put("README.md", &block("headline"));
@@ -120,6 +129,31 @@ fn a_figure_of_one_thread_holds_for_both_placements() {
     record.comparisons.extend(tally.into_record().comparisons);
     let [_, page, _] = published(&record);
     assert!(page.contains("|bytes|peer|400|800|▲2.00|400|800|▲2.00|\n"), "{page}");
+}
+
+#[test]
+fn the_latencies_are_those_of_the_placement_with_the_most_rounds() {
+    let mut tally = Tally::new("latency", String::new()).unwrap();
+    for (line_ns, scale) in [(NEAR, 7.0), (FAR, 1.0), (FAR, 1.0)].repeat(2) {
+        for (rate, ns) in gauge::RATES.into_iter().zip([100.0, 200.0, 300.0, 1_000.0]) {
+            let what = gauge::latency_measure("p50", rate);
+            for (contender, ns) in [("mainspring", ns), ("ring", 2.0 * ns)] {
+                let sample = Sample { value: scale * ns, line_ns: Some([line_ns; 2]) };
+                tally.add(Measure { what: &what, better: Better::Less }, contender, sample);
+            }
+        }
+    }
+    let (repository, mut record) = (Repository::new(), tally.into_record());
+    record.head.is_quick = false;
+    repository.store(&record);
+    repository.write().unwrap();
+
+    let page = repository.read("docs/performance.md");
+    let rows = "|p50|mainspring|100|200|300|1000|\n||ring|200|400|600|2000|\n|p99|mainspring|–|";
+    assert!(page.contains("|ns, far|") && page.contains(rows), "{page}");
+    // The axis spans 100 ns to 10 µs, so mainspring's line ends halfway up.
+    let plot = repository.read("docs/latency.svg");
+    assert!(plot.contains("\"70.0,310.0 ") && plot.contains(" 360.0,200.0\""), "{plot}");
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn read<T: Message>(
     expected.check(sum)
 }
 
-/// Some receivers get a message only after others have handled it.
+/// Some receivers get a message only after others have handled it. They read batches in place.
 ///
 /// A receiver has handled a message when it asks for the next one. So the last receiver could not
 /// get the warm-up message before the start, and all receive it as part of the run.
@@ -72,8 +72,13 @@ pub(super) fn staged<C: Stages, T: Message>(load: &Load, shape: Shape) -> Figure
     expected.add::<T>(flow::WARM_UP);
     let mut threads = ThreadGroup::new(1 + receivers.len(), load.spin_up);
     flow::spawn_sender(&mut threads, sender, values, load)?;
-    for receiver in receivers {
-        flow::spawn_receiver(&mut threads, receiver, 0, expected, load)?;
+    for mut receiver in receivers {
+        match load.batch {
+            1 => flow::spawn_receiver(&mut threads, receiver, 0, expected, load)?,
+            batch => threads.spawn("stage", move |barrier| {
+                barrier.measure(|| read(&mut receiver, expected, batch))
+            })?,
+        }
     }
     flow::join(threads, expected.count, load)
 }

@@ -3,6 +3,8 @@
 //! Only the combinations in this table are compiled. The arguments of a scenario are values, so two
 //! rows with one function share their machine code.
 
+#[cfg(target_os = "linux")]
+use super::bystander::bystander;
 use super::disturbed::{churn, parked_neighbours, slow_receiver, thousand_lanes, visits};
 use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, staged};
@@ -14,7 +16,7 @@ use super::tasks::{ask, request_reply, task_stream};
 use super::trips::{ping_pong, ping_pong_events};
 use super::under_load::under_load;
 use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
-use super::{ALONE, BATCH, Runs, Scenario};
+use super::{ALONE, AT_RATE, BATCH, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Shape::{Diamond, Pipeline};
 use crate::contenders::{ContenderId, types};
@@ -114,11 +116,15 @@ pub(crate) static ALL: &[Scenario] = &[
     single("idle-wakeup", 60,
         "one way to a receiver that has slept for 5 ms, and the duration of the send that wakes it",
         runs!(idle_wakeup(), word: SLEEPERS)),
-    single("latency-under-load", 200_000,
-        "one to one, messages on a schedule at a part of the contender's capacity; latency from the due time",
-        runs!(under_load([0.1, 0.5, 0.8]), word:
+    single("latency-under-load", 600_000,
+        "one to one, so many million messages a second on a schedule; latency from the due time",
+        runs!(under_load(gauge::RATES), word:
             Thread Crossbeam Rtrb Disruptor Kanal KanalSpin Flume FlumeSpin RIVALS))
-        .with_settings(&["at 10 %", "at 50 %", "at 80 %"]),
+        .with_settings(&AT_RATE),
+    #[cfg(target_os = "linux")]
+    single("bystander", 500,
+        "the time that a pinned thread loses for each message to a sleeping receiver on another core",
+        runs!(bystander(), word: Crossbeam)),
     batched("parked-neighbours", 4_000_000, "one to one, beside sleeping receivers",
         runs!(parked_neighbours([0, 1, 256]), word: Crossbeam))
         .with_settings(&[ALONE, "beside 1", "beside 256"]),

@@ -1,25 +1,22 @@
-//! The latency of messages that are sent on a schedule (an open loop), at a part of the contender's
-//! capacity.
+//! The latency of messages that are sent on a schedule (an open loop), at the same rate for all
+//! contenders.
 //!
 //! ```text
-//!  calibrate   S ═══════════▶ R     as fast as possible: this measures the capacity
-//!  then        S ─ ─ ─ ─ ─ ─▶ R     one message each interval
-//!                │due        │received
-//!                └── latency ┘
+//!  S ─ ─ ─ ─ ─ ─▶ R     one message each interval
+//!    │due        │received
+//!    └── latency ┘
 //! ```
 //!
 //! A latency begins when the message is due, even if it is sent later. So a blocked sender adds to
-//! the latency of every message that is due meanwhile, which corrects for coordinated omission.
-//! Between two messages, the sender only reads the time.
+//! the latency of every message that is due meanwhile, which corrects for coordinated omission. The
+//! latency of a contender that cannot carry the rate grows until the run ends.
 //!
-//! Each run measures the capacity first, over the same channel. The receiver reads the time for
-//! each message then, too, so the capacity is lower than in `one-to-one`. At the same part of their
-//! capacities, two contenders carry different loads. The reported interval tells how much. The
-//! first scheduled messages are not recorded, because the receiver can have fallen asleep.
+//! Between two messages, the sender only reads the time. At high rates the receiver reads it for
+//! some of the messages only, because that takes longer than a receive. The first messages are not
+//! recorded, because the receiver can have fallen asleep.
 
 use std::iter;
 use std::ops::Range;
-use std::sync::mpsc;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -31,10 +28,11 @@ use crate::failure::{Failure, Result};
 use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
 
-/// For each recorded message, the calibration sends 1 / `CALIBRATION`, and 1 / `LEAD_IN` come after
-/// it without being recorded.
-const CALIBRATION: u64 = 4;
+/// For each recorded message, 1 / `LEAD_IN` come first without being recorded.
 const LEAD_IN: u64 = 10;
+
+/// The receiver records at most one latency for this much of the schedule.
+const SAMPLE_NS: f64 = 350.0;
 
 const LATENCIES: trips::Quantiles = &[
     ("latency p50", 0.5),
@@ -58,70 +56,49 @@ impl Schedule {
     }
 }
 
-/// Sends at a part of the contender's capacity. `parts` has that part by setting.
-pub(super) fn under_load<C: Pair, T: Message>(load: &Load, parts: [f64; 3]) -> Figures {
+/// Sends at a rate. `millions` has the messages a second by setting, the highest last. All settings
+/// take the same time.
+pub(super) fn under_load<C: Pair, T: Message>(load: &Load, millions: [f64; 4]) -> Figures {
     let contender = C::open(load)?;
     let (mut sender, mut receiver) = contender.pair::<T>(load)?;
-    let counted = load.messages_each(1);
-    let calibration = (counted / CALIBRATION).max(2);
+    let (rate, highest) = (millions[load.setting], millions[millions.len() - 1]);
+    let counted = (load.messages_each(1) as f64 * rate / highest).max(10.0) as u64;
     let lead_in = counted / LEAD_IN;
     let count = lead_in + counted;
-    let part = parts[load.setting];
     let schedule = Arc::new(OnceLock::new());
-    let (announce, announced) = mpsc::channel();
 
     let mut threads = ThreadGroup::new(2, load.spin_up);
     let scheduled = schedule.clone();
     threads.spawn("sender", move |barrier| {
         sender.send(T::of(flow::WARM_UP))?;
         barrier.measure_start(|| {
-            let at_once = Schedule { start: Instant::now(), interval_ns: 0.0 };
-            send(&mut sender, 0, calibration, at_once)?;
-            let interval_ns = announced.recv().map_err(|_| Failure::Closed)?;
             // The schedule is set before its first message is sent, so the receiver finds it
             // after that message.
-            let schedule = Schedule { start: Instant::now(), interval_ns };
-            send(&mut sender, 1, count, *scheduled.get_or_init(|| schedule))?;
+            let schedule = Schedule { start: Instant::now(), interval_ns: 1_000.0 / rate };
+            send(&mut sender, count, *scheduled.get_or_init(|| schedule))?;
             Ok(None)
         })
     })?;
     threads.spawn("receiver", move |barrier| {
+        let (mut ignored, mut latencies_ns) = (trips::histogram()?, trips::histogram()?);
         receiver.recv()?;
         barrier.measure(|| {
-            let began = Instant::now();
-            let at_once = Schedule { start: began, interval_ns: 0.0 };
-            let mut ignored = trips::histogram()?;
-            receive(&mut receiver, 0, 0..calibration, at_once, &mut ignored)?;
-            let message_ns = began.elapsed().as_nanos() as f64 / calibration as f64;
-            let interval_ns = message_ns / part;
-            announce.send(interval_ns).map_err(|_| Failure::Closed)?;
-
-            let mut latencies_ns = trips::histogram()?;
             let first = receiver.recv()?;
-            Expected { count: 1, sum: T::of(values(1, 1).start).checksum() }
-                .check(first.checksum())?;
+            Expected::of::<T>([values(0, 1)]).check(first.checksum())?;
             let schedule = *schedule.get().ok_or(Failure::Closed)?;
-            receive(&mut receiver, 1, 1..lead_in.max(1), schedule, &mut ignored)?;
-            receive(&mut receiver, 1, lead_in.max(1)..count, schedule, &mut latencies_ns)?;
-            Ok(Some((interval_ns, latencies_ns)))
+            receive(&mut receiver, 1..lead_in, schedule, &mut ignored)?;
+            receive(&mut receiver, lead_in..count, schedule, &mut latencies_ns)?;
+            Ok(Some(latencies_ns))
         })
     })?;
-    let longest = Duration::from_micros(100) * count as u32;
-    let (_, found) = threads.join(load.timeout() + longest)?;
-    let (interval_ns, latencies_ns) = trips::only(found)?;
-    Ok([vec![("interval", interval_ns)], trips::figures(&latencies_ns, LATENCIES)].concat())
+    let (_, found) = threads.join(load.timeout())?;
+    Ok(trips::figures(&trips::only(found)?, LATENCIES))
 }
 
-/// Sends `count` values of the sender with this index, each when it is due or as soon after as
-/// possible.
-fn send<T: Message>(
-    sender: &mut impl Sender<T>,
-    index: usize,
-    count: u64,
-    schedule: Schedule,
-) -> Result<()> {
+/// Sends `count` values, each when it is due or as soon after as possible.
+fn send<T: Message>(sender: &mut impl Sender<T>, count: u64, schedule: Schedule) -> Result<()> {
     let mut now = schedule.start;
-    for (nth, value) in (0..).zip(values(index, count)) {
+    for (nth, value) in (0..).zip(values(0, count)) {
         let due = schedule.due(nth);
         // Reading the time takes long enough, so the loop needs no spin hint.
         while now < due {
@@ -132,20 +109,22 @@ fn send<T: Message>(
     Ok(())
 }
 
-/// Receives the values at these positions of the schedule, and records their latencies.
+/// Receives the values at these positions of the schedule, and records samples of their latencies.
 fn receive<T: Message>(
     receiver: &mut impl Receiver<T>,
-    index: usize,
     positions: Range<u64>,
     schedule: Schedule,
     latencies_ns: &mut Histogram<u64>,
 ) -> Result<()> {
-    let first = values(index, 0).start;
+    let first = values(0, 0).start;
     let expected = Expected::of::<T>(iter::once(first + positions.start..first + positions.end));
     let mut sum = 0_u64;
-    for nth in positions {
-        sum = sum.wrapping_add(receiver.recv()?.checksum());
-        let latency = Instant::now().saturating_duration_since(schedule.due(nth));
+    let stride = (SAMPLE_NS / schedule.interval_ns).ceil() as u64;
+    for part in flow::batches(positions, stride as usize) {
+        for _ in part.clone() {
+            sum = sum.wrapping_add(receiver.recv()?.checksum());
+        }
+        let latency = Instant::now().saturating_duration_since(schedule.due(part.end - 1));
         latencies_ns.saturating_record(latency.as_nanos() as u64);
     }
     expected.check(sum)
@@ -173,7 +152,7 @@ mod tests {
     impl Receiver<u64> for TestChannel {
         fn recv(&mut self) -> Result<u64, Closed> {
             self.received += 1;
-            Ok(values(1, 0).start + self.received - 1)
+            Ok(values(0, 0).start + self.received - 1)
         }
     }
 
@@ -181,7 +160,7 @@ mod tests {
     fn nothing_is_sent_before_it_is_due() {
         let schedule = Schedule { start: Instant::now(), interval_ns: 2_500.5 };
         let mut sender = TestChannel::default();
-        send(&mut sender, 1, 500, schedule).unwrap();
+        send(&mut sender, 500, schedule).unwrap();
         assert_eq!(sender.sent.len(), 500);
         for (nth, sent) in (0..).zip(sender.sent) {
             assert!(sent >= schedule.due(nth), "{nth}");
@@ -194,7 +173,7 @@ mod tests {
         let start = Instant::now().checked_sub(Duration::from_millis(20)).expect("it runs longer");
         let schedule = Schedule { start, interval_ns: 1_000.0 };
         let mut latencies_ns = trips::histogram().unwrap();
-        receive(&mut TestChannel::default(), 1, 0..1_000, schedule, &mut latencies_ns).unwrap();
+        receive(&mut TestChannel::default(), 0..1_000, schedule, &mut latencies_ns).unwrap();
         assert_eq!(latencies_ns.len(), 1_000);
         // The first message was due 20 ms ago, the last one 19 ms ago. A latency from the time of
         // the send would hide this delay.
@@ -202,10 +181,18 @@ mod tests {
     }
 
     #[test]
+    fn at_a_high_rate_each_message_is_received_and_some_are_recorded() {
+        let schedule = Schedule { start: Instant::now(), interval_ns: 50.0 };
+        let (mut channel, mut latencies_ns) = (TestChannel::default(), trips::histogram().unwrap());
+        receive(&mut channel, 0..700, schedule, &mut latencies_ns).unwrap();
+        assert_eq!((channel.received, latencies_ns.len()), (700, 100));
+    }
+
+    #[test]
     fn a_message_out_of_order_is_an_error() {
-        let schedule = Schedule { start: Instant::now(), interval_ns: 0.0 };
+        let schedule = Schedule { start: Instant::now(), interval_ns: 1.0 };
         let mut latencies_ns = trips::histogram().unwrap();
-        let received = receive(&mut TestChannel::default(), 1, 1..9, schedule, &mut latencies_ns);
+        let received = receive(&mut TestChannel::default(), 1..9, schedule, &mut latencies_ns);
         assert!(matches!(received, Err(Failure::Wrong { .. })));
     }
 }

@@ -1,0 +1,93 @@
+//! What a channel costs a pinned thread that does not use it.
+//!
+//! ```text
+//!  first core   the bystander reads the time in a loop, and adds up the gaps
+//!  last core    S ─ ─ ─▶ R     the receiver falls asleep after each message
+//! ```
+//!
+//! A `membarrier` call interrupts each core that runs a thread of the process. Timers and the host
+//! interrupt the bystander, too. A peer's figure shows how much that is.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
+use super::{Figures, Load, flow, per};
+use crate::contenders::{Pair, Sender};
+use crate::failure::{Failure, Result};
+use crate::message::{Expected, Message, values};
+use crate::thread_group::ThreadGroup;
+
+/// Long enough for the receiver to fall asleep.
+const PAUSE: Duration = Duration::from_micros(150);
+
+/// A gap between two readings of the time counts if it is this long, and no longer than [`PAUSE`].
+/// A longer one is the time slice of another thread.
+const GAP_MIN: Duration = Duration::from_nanos(250);
+
+pub(super) fn bystander<C: Pair, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
+    let values = values(0, load.messages_each(1));
+    let expected = Expected::of::<T>([values.clone()]);
+    let (first_core, last_core) = cores()?;
+    let over = Arc::new(AtomicBool::new(false));
+
+    let mut threads = ThreadGroup::new(3, load.spin_up);
+    let is_over = over.clone();
+    threads.spawn("bystander", move |barrier| {
+        pin(first_core)?;
+        barrier.measure(|| Ok(gaps(&is_over)))
+    })?;
+    threads.spawn("sender", move |barrier| {
+        pin(last_core)?;
+        barrier.measure(|| {
+            for value in values {
+                thread::sleep(PAUSE);
+                sender.send(T::of(value))?;
+            }
+            Ok(Duration::ZERO)
+        })
+    })?;
+    threads.spawn("receiver", move |barrier| {
+        pin(last_core)?;
+        let received = barrier.measure(|| {
+            flow::receive(&mut receiver, expected, 1)?;
+            Ok(Duration::ZERO)
+        });
+        over.store(true, Relaxed);
+        received
+    })?;
+    let (_, lost) = threads.join(load.timeout() + 10 * PAUSE * expected.count as u32)?;
+    // A ratio needs a figure above zero.
+    Ok(vec![per("lost", GAP_MIN + lost.iter().sum::<Duration>(), expected.count)])
+}
+
+/// Returns the time in which the thread did not run.
+fn gaps(is_over: &AtomicBool) -> Duration {
+    let (mut before, mut lost) = (Instant::now(), Duration::ZERO);
+    while !is_over.load(Relaxed) {
+        let now = Instant::now();
+        if (GAP_MIN..PAUSE).contains(&(now - before)) {
+            lost += now - before;
+        }
+        before = now;
+    }
+    lost
+}
+
+/// The first and the last core that the process may use.
+fn cores() -> Result<(usize, usize)> {
+    let allowed = sched_getaffinity(None).map_err(io::Error::from)?;
+    let cores = || (0..CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core));
+    cores().next().zip(cores().next_back()).ok_or_else(|| Failure::set_up("there is no core"))
+}
+
+fn pin(core: usize) -> Result<()> {
+    let mut only = CpuSet::new();
+    only.set(core);
+    Ok(sched_setaffinity(None, &only).map_err(io::Error::from)?)
+}
