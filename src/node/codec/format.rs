@@ -86,14 +86,11 @@ impl<T: Message> Format<T> {
             return message;
         }
 
-        let read = catching::<(), Error>(|| {
-            match (&self.method, bytes) {
-                (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => {
-                    message = Some(read_compact(rest)?);
-                }
-                _ => message = Some(self.read_other(bytes)?),
+        let read = catching::<(), Error>(|| match (&self.method, bytes) {
+            (Method::Automatic { is_same_shape: true }, [COMPACT, rest @ ..]) => {
+                compact::read_into(rest, &mut message)
             }
-            Ok(())
+            _ => self.read_other_into(bytes, &mut message),
         });
         if let Err(error) = read {
             refuse(error.to_string());
@@ -205,6 +202,11 @@ impl<T: Message> Format<T> {
     }
 
     #[inline(never)]
+    fn read_other_into(&self, bytes: &[u8], place: &mut Option<T>) -> Result {
+        *place = Some(self.read_other(bytes)?);
+        Ok(())
+    }
+
     fn read_other(&self, bytes: &[u8]) -> Result<T> {
         match (&self.method, bytes) {
             (Method::Automatic { .. }, [DESCRIBED, rest @ ..]) => described::read(rest),

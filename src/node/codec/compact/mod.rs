@@ -8,7 +8,7 @@ mod shape;
 mod trace;
 mod write;
 
-pub(super) use read::read;
+pub(super) use read::{read, read_into};
 pub(super) use shape::Shape;
 pub(super) use trace::trace;
 pub(super) use write::{Fit, write};

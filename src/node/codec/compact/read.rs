@@ -21,16 +21,30 @@ pub(in crate::node::codec) fn read<T: DeserializeOwned>(
     bytes: &[u8],
     left_over: impl FnOnce(T, usize) -> Result<T>,
 ) -> Result<T> {
-    let mut reader = Reader {
-        rest: bytes,
-        depth: Depth::default(),
-        elements_left: bytes.len() + EMPTY_ELEMENTS_MAX,
-    };
+    let mut reader = Reader::new(bytes);
     let message = T::deserialize(&mut reader);
     match reader.rest.len() {
         0 => message,
         len => left_over(message?, len),
     }
+}
+
+/// Reads a message that has no bytes left over, and puts it in its place.
+///
+/// The message moves once. Each move of a `Result` would split it at the fields of the error, and a load that spans two
+/// fresh stores stalls the processor.
+#[inline(always)]
+pub(in crate::node::codec) fn read_into<T: DeserializeOwned>(
+    bytes: &[u8],
+    place: &mut Option<T>,
+) -> Result {
+    let mut reader = Reader::new(bytes);
+    match T::deserialize(&mut reader) {
+        Ok(message) if reader.rest.is_empty() => *place = Some(message),
+        Ok(_) => return Err(Error::left_over(reader.rest.len())),
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }
 
 struct Reader<'de> {
@@ -41,6 +55,12 @@ struct Reader<'de> {
 }
 
 impl<'de> Reader<'de> {
+    #[inline]
+    fn new(bytes: &'de [u8]) -> Self {
+        let elements_left = bytes.len() + EMPTY_ELEMENTS_MAX;
+        Self { rest: bytes, depth: Depth::default(), elements_left }
+    }
+
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn take<T: Deserialize<'de>>(&mut self) -> Result<T> {
         let value;
