@@ -20,6 +20,7 @@ use super::lookup::{Host, LOOKUP_PAUSE_MAX, LOOKUP_PAUSE_MIN};
 use crate::base::{RetryPauses, log};
 use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
+use crate::node::link::{Counts, Silence};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::waiting::now;
@@ -259,44 +260,22 @@ impl Seed {
 /// A node that has no connection, or does not acknowledge what is sent to it.
 struct Silent {
     peer: Arc<Peer>,
-    /// What had arrived when the silence was noticed.
-    heard: Option<Heard>,
-}
-
-/// A connection, and how many datagrams have arrived on it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Heard {
-    connection: usize,
-    datagrams: u64,
-}
-
-impl Heard {
-    /// Also returns how many frames were sent that need an acknowledgement.
-    fn on(connection: &quinn::Connection) -> (Self, u64) {
-        let quinn::ConnectionStats { udp_rx, frame_tx: sent, .. } = connection.stats();
-        let heard = Self { connection: connection.stable_id(), datagrams: udp_rx.datagrams };
-        (heard, sent.stream + sent.datagram + sent.ping)
-    }
+    silence: Mutex<Silence>,
 }
 
 impl Silent {
     async fn wait_for(peer: &Arc<Peer>) -> Self {
-        // What had been sent by the check that has found the last arrival.
-        let mut last: Option<(Heard, u64)> = None;
-        let mut is_answer_due = false;
-        while let Some(connection) = peer.connection() {
-            let (heard, sent) = Heard::on(&connection);
-            match last.filter(|(before, _)| *before == heard) {
-                Some(_) if is_answer_due => return Self { peer: peer.clone(), heard: Some(heard) },
-                Some((_, sent_before)) => is_answer_due = sent > sent_before,
-                None => (last, is_answer_due) = (Some((heard, sent)), false),
-            }
-            sleep(SILENCE_CHECK + connection.rtt()).await;
+        let silent = Self { peer: peer.clone(), silence: Mutex::default() };
+        while !silent.lasts() {
+            let round_trip = peer.connection().map(|connection| connection.rtt());
+            sleep(SILENCE_CHECK + round_trip.unwrap_or_default()).await;
         }
-        Self { peer: peer.clone(), heard: None }
+        silent
     }
 
     fn lasts(&self) -> bool {
-        self.peer.connection().is_none_or(|connection| Some(Heard::on(&connection).0) == self.heard)
+        let Some(connection) = self.peer.connection() else { return true };
+        // The first look that misses an acknowledgement may come right after the packet.
+        self.silence.lock().look(Some(Counts::of(&connection))) >= 2
     }
 }
