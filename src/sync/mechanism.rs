@@ -16,7 +16,7 @@ pub(crate) enum Mechanism {
     DirectWake,
     /// A sender wakes a parked thread before it runs the pass.
     EarlyWake,
-    /// A receiver's thread yields a while longer before it parks.
+    /// A receiver's thread polls a while longer before it parks.
     Lingering,
     /// A receiver's thread asks its senders for fences, so that it parks without a heavy barrier.
     ThreadFences,

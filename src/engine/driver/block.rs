@@ -186,7 +186,7 @@ impl Shared {
         None
     }
 
-    /// Goes on yielding for a short time, if that has often spared the receiver a park. To park and to be woken takes
+    /// Goes on polling for a short time, if that has often spared the receiver a park. To park and to be woken takes
     /// about as long, and delays the message.
     fn linger<R>(
         &self,
@@ -197,17 +197,15 @@ impl Shared {
         let time = LINGER.filter(|_| !self.is_manual() && Mechanism::Lingering.is_on())?;
         let end = parker.lingering.begin().then(|| Deadline::after(time)).flatten()?;
         let end = deadline.map_or(end, |deadline| deadline.min(end));
-        loop {
+        while !end.has_passed() {
             self.try_pass();
             if let Some(found) = waiter(WaitStep::Check) {
                 parker.lingering.succeed();
                 return Some(found);
             }
-            if end.has_passed() {
-                return None;
-            }
             sync::yield_now();
         }
+        None
     }
 
     /// Runs a pass for a waiter, if the drive allows that.

@@ -12,7 +12,8 @@
 use super::event::Found;
 use super::event_reader::EventReader;
 use crate::engine::clock::Seq;
-use crate::sync::{FAST_PATH_POLLS, pause};
+use crate::engine::driver::WaitStep;
+use crate::sync::{FAST_PATH_POLLS, LINGER, Mechanism, SPIN_ROUNDS, pause};
 
 /// A receiver of several lanes runs a full pass in place of every 64th use of the fast path.
 const FULL_PASS_INTERVAL: u32 = 64;
@@ -76,6 +77,15 @@ impl<T: Send + 'static> EventReader<T> {
             pause();
         }
         None
+    }
+
+    /// Spins again after the nth step of a thread's wait, since a message that comes during a yield waits for its end.
+    /// The first yields come at once: the sender may need this core.
+    pub(super) fn spin_between_yields(&mut self, step: WaitStep, nth: u64) -> Option<Found<()>> {
+        let has_yielded = step == WaitStep::Check && nth > u64::from(SPIN_ROUNDS) + 2;
+        let lingers = LINGER.is_some() && Mechanism::Lingering.is_on();
+        (has_yielded && lingers && self.waits_for_one_lane())
+            .then(|| self.spin(Self::try_message))?
     }
 
     /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers

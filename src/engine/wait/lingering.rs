@@ -1,4 +1,4 @@
-//! Whether a thread yields a while longer before it parks. That pays if messages come every few microseconds.
+//! Whether a thread polls a while longer before it parks. That pays if messages come every few microseconds.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
