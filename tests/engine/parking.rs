@@ -36,6 +36,8 @@ fn a_sender_passes_fences_only_while_its_thread_parks_often() {
     }
     pass_on(&mut tx, &mut rx, STREAM);
     assert!(!parts::passes_fences(&tx), "after a stream");
+    park_briefly(&mut rx);
+    assert!(!parts::passes_fences(&tx), "after a park that follows a stream");
 }
 
 #[test]

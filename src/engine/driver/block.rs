@@ -53,9 +53,8 @@ pub(crate) enum WaitFor {
     Mark,
     /// The next state of a slot.
     SlotChange,
-    /// An answer: a mark that another thread still has to submit or to drop. The waiter is also woken when the engine
-    /// closes, by a list with a lock. It runs no passes, and so leaves the shard to the answering threads: the
-    /// passes that it needs are requested by them.
+    /// The other end of a question, or the mark of its answer. The waiter is also woken when the engine closes, by a
+    /// list with a lock. It runs no passes: the answering thread requests those that are needed.
     Answer,
 }
 

@@ -16,6 +16,9 @@
 //!
 //! **The lock** is held for a few instructions, at most two threads contend for it, and no user code runs under it. The
 //! dispatcher never knows the value: the two ends drop it.
+//!
+//! **The waker** of the `Answer` stands outside the lock, so that the end of the engine can take it. The `Answer`
+//! registers it, and then looks under the lock. The `Reply` takes it after it has locked. So one finds the other.
 
 use std::mem;
 use std::task::{Wake, Waker};
@@ -24,20 +27,20 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::Shared;
 use crate::engine::error::{AnswerError, WaitError};
 use crate::engine::shared::{ANSWER_WAITER, Mark, MarkKind};
-use crate::engine::wait::Parker;
+use crate::engine::wait::{Parker, WakerCell};
 use crate::sync::{Arc, Mutex, wake_task};
 
 /// See the module's documentation.
 pub(super) struct OneShot<R> {
     pub(super) shared: Arc<Shared>,
     inner: Mutex<Inner<R>>,
+    /// The waker of the `Answer`, which waits for the reply.
+    asker: WakerCell<Waker>,
 }
 
 struct Inner<R> {
     state: State<R>,
-    /// Of the `Answer`, which waits for the reply.
-    asker: Option<Waker>,
-    /// Of the `Reply`, which waits for the end of the `Answer`.
+    /// The waker of the `Reply`, which waits for the end of the `Answer`.
     replier: Option<Waker>,
 }
 
@@ -63,8 +66,8 @@ pub(super) enum Found<R> {
 impl<R> OneShot<R> {
     #[inline]
     pub(super) fn new(shared: Arc<Shared>) -> Arc<Self> {
-        let inner = Mutex::new(Inner { state: State::Open, asker: None, replier: None });
-        Arc::new(Self { shared, inner })
+        let inner = Mutex::new(Inner { state: State::Open, replier: None });
+        Arc::new(Self { shared, inner, asker: WakerCell::default() })
     }
 
     // ── the reply's side ───────────────────────────────────────────────────────────────────────────────────
@@ -76,10 +79,9 @@ impl<R> OneShot<R> {
         let State::Open = inner.state else { return Err(value) };
         let (Some(seq), deferred) = self.shared.try_claim_one() else { return Err(value) };
         inner.state = State::Numbered(seq, value);
-        let asker = inner.asker.take();
         drop(inner);
         self.shared.run_deferred(deferred);
-        asker.into_iter().for_each(wake_task);
+        self.wake_asker();
         Ok(())
     }
 
@@ -95,7 +97,8 @@ impl<R> OneShot<R> {
         let mut inner = self.inner.lock();
         let State::Open = inner.state else { return Err(value) };
         inner.state = State::Marked(mark.clone(), value);
-        if let Some(asker) = inner.asker.take() {
+        // Under the lock: an `Answer` that finds the mark registers there itself.
+        if let Some(asker) = self.asker.take() {
             mark.register_waiter(ANSWER_WAITER, &Parker::holding(asker));
         }
         drop(inner);
@@ -110,9 +113,13 @@ impl<R> OneShot<R> {
         let mut inner = self.inner.lock();
         let State::Open = inner.state else { return };
         inner.state = State::Unanswered;
-        let asker = inner.asker.take();
         drop(inner);
-        asker.into_iter().for_each(wake_task);
+        self.wake_asker();
+    }
+
+    #[inline]
+    fn wake_asker(&self) {
+        self.asker.take().into_iter().for_each(wake_task);
     }
 
     /// Whether the answer was dropped, before a value was sent.
@@ -129,23 +136,22 @@ impl<R> OneShot<R> {
     // ── the answer's side ──────────────────────────────────────────────────────────────────────────────────
 
     /// Has the reply wake this waker. A last look has to follow.
+    #[inline]
     pub(super) fn register_asker(&self, waker: Waker) {
-        let previous = self.inner.lock().asker.replace(waker);
-        drop(previous);
+        drop(self.asker.replace(waker));
     }
 
-    /// Looks for the reply, and takes a value that has its number. None if the question is open. Then `waker`, if
-    /// there is one, is exchanged for the waker that was registered before.
+    /// Removes the waker of a wait that has ended by itself.
+    pub(super) fn unregister_asker(&self) {
+        drop(self.asker.take());
+    }
+
+    /// Looks for the reply, and takes a value that has its number. None if the question is open.
     #[inline]
-    pub(super) fn look(&self, waker: &mut Option<Waker>) -> Option<Found<R>> {
+    pub(super) fn look(&self) -> Option<Found<R>> {
         let mut inner = self.inner.lock();
         Some(match &inner.state {
-            State::Open => {
-                if waker.is_some() {
-                    mem::swap(&mut inner.asker, waker);
-                }
-                return None;
-            }
+            State::Open => return None,
             State::Marked(mark, _) => Found::Mark(mark.clone()),
             State::Unanswered => Found::Outcome(Err(AnswerError::Dropped)),
             _ => match mem::replace(&mut inner.state, State::Finished) {
@@ -158,12 +164,8 @@ impl<R> OneShot<R> {
     /// The last look, if the engine has ended: no number is claimed after that.
     #[inline]
     pub(super) fn look_if_ended(&self) -> Option<Found<R>> {
-        if !self.shared.is_poisoned() {
-            return None;
-        }
-        let asker = self.inner.lock().asker.take();
-        drop(asker);
-        self.look(&mut None).or(Some(Found::Outcome(Err(AnswerError::Closed))))
+        let closed = || Found::Outcome(Err(AnswerError::Closed));
+        self.shared.is_poisoned().then(|| self.look().unwrap_or_else(closed))
     }
 
     /// The outcome of the mark, or an error if the engine has ended without one.
@@ -187,23 +189,24 @@ impl<R> OneShot<R> {
 
     /// Notes that the answer was dropped, and drops a value that was not taken.
     pub(super) fn abandon(&self) {
-        let finished = Inner { state: State::Finished, asker: None, replier: None };
-        let Inner { state, asker, replier } = mem::replace(&mut *self.inner.lock(), finished);
+        let finished = Inner { state: State::Finished, replier: None };
+        let Inner { state, replier } = mem::replace(&mut *self.inner.lock(), finished);
         replier.into_iter().for_each(wake_task);
         if let State::Marked(mark, _) = &state {
             mark.unregister_waiter(ANSWER_WAITER);
         }
-        // Both can run user code, so they are dropped after the lock is released.
-        drop((asker, state));
+        self.unregister_asker();
+        // The value's destructor is user code, so it runs after the lock is released.
+        drop(state);
     }
 
     /// The number of a value that was not taken, or an error if there will be none. For `Debug`.
     pub(super) fn outcome(&self) -> Option<Result<Seq, WaitError>> {
         match &self.inner.lock().state {
-            State::Open | State::Finished => None,
+            State::Open => None,
             State::Numbered(seq, _) => Some(Ok(*seq)),
             State::Marked(mark, _) => mark.outcome(self.shared.clock()),
-            State::Unanswered => Some(Err(WaitError)),
+            State::Unanswered | State::Finished => Some(Err(WaitError)),
         }
     }
 }
@@ -211,7 +214,6 @@ impl<R> OneShot<R> {
 /// A question stands for its `Answer` in the list of waiters for the engine's end.
 impl<R> Wake for OneShot<R> {
     fn wake(self: Arc<Self>) {
-        let asker = self.inner.lock().asker.take();
-        asker.into_iter().for_each(wake_task);
+        self.wake_asker();
     }
 }

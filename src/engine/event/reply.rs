@@ -107,8 +107,8 @@ pub struct Answer<R> {
     /// Made when a task waits for a mark.
     mark_wait: Option<Box<Option<MarkWait>>>,
     budget: ThreadBudget,
-    /// Whether the value was taken.
-    taken: bool,
+    /// The number of the value, if that was taken.
+    taken: Option<Seq>,
 }
 
 impl<R> Reply<R> {
@@ -126,7 +126,7 @@ impl<R> Reply<R> {
             close_id: None,
             mark_wait: None,
             budget: ThreadBudget::default(),
-            taken: false,
+            taken: None,
         };
         (reply, answer)
     }
@@ -281,7 +281,7 @@ impl<R> Answer<R> {
     ///
     /// If there is no answer yet, the [`Reply`] was dropped, the engine is closed, or the answer was taken before.
     pub fn try_take(&mut self) -> Result<(Seq, R), TryAnswerError> {
-        let found = self.oneshot.look(&mut None).or_else(|| self.oneshot.look_if_ended());
+        let found = self.oneshot.look().or_else(|| self.oneshot.look_if_ended());
         let outcome = match found.ok_or(TryAnswerError::Empty)? {
             Found::Outcome(outcome) => outcome,
             Found::Mark(mark) => {
@@ -294,8 +294,10 @@ impl<R> Answer<R> {
 
     /// None if the time is up.
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
+        // The thread replaces the registration of a task.
+        self.mark_wait = None;
         let oneshot = &*self.oneshot;
-        let outcome = match oneshot.look(&mut None).or_else(|| self.wait_for_reply(deadline))? {
+        let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
             Found::Mark(mark) => oneshot.take_after(oneshot.shared.wait_for_mark(
                 &mark,
@@ -310,7 +312,7 @@ impl<R> Answer<R> {
     fn wait_for_reply(&self, deadline: Option<Deadline>) -> Option<Found<R>> {
         let (oneshot, parker) = (&self.oneshot, Arc::new(Parker::default()));
         let check = |step| match step {
-            WaitStep::Check => oneshot.look(&mut None),
+            WaitStep::Check => oneshot.look(),
             WaitStep::BeforePark => {
                 oneshot.register_asker(parker.waker());
                 None
@@ -331,7 +333,7 @@ impl<R> Answer<R> {
         let yields = is_first && oneshot.shared.is_yield_worthwhile();
         // The first poll seldom finds the reply. If it parks, it looks only once.
         if (yields || !is_first)
-            && let Some(found) = oneshot.look(&mut None)
+            && let Some(found) = oneshot.look()
         {
             return Poll::Ready(found);
         }
@@ -339,24 +341,26 @@ impl<R> Answer<R> {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if let Some(found) = oneshot.look(&mut Some(cx.waker().clone())) {
-            return Poll::Ready(found);
-        }
-        let (waiters, waker) =
-            (&oneshot.shared.global.clock_waiters, (self.to_waker)(oneshot.clone()));
-        oneshot.shared.unregister_from_clock(&mut self.close_id);
-        self.close_id = Some(waiters.add_waker_for_close(waker));
-        oneshot.look_if_ended().map_or(Poll::Pending, Poll::Ready)
+        oneshot.register_asker(cx.waker().clone());
+        let found = oneshot.look().or_else(|| {
+            let waker = (self.to_waker)(oneshot.clone());
+            oneshot.shared.unregister_from_clock(&mut self.close_id);
+            self.close_id = Some(oneshot.shared.global.clock_waiters.add_waker_for_close(waker));
+            oneshot.look_if_ended()
+        });
+        let Some(found) = found else { return Poll::Pending };
+        oneshot.unregister_asker();
+        Poll::Ready(found)
     }
 
     /// Ends a wait with its outcome.
     #[inline]
     fn finish(&mut self, outcome: Result<(Seq, R), AnswerError>) -> Result<(Seq, R), AnswerError> {
         self.oneshot.shared.unregister_from_clock(&mut self.close_id);
-        if self.taken {
+        if self.taken.is_some() {
             return Err(AnswerError::Taken);
         }
-        self.taken = outcome.is_ok();
+        self.taken = outcome.as_ref().ok().map(|(seq, _)| *seq);
         outcome
     }
 }
@@ -386,7 +390,7 @@ impl<R> Future for Answer<R> {
 impl<R> Drop for Answer<R> {
     #[inline]
     fn drop(&mut self) {
-        if !self.taken {
+        if self.taken.is_none() {
             self.oneshot.shared.unregister_from_clock(&mut self.close_id);
             self.oneshot.abandon();
         }
@@ -401,6 +405,7 @@ impl<R> fmt::Debug for Reply<R> {
 
 impl<R> fmt::Debug for Answer<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Answer").field("outcome", &self.oneshot.outcome()).finish_non_exhaustive()
+        let outcome = self.taken.map(Ok).or_else(|| self.oneshot.outcome());
+        f.debug_struct("Answer").field("outcome", &outcome).finish_non_exhaustive()
     }
 }

@@ -153,7 +153,7 @@ impl Ticket {
     /// If the engine was closed before. For a [notice](super::Marker::notify), also if the receiver was dropped or
     /// closed before.
     pub fn wait(&mut self) -> Result<Seq, WaitError> {
-        self.shared.wait_for_mark(&self.mark, WaitFor::Mark, None).unwrap_or(Err(WaitError))
+        self.wait_until(None).unwrap_or(Err(WaitError))
     }
 
     /// Waits for the mark's number, and until the clock has reached it, for `timeout` at most.
@@ -168,10 +168,17 @@ impl Ticket {
     /// was closed before. For a [notice](super::Marker::notify), `Closed` also if the receiver was dropped or closed
     /// before.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Result<Seq, WaitTimeoutError> {
-        match self.shared.wait_for_mark(&self.mark, WaitFor::Mark, Deadline::after(timeout)) {
+        match self.wait_until(Deadline::after(timeout)) {
             Some(outcome) => outcome.map_err(|WaitError| WaitTimeoutError::Closed),
             None => Err(WaitTimeoutError::Timeout),
         }
+    }
+
+    /// None if the time is up.
+    fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<Seq, WaitError>> {
+        // The thread replaces the registration of a task.
+        self.mark_wait = None;
+        self.shared.wait_for_mark(&self.mark, WaitFor::Mark, deadline)
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Consumer<T> {
     missed: u64,
     /// The sender passes a fence after each publication, at least until this position is granted. 0 if it does not.
     fences_until: u64,
+    /// The value of `granted` when the receiver last parked as a thread.
+    parked_at: u64,
 }
 
 impl<T> Consumer<T> {
@@ -48,7 +50,16 @@ impl<T> Consumer<T> {
     pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
         let lane = LaneRef::new(lane);
-        Self { lane, head, granted: head, owes_slots: false, cursor, missed: 0, fences_until: 0 }
+        Self {
+            lane,
+            head,
+            granted: head,
+            owes_slots: false,
+            cursor,
+            missed: 0,
+            fences_until: 0,
+            parked_at: head,
+        }
     }
 
     pub(crate) fn state(&self) -> &LaneState {
@@ -64,8 +75,17 @@ impl<T> Consumer<T> {
         }
         // Other subscribers may rely on the flag, so a subscriber never clears it.
         self.fences_until =
-            if self.is_subscriber() { u64::MAX } else { self.granted + FENCED_MESSAGES };
+            if self.cursor.is_some() { u64::MAX } else { self.granted + FENCED_MESSAGES };
         is_new
+    }
+
+    /// [Requests fences](Self::request_fences) for a thread, if they would have lasted from its last park to this one,
+    /// and can be ended. True if a heavy barrier has to follow.
+    pub(crate) fn request_fences_if_frequent(&mut self) -> bool {
+        let is_frequent =
+            self.granted <= std::mem::replace(&mut self.parked_at, self.granted) + FENCED_MESSAGES;
+        let asks = self.has_fences() || is_frequent && self.cursor.is_none();
+        !asks || self.request_fences()
     }
 
     /// Whether the sender passes fences for this consumer.
@@ -90,12 +110,6 @@ impl<T> Consumer<T> {
             self.fences_until = 0;
             self.state().end_fences();
         }
-    }
-
-    /// Whether the lane has other readers, or can have.
-    #[inline]
-    pub(crate) fn is_subscriber(&self) -> bool {
-        self.cursor.is_some()
     }
 
     /// Allows `len` more messages to be read. The caller has read a run that names them (I2).
@@ -245,18 +259,29 @@ impl<T> Consumer<T> {
     }
 
     /// Lends a [chunk](Self::begin_chunk) of messages to `f`, one after the other. Returns how many.
+    ///
+    /// With `stops_early`, a subscriber that is removed meanwhile is not lent the rest of the chunk.
     #[inline(always)]
-    pub(crate) fn lend_chunk(&mut self, max: u64, mut f: impl FnMut(&T)) -> usize {
+    pub(crate) fn lend_chunk(
+        &mut self,
+        max: u64,
+        stops_early: bool,
+        mut f: impl FnMut(&T),
+    ) -> usize {
         if self.cursor.is_none() {
             return self.pop_chunk(max, || (), |(), value| f(&value));
         }
         let len = if self.begin_lending() { self.begin_chunk(max) } else { return 0 };
         let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
-        for slot in slots {
+        let cursor = self.cursor.as_deref().expect("the lane has subscribers");
+        for (count, slot) in (1..).zip(slots) {
             // Before `f`, which may panic: the message is not lent again.
             head.value += 1;
             // SAFETY: as in `clone_at`: the cursor says READING from before this message until the head is published.
             f(unsafe { borrow_slot(slot) });
+            if stops_early && cursor.is_removed() {
+                return count;
+            }
         }
         slots.len()
     }

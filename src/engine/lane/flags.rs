@@ -26,7 +26,7 @@
 //!
 //! **`WAKE_RECEIVER` replaces the pass** for a task that waits for messages of this lane alone, since it can assign
 //! their sequence numbers by itself (`receive/fast_path.rs`). A task that has only begun to park may still set
-//! `NEEDS_PASS`.
+//! `NEEDS_PASS`. A thread is woken in this way only before it has set that flag.
 //!
 //! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
 //! receiver that parks once for each message needs no other. The receiver clears the flag when it has read many

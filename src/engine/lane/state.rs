@@ -350,7 +350,8 @@ impl LaneState {
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────
 
-    /// Sets `NEEDS_PASS`. A heavy barrier and a last check have to follow. True if the flag was not set before.
+    /// Sets `NEEDS_PASS`. A heavy barrier, or a fence if the sender passes fences, and a last check have to follow.
+    /// True if the flag was not set before.
     pub(crate) fn set_needs_pass(&self) -> bool {
         // Relaxed: the heavy barrier orders it before the last check. Read first: to set the flag again would only take
         // the cache line from its sender.

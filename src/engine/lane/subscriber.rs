@@ -132,8 +132,14 @@ impl SubscriberCursor {
         // Pairs with the heavy barrier in `RemovalFlag::remove`: that thread's sender sees READING, or we see
         // `removed`.
         light!("tap.begin.light");
-        // Relaxed: the barrier orders it.
-        !self.removal.removed.load(Relaxed)
+        !self.is_removed()
+    }
+
+    /// Whether the subscriber was removed.
+    #[inline]
+    pub(crate) fn is_removed(&self) -> bool {
+        // Relaxed: the barrier of `begin_read` orders it. A cursor that says READING keeps its slots anyway.
+        self.removal.removed.load(Relaxed)
     }
 
     /// Frees the slots before `head`, and ends the reading.

@@ -35,9 +35,9 @@ impl<T: Send + 'static> EventReader<T> {
                 f(seq, value);
             };
             taken += match self.dependencies.as_deref_mut() {
-                None => self.runs.lend_chunk(max - taken, u64::MAX, lend),
+                None => self.runs.lend_chunk(max - taken, None, lend),
                 Some(dependencies) => {
-                    self.runs.lend_chunk(max - taken, dependencies.limit(), |seq, value| {
+                    self.runs.lend_chunk(max - taken, Some(dependencies.limit()), |seq, value| {
                         dependencies.begin_message(seq.get());
                         lend(seq, value);
                     })

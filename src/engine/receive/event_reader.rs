@@ -409,7 +409,7 @@ impl<T: Send + 'static> EventReader<T> {
         WaitFor::Message {
             polls: self.runs.pace,
             one_lane: self.waits_for_one_lane(),
-            fenced: caller == Caller::Task || self.runs.parks_often(),
+            fenced: caller == Caller::Task || self.runs.has_parked(),
         }
     }
 

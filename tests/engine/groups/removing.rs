@@ -344,3 +344,16 @@ fn removing_the_slowest_members_frees_the_lane() {
         }
     });
 }
+
+/// Goal: a member with a published progress is lent no further message after its removal. Method: the closure removes
+/// it at the first message of a long batch.
+#[test]
+fn a_member_with_a_progress_that_is_removed_within_a_batch_stops_at_once() {
+    let group = Engine::new().group::<u64>();
+    let (mut member, mut tx) = (group.subscribe(), group.broadcaster());
+    let (address, _progress) = (member.address(), member.progress());
+    tx.send_batch(0..100).unwrap();
+    assert_eq!(member.recv_batch_ref(100, |_, _| assert!(group.remove(&address))), Ok(1));
+    assert!(member.try_recv().is_err());
+    assert_eq!(member.missed(), 99);
+}

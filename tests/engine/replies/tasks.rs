@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::task::{Poll, Waker};
 use std::thread;
+use std::time::Duration;
 
 use mainspring::{AnswerError, Engine, Reply, TryAnswerError, parts};
 use parking_lot::Mutex;
@@ -110,7 +111,7 @@ fn an_answer_goes_from_a_task_to_a_thread() {
             let woken = count.count();
 
             let (reply, mut answer) = engine.reply();
-            let short = std::time::Duration::from_millis(1);
+            let short = Duration::from_millis(1);
             assert!(answer.wait_timeout(short).is_err());
             poll_until_asleep(&mut answer, &waker);
             reply.send(2).unwrap();
@@ -153,7 +154,7 @@ fn a_forgotten_answer_blocks_nothing() {
             until(|| other.count() > woken);
             assert!(poll_once(&mut answer, &other_waker).is_ready());
             assert_eq!(other.count(), woken + 1);
-            assert!(engine.close(std::time::Duration::from_secs(60)).is_clean());
+            assert!(engine.close(Duration::from_secs(60)).is_clean());
         }
     });
 }
@@ -244,4 +245,24 @@ fn a_waker_may_panic() {
     assert_eq!(poll_once(&mut heard, &waker), Poll::Ready(Ok((seq(2), 2))));
     assert_eq!(poll_once(&mut answer, &waker), Poll::Ready(Ok((seq(1), 1))));
     assert_eq!(poll_once(&mut dropped, &waker), Poll::Ready(Err(AnswerError::Dropped)));
+}
+
+/// Goal: a task that has parked for a mark is woken also if a thread has waited for it in between. Method: passes by
+/// hand, for an answer and its ticket.
+#[test]
+fn a_task_parks_again_after_the_wait_of_a_thread() {
+    let engine = by_hand();
+    let (reply, mut answer) = engine.reply();
+    let mut ticket = reply.submit(7).unwrap();
+    let (waker, count) = counter();
+    poll_until_asleep(&mut answer, &waker);
+    poll_until_asleep(&mut ticket, &waker);
+    assert!(answer.wait_timeout(Duration::ZERO).is_err());
+    assert!(ticket.wait_timeout(Duration::ZERO).is_err());
+    poll_until_asleep(&mut answer, &waker);
+    poll_until_asleep(&mut ticket, &waker);
+
+    let woken = count.count();
+    engine.pass();
+    assert_eq!(count.count(), woken + 2);
 }

@@ -134,20 +134,23 @@ impl<T: Send + 'static> RunReader<T> {
         Some((Seq::new(seqs.next()), lane.lend()))
     }
 
-    /// Lends some messages of the current run to `f`: `max` at most, and none above `until`. Returns how many.
+    /// Lends some messages of the current run to `f`, `max` at most. Returns how many.
+    ///
+    /// A receiver with dependencies has a `limit`. It is lent no message above that, and none after its removal.
     #[inline(always)]
     pub(super) fn lend_chunk(
         &mut self,
         max: usize,
-        until: u64,
+        limit: Option<u64>,
         mut f: impl FnMut(Seq, &T),
     ) -> usize {
         let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
         let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
-        let (max, seqs) = (seqs.value.count_up_to(until).min(max as u64), &mut seqs.value);
+        let allowed = limit.map_or(u64::MAX, |limit| seqs.value.count_up_to(limit));
+        let (max, seqs, stops_early) = (allowed.min(max as u64), &mut seqs.value, limit.is_some());
         match seqs.is_contiguous() {
-            true => lane.0.lend_chunk(max, |value| f(Seq::new(seqs.next_adjacent()), value)),
-            false => lane.0.lend_chunk(max, |value| f(Seq::new(seqs.next()), value)),
+            true => lane.0.lend_chunk(max, stops_early, |it| f(Seq::new(seqs.next_adjacent()), it)),
+            false => lane.0.lend_chunk(max, stops_early, |it| f(Seq::new(seqs.next()), it)),
         }
     }
 
@@ -178,7 +181,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Asks the senders of these lanes, and those who check whether the receiver is parked, to pass fences. Then the
-    /// receiver needs no heavy barrier for each message. A thread does not ask a broadcaster.
+    /// receiver needs no heavy barrier for each message.
     pub(super) fn request_fences(&mut self, caller: Caller) {
         let Self { lanes_to_rearm, current, other_lanes, .. } = self;
         let mut is_new = false;
@@ -187,16 +190,16 @@ impl<T: Send + 'static> RunReader<T> {
             let lane = current.map(|current| &mut current.lane);
             if let Some(lane) = lane.or(other_lanes[key as usize].as_mut()) {
                 is_new |= match caller {
-                    Caller::Thread if lane.is_subscriber() => !lane.has_fences(),
-                    _ => lane.request_fences(),
+                    Caller::Thread => lane.request_fences_if_frequent(),
+                    Caller::Task => lane.request_fences(),
                 };
             }
         }
         self.inbox.inbox().parker().request_fences(is_new);
     }
 
-    /// Whether a thread asks for fences before it parks.
-    pub(super) fn parks_often(&self) -> bool {
+    /// Whether the receiver has parked before, so that its thread may ask for fences.
+    pub(super) fn has_parked(&self) -> bool {
         self.inbox.park_count() >= PARKS_BEFORE_FENCES && Mechanism::ThreadFences.is_on()
     }
 

@@ -70,8 +70,8 @@ impl Outbox {
     /// Equal keys select the same member, as long as the members stay the same. When a member leaves, only its keys
     /// move to others. When a receiver joins, keys move only to the new member.
     ///
-    /// The selection depends on the key's [`Hash`], and on how many receivers had joined the group before each member.
-    /// So it is the same in each run of a program.
+    /// The selection depends on the key's [`Hash`], and on how many receivers had joined the group before each member,
+    /// or on the member's [id](Group::subscribe_as). So it is the same in each run of a program.
     ///
     /// # Blocking
     ///
