@@ -53,9 +53,8 @@ pub(crate) enum WaitFor {
     Mark,
     /// The next state of a slot.
     SlotChange,
-    /// An answer: a mark that another thread still has to submit or to drop. The waiter is also woken when the engine
-    /// closes, by a list with a lock. It runs no passes, and so leaves the shard to the answering threads: the
-    /// passes that it needs are requested by them.
+    /// The other end of a question, or the mark of its answer. The waiter is also woken when the engine closes, by a
+    /// list with a lock. It runs no passes: the answering thread requests those that are needed.
     Answer,
 }
 
@@ -186,7 +185,7 @@ impl Shared {
         None
     }
 
-    /// Goes on yielding for a short time, if that has often spared the receiver a park. To park and to be woken takes
+    /// Goes on polling for a short time, if that has often spared the receiver a park. To park and to be woken takes
     /// about as long, and delays the message.
     fn linger<R>(
         &self,
@@ -197,17 +196,15 @@ impl Shared {
         let time = LINGER.filter(|_| !self.is_manual() && Mechanism::Lingering.is_on())?;
         let end = parker.lingering.begin().then(|| Deadline::after(time)).flatten()?;
         let end = deadline.map_or(end, |deadline| deadline.min(end));
-        loop {
+        while !end.has_passed() {
             self.try_pass();
             if let Some(found) = waiter(WaitStep::Check) {
                 parker.lingering.succeed();
                 return Some(found);
             }
-            if end.has_passed() {
-                return None;
-            }
             sync::yield_now();
         }
+        None
     }
 
     /// Runs a pass for a waiter, if the drive allows that.
