@@ -259,8 +259,8 @@ impl Node {
 
     /// Replaces the secrets of this node while it runs.
     ///
-    /// A connection that the new secrets do not admit is closed, and dialled again. That loses no message if the two
-    /// nodes have a secret in common. [Operations](crate::operations#a-new-secret) has the steps for a cluster.
+    /// A connection goes on if the two nodes still have a secret in common. Any other one is closed within ten seconds.
+    /// [Operations](crate::operations#a-new-secret) has the steps for a cluster.
     ///
     /// ```
     /// # use mainspring::{Engine, node::*};
@@ -277,8 +277,8 @@ impl Node {
 
     /// Reads the three files of [`Builder::certificates`] again, and uses them from now on.
     ///
-    /// A connection whose certificate is not valid any more is closed, and dialled again. That loses no message if the
-    /// other node has a valid one by then.
+    /// A connection goes on if the other node has a certificate that is valid now. Any other one is closed within ten
+    /// seconds.
     ///
     /// # Errors
     ///
@@ -300,8 +300,11 @@ impl Node {
     }
 
     fn review_connections(&self) {
-        let connections = self.core.peers.all().into_iter().filter_map(|peer| peer.connection());
-        connections.for_each(|connection| self.core.keys.review(&connection));
+        for peer in self.core.peers.all() {
+            if let Some(connection) = peer.connection() {
+                connect::review(&self.core, &peer, &connection);
+            }
+        }
     }
 
     /// Leaves the cluster in order, within a time. Returns whether nothing was lost.

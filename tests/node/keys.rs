@@ -107,6 +107,10 @@ fn a_new_secret_loses_no_message_and_shuts_the_old_one_out() {
     );
     assert_eq!(outcome(&with_secrets(old, Some(&there))), Some(Refusal::OtherSecret));
     assert_eq!(outcome(&with_secrets(new, Some(&there))), None);
+
+    let mut events = here.events();
+    let mut events = std::iter::from_fn(|| events.try_recv().ok());
+    assert_eq!(events.find(|(_, event)| matches!(event, Event::Disconnected { .. })), None);
 }
 
 #[test]
@@ -117,10 +121,12 @@ fn a_connection_ends_with_the_secret_that_has_admitted_it() {
         let dialler = with_secrets(old, Some(&dialled));
         let (changed, behind) = if is_dialler { (dialler, dialled) } else { (dialled, dialler) };
         let (topic, mut receiver) = connect::<u32>(&changed, &behind);
+        let mut events = changed.events();
 
         changed.set_secrets(Secret::generate().into());
+        wait_for(&mut events, |event| matches!(event, Event::Disconnected { .. }));
         topic.broadcaster().send(1).unwrap();
-        assert_eq!(next_refusal(&mut behind.events()), Refusal::OtherSecret);
+        assert_eq!(next_refusal(&mut events), Refusal::OtherSecret);
         assert!(receiver.try_recv().is_err());
     }
 }

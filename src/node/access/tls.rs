@@ -23,7 +23,6 @@ use super::fault::CertificateError;
 use super::secret::Secrets;
 use crate::base::log;
 use crate::base::tls::provider;
-use crate::node::wire::Close;
 
 /// The protocol, with its major version. A node that speaks another one is refused by TLS.
 const PROTOCOL: &[u8] = b"mainspring/1";
@@ -71,11 +70,9 @@ impl Keys {
         self.current().check_own()
     }
 
-    /// Closes a connection if credentials that have come since its handshake refuse the other node.
-    ///
-    /// Both nodes dial again. The other one gets in if it has new credentials, too.
-    pub(in crate::node) fn review(&self, connection: &Connection) {
-        let Some(credentials) = self.later.lock().clone() else { return };
+    /// Checks the certificate of a connection with the credentials that may have come since its handshake.
+    pub(in crate::node) fn verify_again(&self, connection: &Connection) -> Result<(), Error> {
+        let Some(credentials) = self.later.lock().clone() else { return Ok(()) };
         let identity = connection.peer_identity();
         let chain = identity.as_ref().and_then(|it| it.downcast_ref::<Vec<CertificateDer<'_>>>());
         let verify = match connection.side() {
@@ -83,13 +80,9 @@ impl Keys {
             Side::Server => Credentials::verify_dialler,
         };
 
-        let verified = match chain.and_then(|chain| chain.split_first()) {
+        match chain.and_then(|chain| chain.split_first()) {
             Some((certificate, rest)) => verify(&credentials, certificate, rest, UnixTime::now()),
             None => Err(Error::NoCertificatesPresented),
-        };
-        if let Err(error) = verified {
-            log!(INFO, peer = connection.remote_address(), cause = error; "a new handshake is needed");
-            connection.close(Close::Refused.into(), b"the node has new keys");
         }
     }
 

@@ -192,10 +192,35 @@ async fn greet(
     Ok(id)
 }
 
+/// Closes a connection whose certificate the node's new keys refuse, unless the other node has new keys, too.
+///
+/// A second handshake shows that, while the connection goes on. A node that closed all its connections at once could
+/// be declared dead.
+pub(in crate::node) fn review(core: &Arc<Core>, peer: &Arc<Peer>, connection: &Connection) {
+    let Err(cause) = core.keys.verify_again(connection) else { return };
+    let (dialler, peer, connection) = (core.clone(), peer.clone(), connection.clone());
+    core.tasks.spawn(async move {
+        // Not the advertised address: only the other end of this connection can answer for it.
+        let address = canonical(connection.remote_address());
+        let handshake = async {
+            loop {
+                match in_turn(&dialler, dial(&dialler, address, Some(&peer))).await {
+                    Err(DialError::NoAnswer(_)) => sleep(jitter(TURN)).await,
+                    answer => return answer.is_ok_and(|id| id == peer.id),
+                }
+            }
+        };
+        if timeout(HANDSHAKE, handshake).await != Ok(true) {
+            log!(WARN, peer = peer.id, cause = cause; "the new keys do not admit a connected node");
+            connection.close(Close::Refused.into(), b"the new keys do not admit this node");
+        }
+    });
+}
+
 /// Uses a new connection until it ends.
 pub(super) fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
     // New keys may have come during the handshake.
-    core.keys.review(&connection);
+    review(core, &peer, &connection);
     let (node, address) = (peer.id.clone(), canonical(connection.remote_address()));
     core.events.send(&Event::Connected { node, address });
     let contact = Contact { name: peer.id.name.clone(), address: peer.latest_address() };

@@ -25,7 +25,7 @@ mod serve;
 pub(super) use accept::accept;
 pub use census::Unreached;
 pub(super) use census::wait_for_all;
-pub(super) use dial::dial_members;
+pub(super) use dial::{dial_members, review};
 pub(super) use join::{advertise, join, join_neighbour};
 pub(super) use lookup::{Host, Resolver};
 pub(super) use serve::ask_for_stats;
