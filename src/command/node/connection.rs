@@ -19,7 +19,7 @@ use super::refusals::Refusals;
 use super::silence;
 use crate::command::signal::Signal;
 use crate::command::terminal::say;
-use crate::command::values::address;
+use crate::command::values::{address, size, size_within, time, time_within};
 
 /// How long a command that is told to end may take to tell the other nodes.
 pub(super) const FAREWELL: Duration = Duration::from_secs(1);
@@ -51,9 +51,26 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 
-    /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring]
+    /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring on Linux]
     #[arg(long, visible_alias = "home", value_name = "DIR")]
     state_dir: Option<PathBuf>,
+
+    /// How long the link to a member may be cut before its subscriptions end [default: 20s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    cut_timeout: Option<Duration>,
+
+    /// How long a connection may be silent before the node opens another one [default: 15s]
+    #[arg(long, value_name = "TIME")]
+    #[arg(value_parser = time_within(Duration::from_millis(100), Duration::from_secs(3600)))]
+    idle_timeout: Option<Duration>,
+
+    /// Bytes kept for a subscriber until it has handled them; on both nodes [default: 1MiB]
+    #[arg(long, value_name = "SIZE", value_parser = size::<usize>)]
+    unhandled_max: Option<usize>,
+
+    /// Most bytes of a UDP datagram, from 1200 [default: 6500]
+    #[arg(long, value_name = "SIZE", value_parser = size_within(1200, 6500))]
+    datagram_max: Option<u64>,
 
     /// Log members, connections and refusals on standard error; twice: each attempt, too
     #[arg(short, long, action = ArgAction::Count)]
@@ -109,6 +126,7 @@ impl ConnectionArgs {
 
         let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
         early_end.node.get_or_init(|| node.clone());
+        tracing::info!(node = %node.id(), address = %node.address(), "the node has started");
 
         let refusals = Arc::new(Refusals::new(&self.join));
         let (watched, watcher, events) = (node.clone(), refusals.clone(), node.events());
@@ -131,6 +149,18 @@ impl ConnectionArgs {
         }
         if let Some(folder) = &self.state_dir {
             builder = builder.state_dir(folder);
+        }
+        if let Some(time) = self.cut_timeout {
+            builder = builder.cut_timeout(time);
+        }
+        if let Some(time) = self.idle_timeout {
+            builder = builder.idle_timeout(time);
+        }
+        if let Some(bytes) = self.unhandled_max {
+            builder = builder.unhandled_max(bytes);
+        }
+        if let Some(bytes) = self.datagram_max {
+            builder = builder.datagram_max(bytes.try_into().unwrap_or(u16::MAX));
         }
         self.keys.apply(builder)
     }
