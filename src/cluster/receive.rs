@@ -54,6 +54,7 @@ impl<T: Identity> Membership<T> {
         }
         self.prober.note_sign_of_life(from, header.from.life);
         self.roll_call.note_sign_of_life(from);
+        self.members.note_heard(from);
 
         let teller = Teller {
             place: from,

@@ -108,7 +108,8 @@ impl RollCall {
         let end = if 2 * silent.len() <= self.sample.len() {
             Step::Suspect(Vec::new())
         } else if self.rounds_heard >= ROUNDS_TO_SUSPECT {
-            Step::Suspect(silent)
+            // While a cluster forms, there may be no connection yet to a member that was never heard.
+            Step::Suspect(silent.into_iter().filter(|&place| members[place].was_heard).collect())
         } else if self.rounds_unheard >= ROUNDS_TO_BE_ALONE && silence >= longest {
             Step::Alone
         } else {

@@ -83,13 +83,24 @@ pub(super) struct Entry<T> {
     pub(super) state: State,
     /// How often the last news of the member was sent.
     pub(super) sent: u8,
+    /// A message of the member has arrived, in this life.
+    pub(super) was_heard: bool,
     /// The owner of the table was told to join through this member.
     is_contact: bool,
 }
 
 impl<T> Entry<T> {
     fn new(id: T, life: u64, state: State) -> Self {
-        Self { id, life, incarnation: 0, since: 0, state, sent: SETTLED, is_contact: false }
+        Self {
+            id,
+            life,
+            incarnation: 0,
+            since: 0,
+            state,
+            sent: SETTLED,
+            was_heard: false,
+            is_contact: false,
+        }
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -262,6 +273,7 @@ impl<T: Identity> Table<T> {
     pub(super) fn update(&mut self, place: u32, claim: &Claim<T>, now: Duration) {
         let entry = &mut self.entries[place as usize];
         if entry.life != claim.life {
+            entry.was_heard = false;
             self.metadata.remove(&place);
         }
         if entry.life != claim.life || entry.incarnation < claim.incarnation {
@@ -282,6 +294,10 @@ impl<T: Identity> Table<T> {
         } else {
             self.suspicions.remove(&place);
         }
+    }
+
+    pub(super) fn note_heard(&mut self, place: u32) {
+        self.entries[place as usize].was_heard = true;
     }
 
     pub(super) fn set_sent(&mut self, place: u32, sent: u8) {

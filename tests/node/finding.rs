@@ -107,10 +107,8 @@ fn a_name_to_listen_at_is_resolved_or_named_in_the_error() {
 
     let (builder, _release) = stuck(builder);
     let error = builder.start(&Engine::new()).unwrap_err();
-    assert!(
-        matches!(&error, StartError::Address { address, error } if address == "own.test:0" && error.kind() == ErrorKind::TimedOut),
-        "{error}"
-    );
+    let StartError::Address { address, error } = error else { panic!("{error}") };
+    assert_eq!((&*address, error.kind()), ("own.test:0", ErrorKind::TimedOut));
 }
 
 #[test]

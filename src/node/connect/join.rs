@@ -217,7 +217,9 @@ impl Seed {
             let id = dial(core, address, silent.map(|it| &*it.peer)).await?;
             Ok(core.peers.get(&id.name).filter(|peer| !is_silent(peer)))
         };
-        let reached = if is_first { in_turn(core, reaching).await } else { reaching.await }?;
+        // A neighbour runs, so it is silent because this machine is busy.
+        let takes_turn = is_first || self.neighbour.is_some();
+        let reached = if takes_turn { in_turn(core, reaching).await } else { reaching.await }?;
 
         // Two nodes cannot have one address, so the silent one has ended. Its subscriptions need not wait for it.
         if let (Some(peer), Some(Silent { peer: old, .. })) = (&reached, silent)
