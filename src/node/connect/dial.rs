@@ -114,10 +114,10 @@ pub(super) async fn dial(
     let result = try_dial(core, address, known).await;
     match &result {
         Err(DialError::NoAnswer(cause)) => {
-            log!(DEBUG, address = address, cause = cause; "the dial has failed")
+            log!(DEBUG, address = address, cause = cause; "the dial has failed");
         }
         Err(DialError::Refused(cause)) => {
-            log!(DEBUG, address = address, cause = cause; "the dial is refused")
+            log!(DEBUG, address = address, cause = cause; "the dial is refused");
         }
         _ => {}
     }

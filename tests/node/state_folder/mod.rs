@@ -90,7 +90,7 @@ fn whatever_lies_in_the_folder_a_start_works_or_names_the_file() {
         |path| {
             assert!(
                 Command::new("mkfifo").args(["-m", "600"]).arg(path).status().unwrap().success()
-            )
+            );
         },
         |path| fs::create_dir(path).unwrap(),
         |path| symlink(path, path).unwrap(),
@@ -112,7 +112,7 @@ fn whatever_lies_in_the_folder_a_start_works_or_names_the_file() {
             match has_started.recv_timeout(LONG).unwrap() {
                 Ok(()) => assert_ne!(name, "secret", "thing {number}"),
                 Err(StartError::File { path: named, .. }) if name != ENTRY_NAME => {
-                    assert_eq!(named, path)
+                    assert_eq!(named, path);
                 }
                 Err(error) => panic!("thing {number} as {name}: {error}"),
             }
