@@ -59,7 +59,7 @@ fn cluster(c: &mut Criterion) {
     for size in [8_u32, 64] {
         let (datagrams, timers) = (VecDeque::new(), BinaryHeap::new());
         let mut network = Network { now: Instant::now(), caller: 0, datagrams, timers };
-        let new = |id| Membership::new(id, Config::lan(), id.into());
+        let new = |id: u32| Membership::new(id, Config::lan(), id.into());
         let mut members: Vec<_> = (0..size).map(new).collect();
         for id in 1..size {
             network.caller = id;

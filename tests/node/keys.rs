@@ -157,11 +157,14 @@ impl Authority {
     }
 }
 
+/// Makes a certificate differ from a valid one.
+type Change = fn(&mut CertificateParams);
+
 /// The three files of a node.
 struct Files(TempDir);
 
 impl Files {
-    fn new(authority: &Authority, change: fn(&mut CertificateParams)) -> Self {
+    fn new(authority: &Authority, change: Change) -> Self {
         let files = Self(TempDir::new().unwrap());
         files.issue(authority, change);
         files.trust(&[authority]);
@@ -172,7 +175,7 @@ impl Files {
         self.0.path().join(name)
     }
 
-    fn issue(&self, authority: &Authority, change: fn(&mut CertificateParams)) {
+    fn issue(&self, authority: &Authority, change: Change) {
         let mut params = CertificateParams::new(["node.mainspring".to_owned()]).unwrap();
         change(&mut params);
         let key = KeyPair::generate().unwrap();
@@ -226,7 +229,7 @@ fn a_new_authority_loses_no_message_and_shuts_the_old_one_out() {
 
 #[test]
 fn a_refusal_says_whose_certificate_has_which_fault() {
-    let faults: [(fn(&mut CertificateParams), &str); 4] = [
+    let faults: [(Change, &str); 4] = [
         (expired, "has expired"),
         (|it| it.not_before = date_time_ymd(4000, 1, 1), "is not valid yet"),
         (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), "is that of an authority"),

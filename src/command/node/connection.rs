@@ -186,7 +186,7 @@ impl EarlyEnd {
                 socket.read_exact(&mut [0]).ok()?;
                 match &reloader {
                     Some(reloader) if !reloader.has_lost_terminal() => {
-                        reloader.reload(this.node.wait())
+                        reloader.reload(this.node.wait());
                     }
                     _ => return Some(Error::Signal(signal)),
                 }

@@ -185,7 +185,8 @@ fn a_secret_file_may_have_a_byte_order_mark() {
 #[test]
 fn running_commands_outlive_a_seed_that_refuses_them() {
     let (user, seed, other) = (User::new(), free_address(), free_address());
-    let _ = ["ours", "theirs"].map(|file| new_secret(&user, file));
+    new_secret(&user, "ours");
+    new_secret(&user, "theirs");
     let start = |args: &str| Watched::start(&user, args);
     let mut first = start(&format!("subscribe other -l {seed} --secret-file ours"));
     let subscriber = start(&format!("subscribe t -l {other} -j {seed} --secret-file ours"));
