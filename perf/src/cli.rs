@@ -124,6 +124,12 @@ pub(crate) struct NodeArgs {
     /// How long a contender sends, each time.
     #[arg(long, value_name = "MS", default_value_t = 150, value_parser = value_parser!(u64).range(1..=60_000))]
     pub(crate) millis: u64,
+    /// Measures the rate at a round trip of 50 ms instead.
+    #[arg(long, conflicts_with_all = ["rounds", "millis", "topics"])]
+    pub(crate) distance: bool,
+    /// Measures the time and the memory of 10,000 topics instead. Needs Linux.
+    #[arg(long, conflicts_with_all = ["rounds", "millis"])]
+    pub(crate) topics: bool,
 }
 
 /// Arguments of `cargo perf membership`.

@@ -104,6 +104,8 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         Command::Latency(effort) => latency::run(effort, out)?,
         Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,
+        Command::Node(args) if args.distance => node::run_distance(out)?,
+        Command::Node(args) if args.topics => node::run_topics(out)?,
         Command::Node(args) => {
             let time = Duration::from_millis(args.millis);
             node::run(

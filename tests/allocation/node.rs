@@ -11,17 +11,28 @@ use tokio::time::timeout;
 
 use super::{ASKED, RETURNED};
 
-/// Both nodes run on this thread, so its counts have all of their memory.
 #[tokio::test]
 async fn stuck_subscriptions_keep_no_more_than_the_formula_says() {
+    check_stuck_subscriptions(1 << 20).await;
+}
+
+#[tokio::test]
+async fn the_formula_holds_with_a_wider_window() {
+    check_stuck_subscriptions(4 << 20).await;
+}
+
+/// Both nodes run on this thread, so its counts have all of their memory.
+async fn check_stuck_subscriptions(unhandled_max: usize) {
     const STUCK: usize = 4;
     const MESSAGE: usize = 1000;
     const CAPACITY: usize = 64;
     let lane = CAPACITY * MESSAGE;
-    let publisher = (1 << 20) + (160 << 10) + 64 * MESSAGE + lane;
-    let subscriber = (768 << 10) + 2 * MESSAGE + lane;
+    let window = unhandled_max - (768 << 10);
+    let publisher = unhandled_max + (160 << 10) + 64 * MESSAGE + lane;
+    let subscriber = 2 * window + (256 << 10) + 2 * MESSAGE + lane;
 
     let builder = Node::builder().secret(Secret::generate()).runtime(Handle::current());
+    let builder = builder.unhandled_max(unhandled_max);
     let here = builder.clone().start(&Engine::new()).unwrap();
     let there = builder.join([here.address().to_string()]).start(&Engine::new()).unwrap();
     let open =
@@ -37,7 +48,7 @@ async fn stuck_subscriptions_keep_no_more_than_the_formula_says() {
         let kept = (ASKED.get().1 - asked).saturating_sub(RETURNED.get() - returned);
         assert!(kept <= STUCK * (publisher + subscriber), "{kept} bytes after {sent}");
     }
-    assert!(sent > 256 << 10, "the streams are not full after {sent} bytes");
+    assert!(sent > window, "the streams are not full after {sent} bytes");
 }
 
 /// One byte on the wire, and 4 KiB in memory.

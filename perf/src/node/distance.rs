@@ -43,11 +43,9 @@ pub(super) fn subscription(ends: &Ends, unhandled_max: usize, time: Duration) ->
     let relay = bind();
     let address = relay.local_addr().expect("it is bound").to_string();
     let listen = bind().local_addr().expect("it is bound");
-    // Both nodes name the relay, so that neither finds the direct way.
-    let builder = Node::builder().secret(Secret::generate()).advertise(&address);
-    let builder = builder.unhandled_max(unhandled_max);
-    let far = builder.clone().listen(listen.to_string()).runtime(ends.far.clone());
-    let far = far.start(&Engine::new()).expect("a socket");
+    let builder = Node::builder().secret(Secret::generate()).unhandled_max(unhandled_max);
+    let far = builder.clone().listen(listen.to_string()).advertise(&address);
+    let far = far.runtime(ends.far.clone()).start(&Engine::new()).expect("a socket");
     let near = builder.join([address]).runtime(ends.near.clone());
     let near = near.start(&Engine::new()).expect("a socket");
 

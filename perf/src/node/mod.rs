@@ -2,12 +2,14 @@
 //!
 //! Each contender connects two ends, and each end has a thread with a runtime. It sends messages of
 //! 64 bytes one way for a while, and then one message there and back, many times. The contenders
-//! take turns, round by round.
+//! take turns, round by round. `distance` and `topics` are measured apart.
 
 mod connection;
+mod distance;
 mod mainspring;
 mod quinn;
 mod tcp;
+mod topics;
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -69,7 +71,7 @@ pub(crate) fn run(
         let method = format!(
             "Two ends, each with one thread, send messages of {SIZE} bytes over the loopback interface for {time:?}, \
              and then {} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
-             write batches of the same size.",
+             write batches of the same size. quinn has the settings of a node.",
             round_trips(time)
         );
         ("node", &OURS[..], &PLAIN[..], method)
@@ -106,6 +108,26 @@ pub(crate) fn run(
         }
     }
     tally.finish(out)
+}
+
+/// Prints the rates of a subscription and of a bare stream over a long way.
+#[allow(dead_code, reason = "the program for the brokers has this module, too")]
+pub(crate) fn run_distance(out: &mut impl Write) -> io::Result<()> {
+    let ends = Ends { near: start_runtime()?, far: start_runtime()? };
+    let (time, round_trip) = (Duration::from_secs(1), distance::ROUND_TRIP);
+    writeln!(out, "messages of {} bytes, a round trip of {round_trip:?}", distance::MESSAGE)?;
+    for mib in [1, 4, 8] {
+        let ours = distance::subscription(&ends, mib << 20, time) / 1e6;
+        let bare = distance::stream(&ends, mib << 20, time) / 1e6;
+        writeln!(out, "unhandled_max {mib} MiB: {ours:6.1} MB/s, quinn {bare:6.1} MB/s")?;
+    }
+    Ok(())
+}
+
+/// Prints what many topics cost.
+#[allow(dead_code, reason = "the program for the brokers has this module, too")]
+pub(crate) fn run_topics(out: &mut impl Write) -> io::Result<()> {
+    topics::run(out)
 }
 
 fn start_runtime() -> io::Result<Handle> {

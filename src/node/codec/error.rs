@@ -63,8 +63,8 @@ pub(in crate::node) enum EncodeError {
     Failed(String),
 }
 
-impl From<Error> for EncodeError {
+impl From<Error> for Box<EncodeError> {
     fn from(error: Error) -> Self {
-        Self::Failed((*error.0).into())
+        Self::new(EncodeError::Failed((*error.0).into()))
     }
 }

@@ -25,6 +25,9 @@ const NAMES_BYTES: usize = 64 << 10;
 /// The capacity that a named codec finds in its buffer. Most messages need no more.
 const NAMED_BYTES: usize = 256;
 
+/// The error is boxed, so that the result of each message stays in a register.
+type Encoded = Result<(), Box<EncodeError>>;
+
 /// What the two ends of a link have agreed on.
 pub(super) enum Method<T> {
     /// `T` is `Bytes`, which stay as they are.
@@ -57,7 +60,7 @@ impl<T: Message> Format<T> {
         message: &T,
         message_max: usize,
         out: &mut Vec<u8>,
-    ) -> Result<(), EncodeError> {
+    ) -> Encoded {
         if let Some(bytes) = (message as &dyn Any).downcast_ref::<Bytes>()
             && self.is_verbatim()
         {
@@ -121,7 +124,7 @@ impl<T: Message> Format<T> {
         message_max: usize,
         is_same_shape: bool,
         out: &mut Vec<u8>,
-    ) -> Result<(), EncodeError> {
+    ) -> Encoded {
         let start = out.len();
         out.push(COMPACT);
         let fit = compact::write(message, &self.shape, out)?;
@@ -175,12 +178,7 @@ impl<T: Message> Format<T> {
     }
 
     #[inline(never)]
-    fn write_plain(
-        &self,
-        message: &T,
-        message_max: usize,
-        out: &mut Vec<u8>,
-    ) -> Result<(), EncodeError> {
+    fn write_plain(&self, message: &T, message_max: usize, out: &mut Vec<u8>) -> Encoded {
         let (shape, start) = (&self.shape, out.len());
         match &self.method {
             Method::Named(codec) => {
@@ -230,8 +228,8 @@ fn read_compact<T: Message>(bytes: &[u8]) -> Result<T> {
 }
 
 #[inline]
-fn limit(len: usize, max: usize) -> Result<(), EncodeError> {
-    if len > max { Err(EncodeError::TooLarge { len }) } else { Ok(()) }
+fn limit(len: usize, max: usize) -> Encoded {
+    if len > max { Err(Box::new(EncodeError::TooLarge { len })) } else { Ok(()) }
 }
 
 fn needs_codec() -> Error {

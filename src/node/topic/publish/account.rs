@@ -251,7 +251,7 @@ impl<T: Message> Open<T> {
         match outgoing.push(seq, |out| format.encode(message, *message_max, out)) {
             Ok(()) if format.is_verbatim() => {}
             Ok(()) => copies.push(message),
-            Err(error) => self.skip(seq, message, error),
+            Err(error) => self.skip(seq, message, *error),
         }
     }
 

@@ -1,0 +1,64 @@
+//! What many topics cost: the time and the resident memory of each step, for two nodes in this process.
+
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+use mainspring::Engine;
+use mainspring::node::{Node, Secret};
+
+use super::mainspring::{Block, Payload};
+
+const TOPICS: usize = 10_000;
+
+struct Steps<'a, W> {
+    out: &'a mut W,
+    began: Instant,
+    kib: f64,
+}
+
+impl<W: Write> Steps<'_, W> {
+    fn end(&mut self, step: &str) -> io::Result<()> {
+        let (seconds, kib) = (self.began.elapsed().as_secs_f64(), resident_kib()?);
+        let each = (kib - self.kib) / TOPICS as f64;
+        (self.began, self.kib) = (Instant::now(), kib);
+        writeln!(self.out, "{step:<44}{seconds:6.2} s{each:7.1} KiB a topic")
+    }
+}
+
+/// Needs Linux.
+fn resident_kib() -> io::Result<f64> {
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let kib = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+    kib.ok_or_else(|| io::Error::other("the system does not tell the resident memory"))
+}
+
+pub(super) fn run(out: &mut impl Write) -> io::Result<()> {
+    let builder = Node::builder().secret(Secret::generate()).subscriptions_max(TOPICS);
+    let far = builder.clone().start(&Engine::new()).expect("a socket");
+    let near = builder.join([far.address().to_string()]).start(&Engine::new()).expect("a socket");
+    let open = |node: &Node| -> Vec<_> {
+        (0..TOPICS).map(|it| node.topic::<Block>(&it.to_string()).expect("a name")).collect()
+    };
+    writeln!(out, "{TOPICS} topics with messages of {} bytes", size_of::<Block>())?;
+    let mut steps = Steps { out, began: Instant::now(), kib: resident_kib()? };
+
+    let there = open(&far);
+    steps.end("one node opens them")?;
+
+    let mut receivers: Vec<_> = there.iter().map(|it| it.subscribe().expect("it runs")).collect();
+    let attached = there[TOPICS - 1].attached(&receivers[TOPICS - 1], Duration::from_secs(60));
+    attached.wait().expect("the other node answers");
+    steps.end("it subscribes, and waits at the other node")?;
+
+    let here = open(&near);
+    here.iter().for_each(|topic| topic.wait_for_subscribers(1).wait().expect("it runs"));
+    steps.end("the other node opens them")?;
+
+    here.iter().for_each(|topic| topic.broadcaster().send(Block::with_mark(1)).expect("it runs"));
+    receivers.iter_mut().for_each(|receiver| _ = receiver.recv().expect("it runs"));
+    steps.end("each carries a message")?;
+
+    assert_eq!(near.stats().topics.len() + far.stats().topics.len(), 2 * TOPICS);
+    steps.end("both nodes make their statistics")
+}
