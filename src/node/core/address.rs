@@ -110,8 +110,7 @@ impl OwnAddress {
         let is_among_all = listens_at.ip().is_unspecified()
             && address.port() == listens_at.port()
             && obstacle(listens_at, address).is_none();
-        let is_advertised = self.state.lock().advertised == [address];
-        address == listens_at || is_advertised || is_among_all && is_on_this_machine(address)
+        address == listens_at || is_among_all && is_on_this_machine(address)
     }
 }
 
