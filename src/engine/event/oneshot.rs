@@ -135,10 +135,10 @@ impl<R> OneShot<R> {
 
     // ── the answer's side ──────────────────────────────────────────────────────────────────────────────────
 
-    /// Has the reply wake this waker. A last look has to follow.
+    /// Has the reply wake this waker. A last look has to follow. True if the last waker was not woken.
     #[inline]
-    pub(super) fn register_asker(&self, waker: Waker) {
-        drop(self.asker.replace(waker));
+    pub(super) fn register_asker(&self, waker: Waker) -> bool {
+        self.asker.replace(waker).is_some()
     }
 
     /// Removes the waker of a wait that has ended by itself.

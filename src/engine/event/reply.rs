@@ -296,6 +296,7 @@ impl<R> Answer<R> {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         // The thread replaces the registration of a task.
         self.mark_wait = None;
+        self.oneshot.shared.unregister_from_clock(&mut self.close_id);
         let oneshot = &*self.oneshot;
         let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
@@ -341,11 +342,14 @@ impl<R> Answer<R> {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        oneshot.register_asker(cx.waker().clone());
+        // The list removes a waiter that it wakes.
+        let is_listed = oneshot.register_asker(cx.waker().clone()) && self.close_id.is_some();
         let found = oneshot.look().or_else(|| {
-            let waker = (self.to_waker)(oneshot.clone());
-            oneshot.shared.unregister_from_clock(&mut self.close_id);
-            self.close_id = Some(oneshot.shared.global.clock_waiters.add_waker_for_close(waker));
+            if !is_listed {
+                let (shared, waker) = (&oneshot.shared, (self.to_waker)(oneshot.clone()));
+                shared.unregister_from_clock(&mut self.close_id);
+                self.close_id = Some(shared.global.clock_waiters.add_waker_for_close(waker));
+            }
             oneshot.look_if_ended()
         });
         let Some(found) = found else { return Poll::Pending };
