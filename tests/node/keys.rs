@@ -107,6 +107,10 @@ fn a_new_secret_loses_no_message_and_shuts_the_old_one_out() {
     );
     assert_eq!(outcome(&with_secrets(old, Some(&there))), Some(Refusal::OtherSecret));
     assert_eq!(outcome(&with_secrets(new, Some(&there))), None);
+
+    let mut events = here.events();
+    let mut events = std::iter::from_fn(|| events.try_recv().ok());
+    assert_eq!(events.find(|(_, event)| matches!(event, Event::Disconnected { .. })), None);
 }
 
 #[test]
@@ -117,10 +121,12 @@ fn a_connection_ends_with_the_secret_that_has_admitted_it() {
         let dialler = with_secrets(old, Some(&dialled));
         let (changed, behind) = if is_dialler { (dialler, dialled) } else { (dialled, dialler) };
         let (topic, mut receiver) = connect::<u32>(&changed, &behind);
+        let mut events = changed.events();
 
         changed.set_secrets(Secret::generate().into());
+        wait_for(&mut events, |event| matches!(event, Event::Disconnected { .. }));
         topic.broadcaster().send(1).unwrap();
-        assert_eq!(next_refusal(&mut behind.events()), Refusal::OtherSecret);
+        assert_eq!(next_refusal(&mut events), Refusal::OtherSecret);
         assert!(receiver.try_recv().is_err());
     }
 }
@@ -151,11 +157,14 @@ impl Authority {
     }
 }
 
+/// Makes a certificate differ from a valid one.
+type Change = fn(&mut CertificateParams);
+
 /// The three files of a node.
 struct Files(TempDir);
 
 impl Files {
-    fn new(authority: &Authority, change: fn(&mut CertificateParams)) -> Self {
+    fn new(authority: &Authority, change: Change) -> Self {
         let files = Self(TempDir::new().unwrap());
         files.issue(authority, change);
         files.trust(&[authority]);
@@ -166,7 +175,7 @@ impl Files {
         self.0.path().join(name)
     }
 
-    fn issue(&self, authority: &Authority, change: fn(&mut CertificateParams)) {
+    fn issue(&self, authority: &Authority, change: Change) {
         let mut params = CertificateParams::new(["node.mainspring".to_owned()]).unwrap();
         change(&mut params);
         let key = KeyPair::generate().unwrap();
@@ -220,7 +229,7 @@ fn a_new_authority_loses_no_message_and_shuts_the_old_one_out() {
 
 #[test]
 fn a_refusal_says_whose_certificate_has_which_fault() {
-    let faults: [(fn(&mut CertificateParams), &str); 4] = [
+    let faults: [(Change, &str); 4] = [
         (expired, "has expired"),
         (|it| it.not_before = date_time_ymd(4000, 1, 1), "is not valid yet"),
         (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), "is that of an authority"),
