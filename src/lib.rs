@@ -51,6 +51,7 @@
 //! | [Journal first](journal_first) | a service that acts only on what is on the disk |
 //! | `node` and `codecs`, with the feature `net` | topics that span processes and machines, and their types |
 //! | [Commands](commands) | lines and files to topics and objects |
+//! | [Operations](operations) | nodes on several machines: deployment, keys, logs and metrics |
 //! | [Wire and state folder](wire) | what nodes send and store |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
 //! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |
@@ -71,7 +72,7 @@
 //! |---|---|
 //! | `serde` | serialization of statistics, [`Seq`], [`Event`], and errors that hold no value |
 //! | `ablation` | switches for `cargo perf ablation`, which cost time: not for services |
-//! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers |
+//! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers, connections |
 //! | `openmetrics` | statistics as text for Prometheus |
 //! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
 //! | `sp` | sockets, without tokio and quinn; needs Unix |

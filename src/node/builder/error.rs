@@ -5,15 +5,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::base::tls;
-use crate::node::access::{CredentialsError, StateDirError};
+use crate::node::access::{CertificateError, StateDirError};
 use crate::node::identity::NAME_MAX;
 
 /// Why a node has not started.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The name of the node or of the cluster is empty, longer than 40 bytes, or has control characters.
+    /// The name of the node or of the cluster is empty, longer than 255 bytes, or has control characters.
     Name(String),
     /// An address is none, or cannot be used.
     Address {
@@ -36,7 +35,7 @@ pub enum StartError {
     },
     /// The certificates cannot be used.
     Certificate(String),
-    /// The system has no folder for the state of programs: `HOME` is not set.
+    /// The system has no folder for the state of programs: `HOME` is not set, or on Windows `LOCALAPPDATA`.
     NoHome,
     /// The thread of the node could not be started.
     Thread(io::Error),
@@ -84,14 +83,11 @@ impl From<StateDirError> for StartError {
     }
 }
 
-impl From<CredentialsError> for StartError {
-    fn from(error: CredentialsError) -> Self {
+impl From<CertificateError> for StartError {
+    fn from(error: CertificateError) -> Self {
         match error {
-            CredentialsError::File(path, error) => Self::File {
-                path,
-                error: io::Error::new(io::ErrorKind::InvalidData, tls::explain(&error)),
-            },
-            CredentialsError::Invalid(error) => Self::Certificate(error),
+            CertificateError::File { path, error } => Self::File { path, error },
+            error => Self::Certificate(error.to_string()),
         }
     }
 }

@@ -1,8 +1,11 @@
 //! `Builder`: the settings of a node, and its start.
 //!
-//! `error` says why a start fails. `thread` runs a node that has no runtime of the program.
+//! `error` says why a start fails. `socket` chooses where the node listens. `thread` runs a node that has no runtime of
+//! the program. `start` puts the node together.
 
 mod error;
+mod socket;
+mod start;
 mod thread;
 
 pub use error::StartError;
@@ -14,30 +17,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{
-    AsyncUdpSocket, Endpoint, EndpointConfig, IdleTimeout, TokioRuntime, TransportConfig, VarInt,
-};
+use quinn::AsyncUdpSocket;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 
-use super::access::{CertificateFiles, Credentials, Entry, Secret, StateDir, default_folder};
-use super::connect::socket::{
-    Socket, bind, check_address, default_address, reachable_address, resolve,
-};
-use super::connect::{accept, dial_members, keep_joined};
-use super::core::{Core, Limits, Tasks, Transport};
-use super::event::Feed;
-use super::gossip::Gossip;
-use super::identity::{Contact, NodeId, is_name};
-use super::peers::Peers;
-use super::registry::Registry;
-use crate::Engine;
-use crate::cluster::{Config, Membership};
-
-/// How many bytes of one subscription may be on their way: what a stuck subscriber can hold in the memory of its node.
-const STREAM_WINDOW: u32 = 256 << 10;
-/// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
-const OTHER_STREAMS: u32 = 64;
+use super::access::{CertificateFiles, Secret, Secrets};
+use super::connect::Resolver;
+use super::core::Limits;
+use crate::cluster::Config;
 
 /// The settings of a new node. Created by [`Node::builder`](super::Node::builder).
 ///
@@ -60,11 +46,13 @@ pub struct Builder {
     listen: Option<String>,
     advertise: Option<String>,
     join: Vec<String>,
+    resolver: Resolver,
     identity: Option<Identity>,
     state_dir: Option<PathBuf>,
     runtime: Option<Handle>,
     membership: Config,
     limits: Limits,
+    cut_timeout: Option<Duration>,
     idle_timeout: Duration,
     simulation: Option<Simulation>,
 }
@@ -83,7 +71,7 @@ impl std::panic::RefUnwindSafe for Simulation {}
 /// What shows that the node belongs to the cluster.
 #[derive(Clone, Debug)]
 enum Identity {
-    Secret(Secret),
+    Secrets(Secrets),
     Files(CertificateFiles),
 }
 
@@ -95,17 +83,19 @@ impl Builder {
             listen: None,
             advertise: None,
             join: Vec::new(),
+            resolver: Resolver::system(),
             identity: None,
             state_dir: None,
             runtime: None,
             membership: Config::lan(),
-            limits: Limits { subscriptions: 128, unhandled_bytes: 1 << 20 },
+            limits: Limits::DEFAULT,
+            cut_timeout: None,
             idle_timeout: Duration::from_secs(15),
             simulation: None,
         }
     }
 
-    /// Sets the name of the node: a random one by default.
+    /// Sets the name of the node: a random one by default. It has at most [`NAME_MAX`](super::NAME_MAX) bytes.
     ///
     /// A node that starts again under its name replaces its earlier run. As long as that one answers, the new one is
     /// refused.
@@ -123,7 +113,9 @@ impl Builder {
     /// Sets the address at which the node listens, such as `0.0.0.0:7001`.
     ///
     /// By default it is a free port of the loopback interface, or of all interfaces if the node [joins](Self::join) one
-    /// on another machine.
+    /// on another machine, or a host name. `[::]:7001` serves IPv6 and IPv4.
+    ///
+    /// The socket needs an address, so [`start`](Self::start) waits up to two seconds for the lookup of a host name.
     ///
     /// Beyond the loopback interface, the node needs a [secret](Self::secret) or [certificates](Self::certificates).
     pub fn listen(mut self, address: impl Into<String>) -> Self {
@@ -135,7 +127,10 @@ impl Builder {
     /// address translation.
     ///
     /// By default it is the address at which the node listens. If that is `0.0.0.0` or `[::]`, it is the one from which
-    /// this machine would send to the first node to join, or to the internet.
+    /// this machine sends to the other node.
+    ///
+    /// A host name is looked up in the background, again and again. A loopback address is stated only to nodes on this
+    /// machine.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
@@ -144,7 +139,7 @@ impl Builder {
     /// Adds addresses of other nodes, such as `10.0.0.2:7001` or `orders.example.org:7001`. One that answers is enough.
     ///
     /// The node tries them for as long as it runs, so the nodes of a cluster can start in any order. Its own address
-    /// among them does no harm.
+    /// among them does no harm. A host name is looked up every five seconds, and all its addresses are tried.
     ///
     /// ```
     /// # use mainspring::{Engine, node::*};
@@ -161,9 +156,41 @@ impl Builder {
         self
     }
 
+    /// Sets the function that finds the addresses of a host name: the system's lookup by default.
+    ///
+    /// The function gets the name with its port, as it was given. It runs on a thread of its own, and may block. The
+    /// node does not call it for an IP address, or for `localhost`.
+    ///
+    /// ```
+    /// # use mainspring::{Engine, node::*};
+    /// let builder = Node::builder().secret(Secret::generate()).listen("127.0.0.1:0");
+    /// let first = builder.clone().start(&Engine::new())?;
+    /// let address = first.address();
+    /// let builder = builder.join(["orders:7001"]).resolver(move |_| Ok(vec![address]));
+    /// let second = builder.start(&Engine::new())?;
+    ///
+    /// let up = Event::MemberUp(first.id().clone());
+    /// assert!(second.events().messages().any(|(_, event)| event == up));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn resolver(
+        mut self,
+        look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
+    ) -> Self {
+        self.resolver = Resolver(Arc::new(look_up));
+        self
+    }
+
     /// Sets the secret of the cluster. Only nodes with the same one can connect.
-    pub fn secret(mut self, secret: Secret) -> Self {
-        self.identity = Some(Identity::Secret(secret));
+    pub fn secret(self, secret: Secret) -> Self {
+        self.secrets(secret.into())
+    }
+
+    /// Sets one or two secrets. Two nodes connect if they have a secret in common.
+    ///
+    /// [`Node::set_secrets`](super::Node::set_secrets) changes them later.
+    pub fn secrets(mut self, secrets: Secrets) -> Self {
+        self.identity = Some(Identity::Secrets(secrets));
         self
     }
 
@@ -171,6 +198,7 @@ impl Builder {
     /// authorities that have signed those of the other nodes.
     ///
     /// The names in the certificates do not matter. Each of them must be valid for clients and for servers.
+    /// [`Node::reload_certificates`](super::Node::reload_certificates) reads the files again.
     pub fn certificates(
         mut self,
         certificate: impl Into<PathBuf>,
@@ -184,7 +212,8 @@ impl Builder {
 
     /// Sets the folder in which the nodes of one user find each other, if they have neither secret nor certificates.
     ///
-    /// By default it is `mainspring` in `$XDG_STATE_HOME`, or in `~/.local/state`.
+    /// By default it is `mainspring` in `$XDG_STATE_HOME`. Without that variable it is in `~/.local/state`, on macOS in
+    /// `~/Library/Application Support`, and on Windows in `%LOCALAPPDATA%`.
     pub fn state_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.state_dir = Some(folder.into());
         self
@@ -225,6 +254,8 @@ impl Builder {
     }
 
     /// Sets how many subscriptions each other node may have at this one: 128 by default, and 1 to 10,000.
+    ///
+    /// A subscription counts only while this node has its topic.
     pub fn subscriptions_max(mut self, subscriptions: usize) -> Self {
         self.limits.subscriptions = subscriptions.clamp(1, 10_000);
         self
@@ -233,9 +264,35 @@ impl Builder {
     /// Sets how many bytes the node keeps for each subscriber on another node until it has handled them: 1 MiB by
     /// default.
     ///
-    /// A subscriber that is further behind applies backpressure. More bytes help where round trips take long.
+    /// A subscriber that is further behind applies backpressure.
+    ///
+    /// More bytes help where round trips take long. Set them on both nodes: the subscriber's node lets 256 KiB of a
+    /// subscription be on their way, plus what this limit has above its default. A subscription needs its rate times
+    /// the round trip, and gets along well with twice that.
     pub fn unhandled_max(mut self, bytes: usize) -> Self {
         self.limits.unhandled_bytes = bytes.max(1);
+        self
+    }
+
+    /// Sets how many bytes a UDP datagram may carry: 6,500 by default, and 1,200 to 6,500.
+    ///
+    /// Each connection finds out by probes what its network carries. Lower the limit for a tunnel that splits large
+    /// datagrams in spite of their flag. The lower limit of the two nodes counts.
+    pub fn datagram_max(mut self, bytes: u16) -> Self {
+        self.limits.datagram_bytes = bytes.clamp(Limits::DATAGRAM_MIN, Limits::DATAGRAM_MAX);
+        self
+    }
+
+    /// Sets how long the way to another member may be cut before the subscriptions between the two nodes end.
+    ///
+    /// The default is 5 seconds more than the [idle timeout](Self::idle_timeout), and at least 20 seconds. The node
+    /// looks twice a second. `Duration::MAX` waits for as long as the other node is a member.
+    ///
+    /// Until then nothing is lost, and the subscriber applies backpressure. Afterwards its messages are undelivered,
+    /// and it gets a [`Gap`](super::Gap), both with the reason [`Cut`](super::Ended::Cut). It subscribes anew when the
+    /// way is back.
+    pub fn cut_timeout(mut self, time: Duration) -> Self {
+        self.cut_timeout = Some(time);
         self
     }
 
@@ -253,168 +310,4 @@ impl Builder {
         self.simulation = Some(Simulation { socket, life });
         self
     }
-
-    /// Starts the node. Its messages get their numbers from `engine`.
-    ///
-    /// The call does not wait for other nodes.
-    ///
-    /// # Errors
-    ///
-    /// If a setting is invalid, or something is missing: see [`StartError`].
-    pub fn start(self, engine: &Engine) -> Result<super::Node, StartError> {
-        let name = self.name.clone().unwrap_or_else(random_name);
-        self.check(&name)?;
-
-        // All that can fail without a runtime comes before the thread.
-        let listen = self.listen.as_deref().unwrap_or_else(|| default_address(&self.join));
-        let (socket, listens_at) = self.bind(listen).map_err(invalid_address(listen))?;
-        let (credentials, state_dir) = self.find_credentials(listens_at)?;
-        let (mut server, mut client) = credentials.into_configs()?;
-        let transport = Arc::new(self.transport_config());
-        server.transport_config(transport.clone());
-        client.transport_config(transport);
-        let address = match &self.advertise {
-            Some(address) => resolve(address).map_err(invalid_address(address))?,
-            None => reachable_address(listens_at, &self.join),
-        };
-
-        let (runtime, thread) = match &self.runtime {
-            Some(runtime) => (runtime.clone(), None),
-            None => NodeThread::start().map(|(handle, thread)| (handle, Some(thread)))?,
-        };
-        let entered = runtime.enter();
-        let config = EndpointConfig::default();
-        let endpoint = socket.register().and_then(|socket| {
-            Endpoint::new_with_abstract_socket(config, Some(server), socket, Arc::new(TokioRuntime))
-        });
-        drop(entered);
-        let mut endpoint = endpoint.map_err(invalid_address(listen))?;
-        endpoint.set_default_client_config(client);
-
-        let contact = Contact { name: name.into(), address };
-        let members = self.new_membership(contact.clone());
-        let (wanted, wishes) = mpsc::unbounded_channel();
-        let events = Arc::new(Feed::remembering(engine));
-        let peers = Arc::<Peers>::default();
-        let id = NodeId { name: contact.name, life: members.me().life() };
-        let gossip = Gossip::new(members, peers.clone(), events.clone(), runtime.clone(), wanted);
-        let core = Arc::new(Core {
-            id,
-            engine: engine.clone(),
-            limits: self.limits,
-            tasks: Tasks::new(runtime),
-            transport: Transport::new(endpoint, self.cluster.clone(), address),
-            peers,
-            gossip: Arc::new(gossip),
-            topics: Registry::default(),
-            events,
-        });
-
-        // From here on, the node ends with this value.
-        let mut node = super::Node::new(core.clone(), thread);
-        if let Some(state_dir) = state_dir {
-            *node.entry.get_mut() = Some(join_local_nodes(&core, state_dir, &self.cluster)?);
-        }
-        core.tasks.spawn(core.gossip.clone().run_timers());
-        core.tasks.spawn(accept(core.clone()));
-        core.tasks.spawn(dial_members(core.clone(), wishes));
-        for address in self.join {
-            let first_dial = core.transport.add_first_dial();
-            core.tasks.spawn(keep_joined(core.clone(), address, first_dial, || true));
-        }
-        Ok(node)
-    }
-
-    /// Checks the names, and the form of the addresses to join.
-    fn check(&self, name: &str) -> Result<(), StartError> {
-        if let Some(invalid) = [name, &self.cluster].into_iter().find(|name| !is_name(name)) {
-            return Err(StartError::Name(invalid.to_owned()));
-        }
-        for address in &self.join {
-            check_address(address).map_err(invalid_address(address))?;
-        }
-        Ok(())
-    }
-
-    fn bind(&self, listen: &str) -> io::Result<(Socket, SocketAddr)> {
-        match &self.simulation {
-            Some(Simulation { socket, .. }) => {
-                Ok((Socket::Simulated(socket.clone()), socket.local_addr()?))
-            }
-            None => bind(listen),
-        }
-    }
-
-    /// Returns the credentials, and the folder with other nodes if they are only this user's.
-    fn find_credentials(
-        &self,
-        listens_at: SocketAddr,
-    ) -> Result<(Credentials, Option<StateDir>), StartError> {
-        match &self.identity {
-            Some(Identity::Secret(secret)) => Ok((Credentials::from_secret(secret)?, None)),
-            Some(Identity::Files(files)) => Ok((Credentials::from_files(files)?, None)),
-            None if !listens_at.ip().is_loopback() => {
-                Err(StartError::NoSecret { address: listens_at })
-            }
-            None => {
-                let folder = self.state_dir.clone().or_else(default_folder);
-                let state_dir = StateDir::open(&folder.ok_or(StartError::NoHome)?)?;
-                Ok((Credentials::from_secret(&state_dir.secret()?)?, Some(state_dir)))
-            }
-        }
-    }
-
-    fn transport_config(&self) -> TransportConfig {
-        let streams = self.limits.subscriptions as u32 + OTHER_STREAMS;
-        let mut transport = TransportConfig::default();
-        transport
-            .max_concurrent_bidi_streams(streams.into())
-            .max_concurrent_uni_streams(OTHER_STREAMS.into())
-            .stream_receive_window(STREAM_WINDOW.into())
-            // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
-            // each stream limits what arrives.
-            .receive_window(VarInt::MAX)
-            .datagram_receive_buffer_size(Some(STREAM_WINDOW as usize))
-            .keep_alive_interval(Some(self.idle_timeout / 3))
-            .max_idle_timeout(IdleTimeout::try_from(self.idle_timeout).ok());
-        transport
-    }
-
-    fn new_membership(&self, contact: Contact) -> Membership<Contact> {
-        let config = Config { cluster: self.cluster.clone(), ..self.membership.clone() };
-        let members = Membership::new(contact, config, fastrand::u64(..));
-        match &self.simulation {
-            Some(simulation) => members.with_life(simulation.life),
-            None => members,
-        }
-    }
-}
-
-/// Adds the node to the state folder, and joins the nodes of its cluster that are there.
-fn join_local_nodes(
-    core: &Arc<Core>,
-    state_dir: StateDir,
-    cluster: &str,
-) -> Result<Entry, StartError> {
-    // First this node, so that of two that start at once, one finds the other.
-    let entry = state_dir.add(&core.id.name, cluster, core.transport.address())?;
-
-    let state_dir = Arc::new(state_dir);
-    for found in state_dir.living(cluster)? {
-        let (state_dir, cluster) = (state_dir.clone(), cluster.to_owned());
-        let is_there = move || state_dir.living(&cluster).is_ok_and(|all| all.contains(&found));
-        let first_dial = core.transport.add_first_dial();
-        core.tasks.spawn(keep_joined(core.clone(), found.to_string(), first_dial, is_there));
-    }
-    Ok(entry)
-}
-
-fn random_name() -> String {
-    let letters = std::iter::repeat_with(|| fastrand::alphanumeric().to_ascii_lowercase());
-    ["node-".to_owned(), letters.take(6).collect()].concat()
-}
-
-fn invalid_address(address: &str) -> impl FnOnce(io::Error) -> StartError {
-    let address = address.to_owned();
-    move |error| StartError::Address { address, error }
 }

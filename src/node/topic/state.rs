@@ -18,18 +18,17 @@ use crate::node::core::Core;
 use crate::node::event::Event;
 use crate::node::peers::remember;
 use crate::node::reason::{Ended, Refusal};
+use crate::node::registry::PastLink;
+use crate::node::stats::Earlier;
 use crate::node::wire::LinkEnd;
-use crate::{Address, Broadcaster, Group, Receiver};
+use crate::{Address, Broadcaster, Group, Receiver, Seq};
 
 pub(super) struct TopicState<T: Message> {
     pub(super) core: Arc<Core>,
     pub(super) name: String,
-    /// What both ends of a subscription call the messages' type, if they do.
-    pub(super) schema: Option<String>,
-    pub(super) encoding: Encoding<T>,
-    pub(super) message_max: usize,
-    /// How many messages the lanes to a subscriber hold.
-    pub(super) capacity: Option<usize>,
+    pub(super) settings: Arc<Settings<T>>,
+    /// No message of an earlier topic of this name has a higher number.
+    pub(super) sent_earlier: Seq,
     pub(super) group: Group<T>,
     /// Keeps the members open while the node runs, also if there is no other source.
     pub(super) source: Mutex<Option<Broadcaster<T>>>,
@@ -37,6 +36,8 @@ pub(super) struct TopicState<T: Message> {
     pub(super) remotes: Mutex<Vec<Arc<Remote<T>>>>,
     /// Their last links that have ended. A subscriber without a connection asks later.
     pub(super) past_links: Mutex<VecDeque<PastLink>>,
+    /// What was sent to those that have ended. It changes only under the lock of `remotes`.
+    pub(super) earlier: Mutex<Earlier>,
     /// Subscribers on this node.
     pub(super) locals: Mutex<Vec<Arc<Local<T>>>>,
     pub(super) audience: Audience,
@@ -48,18 +49,20 @@ pub(super) struct TopicState<T: Message> {
     pub(super) subscribers: watch::Sender<usize>,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PastLink {
-    pub(super) subscription: u64,
-    pub(super) link: u64,
-    pub(super) end: LinkEnd,
+pub(super) struct Settings<T> {
+    /// What both ends of a subscription call the messages' type, if they do.
+    pub(super) schema: Option<String>,
+    pub(super) encoding: Encoding<T>,
+    pub(super) message_max: usize,
+    /// How many messages the lanes to a subscriber hold.
+    pub(super) capacity: Option<usize>,
 }
 
 impl<T: Message> TopicState<T> {
     /// Creates a receiver with the topic's name and sizes.
     pub(super) fn new_receiver<U: Send + 'static>(&self) -> Receiver<U> {
         let options = self.core.engine.options().name(&self.name);
-        let options = match self.capacity {
+        let options = match self.settings.capacity {
             Some(capacity) => options.capacity(capacity),
             None => options,
         };
@@ -113,7 +116,10 @@ impl<T: Message> TopicState<T> {
         let past = PastLink { subscription: remote.subscription, link: remote.link, end };
         // In this order: a subscriber that asks again finds the link in one of the lists.
         remember(&mut self.past_links.lock(), past);
-        self.remotes.lock().retain(|known| !Arc::ptr_eq(known, remote));
+        let mut remotes = self.remotes.lock();
+        remotes.retain(|known| !Arc::ptr_eq(known, remote));
+        self.earlier.lock().add(&remote.peer.id, remote.counts().0);
+        drop(remotes);
         let (node, topic) = (remote.peer.id.clone(), self.name.clone());
         self.core.tell(&Event::Unsubscribed { node, topic, reason: end.reason, undelivered });
     }

@@ -213,7 +213,10 @@ fn a_member_that_does_not_answer_is_named() {
     let far = user.piped(&format!("subscribe {join} --name far"));
     seed.topic::<Bytes>("t").unwrap().wait_for_subscribers(1).wait_timeout(LONG).unwrap().unwrap();
     send_signal(&far.0, "STOP");
-    let output = user.publish(&format!("{join} -w0 -t2").split(' ').collect::<Vec<_>>(), "");
+    let mut output = user.publish(&format!("{join} -w0 -t2").split(' ').collect::<Vec<_>>(), "");
+    // On a busy machine, the command runs long enough for this note.
+    let note = "note: waiting for far, which is not reached\n";
+    output.stderr = text(&output.stderr).replace(note, "").into();
     assert_ended(&output, 1, "error: subscribers may be missing, not reached in time: far\n");
 }
 
