@@ -8,7 +8,8 @@ use quinn::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::time::timeout;
 
 use crate::node::codec::Offer;
-use crate::node::core::{Core, Limits};
+use crate::node::core::Core;
+use crate::node::link::Limits;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;

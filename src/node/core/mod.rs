@@ -27,6 +27,7 @@ use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
+use super::link::Limits;
 use super::peers::{Peer, Peers};
 use super::reason::Refusal;
 use super::registry::Registry;
@@ -38,17 +39,6 @@ use crate::Engine;
 pub(super) const GRACE: Duration = Duration::from_secs(1);
 /// How long one end of a link waits for the last word of the other one.
 pub(super) const GOODBYE: Duration = Duration::from_millis(500);
-
-/// The limits of a node.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
-    /// How many subscriptions another node may have here.
-    pub(super) subscriptions: usize,
-    /// How many bytes are kept for a subscriber until it has handled them.
-    pub(super) unhandled_bytes: usize,
-    /// The largest datagram that the node sends or accepts.
-    pub(super) datagram_bytes: u16,
-}
 
 /// Each part keeps its own state, and has its own locks.
 pub(crate) struct Core {

@@ -20,7 +20,7 @@ mod silence;
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
 pub use settings::quic_settings;
-pub(super) use settings::{endpoint_config, transport_config};
+pub(super) use settings::{Limits, endpoint_config, transport_config};
 pub(super) use silence::{Counts, Silence};
 
 use crate::base::varint;

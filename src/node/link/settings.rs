@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
-use crate::node::core::Limits;
-
 /// The window of a stream is how many bytes of a subscription may be on their way. A stuck subscriber holds as many in
 /// the memory of its node. So the default of `unhandled_max` has this small window, and each further byte widens it.
 const WINDOW_MIN: usize = 256 << 10;
@@ -17,6 +15,17 @@ const UNREAD_DATAGRAMS_MAX: usize = 256 << 10;
 const OTHER_STREAMS: u32 = 64;
 /// The search for the largest datagram ends with a step of this size. On Ethernet it finds 1,446 bytes.
 const DATAGRAM_STEP: u16 = 64;
+
+/// The limits of a node.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::node) struct Limits {
+    /// How many subscriptions another node may have here.
+    pub(in crate::node) subscriptions: usize,
+    /// How many bytes are kept for a subscriber until it has handled them.
+    pub(in crate::node) unhandled_bytes: usize,
+    /// The largest datagram that the node sends or accepts.
+    pub(in crate::node) datagram_bytes: u16,
+}
 
 impl Limits {
     pub(in crate::node) const DEFAULT: Self =
