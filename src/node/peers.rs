@@ -22,7 +22,7 @@ use super::reason::Ended;
 use super::wire::{Abilities, Close, Ready};
 
 /// How many first dials of other nodes are under way at once.
-const TURNS: usize = 8;
+const TURNS: usize = 4;
 
 /// One run of another node.
 #[derive(Debug)]

@@ -32,8 +32,6 @@ pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
 /// The pauses between two attempts.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// How long a dial keeps its turn. So addresses that do not answer delay the others only a little.
-const TURN: Duration = Duration::from_millis(500);
 /// How long a node waits for a later member to dial it.
 const HEAD_START: Duration = Duration::from_millis(500);
 
@@ -66,18 +64,20 @@ pub(in crate::node) async fn dial_members(
                     drop(dial(&dialler, address, None).await);
                 }
             };
-            in_turn(&dialler, dialled).await;
+            in_turn(&dialler, ANSWER, dialled).await;
             dialler.gossip.note_dialled(&name);
             drop(dialling);
         });
     }
 }
 
-/// Runs a dial when few others are under way.
-pub(super) async fn in_turn<R>(core: &Core, dial: impl Future<Output = R>) -> R {
+/// Runs a dial when few others are under way. It counts as one of them for `most` at most.
+///
+/// A node that is known to run answers late because a machine is busy. Further dials would then time out, and add work.
+pub(super) async fn in_turn<R>(core: &Core, most: Duration, dial: impl Future<Output = R>) -> R {
     let turn = core.peers.wait_for_turn().await;
     let mut dial = pin!(dial);
-    if let Ok(result) = timeout(TURN, &mut dial).await {
+    if let Ok(result) = timeout(most, &mut dial).await {
         return result;
     }
     drop(turn);

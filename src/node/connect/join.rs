@@ -27,6 +27,8 @@ use crate::node::waiting::now;
 
 /// The longest time from one dial of a silent seed to the next. A dial that takes longer is followed at once.
 const SILENT_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How long the first dial of a seed keeps its turn. So addresses without a node delay the others only a little.
+const SEED_TURN: Duration = Duration::from_millis(200);
 /// How often the connection to a seed is checked for silence, besides its round trip.
 const SILENCE_CHECK: Duration = Duration::from_millis(250);
 
@@ -217,9 +219,11 @@ impl Seed {
             let id = dial(core, address, silent.map(|it| &*it.peer)).await?;
             Ok(core.peers.get(&id.name).filter(|peer| !is_silent(peer)))
         };
-        // A neighbour runs, so it is silent because this machine is busy.
-        let takes_turn = is_first || self.neighbour.is_some();
-        let reached = if takes_turn { in_turn(core, reaching).await } else { reaching.await }?;
+        let reached = match self.neighbour {
+            Some(_) => in_turn(core, ANSWER, reaching).await?,
+            None if is_first => in_turn(core, SEED_TURN, reaching).await?,
+            None => reaching.await?,
+        };
 
         // Two nodes cannot have one address, so the silent one has ended. Its subscriptions need not wait for it.
         if let (Some(peer), Some(Silent { peer: old, .. })) = (&reached, silent)
