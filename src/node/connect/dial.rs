@@ -32,6 +32,8 @@ pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
 /// The pauses between two attempts.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pause between two handshakes that check a connection after new keys.
+const REVIEW_PAUSE: Duration = Duration::from_millis(500);
 /// How long a node waits for a later member to dial it.
 const HEAD_START: Duration = Duration::from_millis(500);
 
@@ -204,8 +206,8 @@ pub(in crate::node) fn review(core: &Arc<Core>, peer: &Arc<Peer>, connection: &C
         let address = canonical(connection.remote_address());
         let handshake = async {
             loop {
-                match in_turn(&dialler, dial(&dialler, address, Some(&peer))).await {
-                    Err(DialError::NoAnswer(_)) => sleep(jitter(TURN)).await,
+                match in_turn(&dialler, ANSWER, dial(&dialler, address, Some(&peer))).await {
+                    Err(DialError::NoAnswer(_)) => sleep(jitter(REVIEW_PAUSE)).await,
                     answer => return answer.is_ok_and(|id| id == peer.id),
                 }
             }
