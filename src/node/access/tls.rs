@@ -88,9 +88,9 @@ impl Keys {
 
     /// Returns the configurations for connections that others open, and for those that this node opens.
     pub(in crate::node) fn configs(self: &Arc<Self>) -> (quinn::ServerConfig, quinn::ClientConfig) {
-        // The dialler's first choice counts. P-384 takes milliseconds, and a new node dials every member.
+        // rustls takes P-384 if both ends have it. That takes milliseconds, and a new node dials every member.
         let mut provider = provider();
-        provider.kx_groups.sort_by_key(|group| group.name() != rustls::NamedGroup::X25519);
+        provider.kx_groups.retain(|group| group.name() == rustls::NamedGroup::X25519);
         let provider = Arc::new(provider);
 
         let mut server = rustls::ServerConfig::builder_with_provider(provider.clone())
