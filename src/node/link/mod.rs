@@ -10,8 +10,10 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! `docs/wire.md` has the bytes. `settings` configures the connections, and `silence` tells when the way is cut.
+//! `docs/wire.md` has the bytes. `settings` configures the connections, and `silence` tells when the way is cut,
+//! by a count of `congestion`.
 
+mod congestion;
 mod incoming;
 mod outgoing;
 mod settings;

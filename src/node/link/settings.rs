@@ -1,8 +1,11 @@
 //! The settings of QUIC for the connections that carry links: streams, windows, datagrams and keep-alives.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
+
+use super::congestion::CountingCubic;
 
 /// The window of a stream is how many bytes of a subscription may be on their way. A stuck subscriber holds as many in
 /// the memory of its node. So the default of `unhandled_max` has this small window, and each further byte widens it.
@@ -78,6 +81,7 @@ pub(in crate::node) fn transport_config(limits: Limits, idle_timeout: Duration) 
         // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
         // each stream limits what arrives.
         .receive_window(VarInt::MAX)
+        .congestion_controller_factory(Arc::new(CountingCubic))
         .mtu_discovery_config(Some(discovery))
         .datagram_receive_buffer_size(Some(UNREAD_DATAGRAMS_MAX))
         .keep_alive_interval(Some(idle_timeout / 3))
