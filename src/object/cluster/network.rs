@@ -75,7 +75,7 @@ impl Wake for Neighbour {
 
 /// The id of a node's site. An older node has a higher one, and the name parts nodes of the same microsecond.
 fn site_id(node: &NodeId) -> u64 {
-    let name = node.name().bytes().fold(0, |sum, byte| (sum * 31 + u64::from(byte)) % 4093);
+    let name = node.short_name().bytes().fold(0, |sum, byte| (sum * 31 + u64::from(byte)) % 4093);
     !node.life() << 12 | name
 }
 
