@@ -282,6 +282,10 @@ fn a_failed_reload_names_the_file_keeps_its_source_and_changes_nothing() {
     assert_fails("cert", "this node's certificate has expired");
     fs::copy(other.path("key"), files.path("key")).unwrap();
     assert_fails("key", "this is not the key of");
+    let key = fs::read_to_string(files.path("key")).unwrap();
+    fs::write(files.path("key"), key.replace("PRIVATE", "ENCRYPTED PRIVATE")).unwrap();
+    assert_fails("key", "it has no fitting section in PEM form, and needs a private key without");
+    fs::write(files.path("key"), key).unwrap();
     fs::write(files.path("ca"), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
         .unwrap();
     assert_fails("ca", "an authority's certificate cannot be used");
@@ -305,6 +309,23 @@ fn the_files_of_a_certificate_may_have_a_byte_order_mark() {
     }
     let node = start(files.builder(), None);
     assert_eq!(outcome(&start(files.builder(), Some(&node))), None);
+}
+
+#[test]
+fn an_authority_counts_however_its_file_was_appended() {
+    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let other = Files::new(&new, valid);
+    other.trust(&[&old]);
+    let other = start(other.builder(), None);
+    let refused = Some(Refusal::OtherSecret);
+    for (between, expected) in
+        [("", None), ("\u{feff}", None), ("\r\n\u{feff}", None), ("\n#", refused)]
+    {
+        let files = Files::new(&old, valid);
+        fs::write(files.path("ca"), [old.0.pem().trim_end(), between, &new.0.pem()].concat())
+            .unwrap();
+        assert_eq!(outcome(&start(files.builder(), Some(&other))), expected, "{between:?}");
+    }
 }
 
 // ── resumption ─────────────────────────────────────────────────────────────────────────────────────────────

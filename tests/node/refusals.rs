@@ -122,7 +122,7 @@ fn a_node_that_others_can_reach_needs_a_secret() {
 fn a_certificate_file_that_is_none_is_named_with_its_fault() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for (text, fault) in [
-        ("a note", "it has no fitting section in PEM form"),
+        ("a note", "it has no fitting section in PEM form, and needs a certificate"),
         ("-----BEGIN CERTIFICATE-----\nAAAA\n", "a PEM section has no END line"),
         ("-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n", "a PEM section is damaged"),
     ] {

@@ -52,11 +52,12 @@ impl Credentials {
 
     pub(in crate::node) fn from_files(files: &CertificateFiles) -> Result<Self, CertificateError> {
         let certificates = |text: &[u8]| tls::certificates(CertificateDer::pem_slice_iter(text));
-        let chain = read(&files.certificate, certificates)?;
-        let key = read(&files.key, PrivateKeyDer::from_pem_slice)?;
+        let chain = read(&files.certificate, "a certificate", certificates)?;
+        let key =
+            read(&files.key, "a private key without encryption", PrivateKeyDer::from_pem_slice)?;
 
         let mut roots = RootCertStore::empty();
-        for authority in read(&files.authority, certificates)? {
+        for authority in read(&files.authority, "a certificate", certificates)? {
             let added = roots.add(authority);
             added
                 .map_err(|error| invalid(&files.authority, "an authority's certificate", error))?;
@@ -133,6 +134,7 @@ impl Credentials {
 
 fn read<T>(
     path: &Path,
+    sought: &str,
     parse: impl FnOnce(&[u8]) -> Result<T, pem::Error>,
 ) -> Result<T, CertificateError> {
     let in_file = |error| CertificateError::File { path: path.to_owned(), error };
@@ -140,9 +142,16 @@ fn read<T>(
     let file = File::open(path).map_err(in_file)?;
     file.take(FILE_MAX).read_to_end(&mut text).map_err(in_file)?;
 
-    let text = text.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&text);
-    parse(text)
-        .map_err(|error| in_file(io::Error::new(ErrorKind::InvalidData, tls::explain(&error))))
+    // A file may have been appended to another one. The parser skips a section that does not begin its line.
+    let text = String::from_utf8_lossy(&text).replace(BYTE_ORDER_MARK, "");
+    let text = text.replace("----------BEGIN", "-----\n-----BEGIN");
+    parse(text.as_bytes()).map_err(|error| {
+        let mut cause = tls::explain(&error);
+        if matches!(error, pem::Error::NoItemsFound) {
+            cause = format!("{cause}, and needs {sought}");
+        }
+        in_file(io::Error::new(ErrorKind::InvalidData, cause))
+    })
 }
 
 fn invalid(path: &Path, what: &str, error: rustls::Error) -> CertificateError {

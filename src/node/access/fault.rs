@@ -91,7 +91,7 @@ pub(in crate::node) fn refusal_by_tls(error: &ConnectionError) -> Option<Refusal
         (Alert::NoApplicationProtocol, _) => return Some(Refusal::OtherProtocol),
         (_, Some(fault)) => fault.to_owned(),
         (Alert::UnknownCA | Alert::DecryptError, None) => {
-            log!(INFO; "the certificate of {owner} is from no authority that its peer trusts");
+            log!(INFO; "the certificate of {owner} is refused: its secret or its authority is unknown");
             return Some(Refusal::OtherSecret);
         }
         (Alert::CertificateExpired, None) => "has expired, or is not valid yet".to_owned(),
