@@ -9,7 +9,7 @@ use mainspring::Engine;
 use mainspring::node::{Down, Event, Node};
 use tokio::runtime::{self, Runtime};
 
-use crate::support::{LONG, Nodes, connect, done, pair, start, wait_for};
+use crate::support::{CHILDREN, LONG, Nodes, connect, done, pair, start, wait_for};
 
 fn one_thread() -> Runtime {
     runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -23,6 +23,7 @@ fn two_threads() -> Runtime {
 fn the_port_is_free_after_leave_and_after_the_drop_whatever_handles_are_left() {
     let (here, there) = pair();
     let _handles = (connect::<u32>(&here, &there), connect::<u32>(&there, &here));
+    let _no_children = CHILDREN.write();
     assert!(done(here.leave(LONG)));
     UdpSocket::bind(here.address()).unwrap();
 
@@ -48,6 +49,7 @@ fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
         });
 
         let end = async move {
+            let _no_children = CHILDREN.write();
             let address = here.address();
             drop(here);
             UdpSocket::bind(address).unwrap();
@@ -64,6 +66,7 @@ fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
 
 #[test]
 fn a_node_that_is_dropped_while_it_leaves_goes_on_in_its_runtime() {
+    let _no_children = CHILDREN.write();
     let (runtime, nodes) = (two_threads(), Nodes::new());
     let there = start(nodes.builder("there", &[]));
     let here = start(nodes.builder("here", &[there.address()]).runtime(runtime.handle().clone()));

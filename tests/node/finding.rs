@@ -1,7 +1,7 @@
 //! Nodes find each other by names and addresses. The tests supply the resolver, so no name server is asked.
 
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, mpsc};
 
 use mainspring::Engine;
@@ -9,6 +9,7 @@ use mainspring::node::{Builder, Event, NAME_MAX, Node, NodeId, StartError};
 use parking_lot::Mutex;
 
 use crate::support::{LONG, Nodes, Relay, connect, done, free_address, start, wait_for};
+use crate::ways::eventually;
 
 const SERVICE: &str = "service.test:7001";
 
@@ -123,6 +124,17 @@ fn a_name_of_this_machine_needs_no_secret() {
 }
 
 #[test]
+fn a_name_of_this_machine_with_both_families_reaches_a_node_of_ipv4() {
+    let (folder, names) = (tempfile::tempdir().unwrap(), Names::default());
+    let builder = names.serve(Node::builder().state_dir(folder.path()));
+    let seed = start(builder.clone());
+    names.set([(Ipv6Addr::LOCALHOST, seed.address().port()).into(), seed.address()]);
+    let node = start(builder.join([SERVICE]));
+    assert_eq!(node.address().ip(), seed.address().ip());
+    let _ = connect::<u32>(&node, &seed);
+}
+
+#[test]
 fn an_advertised_name_may_resolve_late() {
     let (nodes, names, address) = (Nodes::new(), Names::default(), free_address());
     let builder = nodes.builder("node", &[]).listen(address.to_string()).advertise(SERVICE);
@@ -195,7 +207,8 @@ fn long_names_are_known_in_full_and_kept_apart() {
     assert_eq!(shown(&mut [next_up(), next_up(), next_up()].into_iter()), names[1..]);
     assert_eq!(shown(&mut all[0].members().into_iter()), names[1..]);
     done(all[0].topic::<u32>("t").unwrap().wait_for_running_subscribers(LONG)).unwrap();
-    assert_eq!(shown(&mut done(all[0].cluster_stats()).into_iter().map(|it| it.id)), names);
+    // A node that answers late is left out.
+    eventually(|| shown(&mut done(all[0].cluster_stats()).into_iter().map(|it| it.id)) == names);
 
     assert!(done(all.remove(1).leave(LONG)));
     let down = wait_for(&mut events, |event| matches!(event, Event::MemberDown { .. }));

@@ -6,7 +6,7 @@ use std::process::Command;
 use mainspring::node::{Builder, Event, Node};
 
 use crate::skipped::skip;
-use crate::support::{Nodes, connect, start, wait_for};
+use crate::support::{CHILDREN, Nodes, connect, start, wait_for};
 
 const INSIDE: &str = "MAINSPRING_IN_NAMESPACE";
 const IPV4: &str = "ip address add 192.0.2.7/32 dev lo";
@@ -17,6 +17,7 @@ fn is_inside(setup: &[&str]) -> bool {
     if std::env::var_os(INSIDE).is_some() {
         return true;
     }
+    let _children = CHILDREN.read();
     let run = |then: &str| {
         let script = format!("ip link set lo up; {}; {then}", setup.join("; "));
         let mut command = Command::new("unshare");
@@ -67,6 +68,17 @@ fn a_node_without_a_default_route_states_the_address_that_reaches_its_seed() {
         start(resolving(nodes.builder("node", &[]).join(["seed:7001"]), &["192.0.2.7:7001"]));
     assert_eq!([stated(&seed, &node), stated(&node, &seed)], ["192.0.2.7"; 2]);
     assert_eq!([&seed, &node].map(|it| it.address().ip().to_string()), ["192.0.2.7"; 2]);
+}
+
+#[test]
+fn a_name_to_listen_at_may_stand_for_all_interfaces() {
+    if !is_inside(&[IPV4]) {
+        return;
+    }
+    let nodes = Nodes::new();
+    let seed = start(nodes.builder("seed", &[]).listen("0:7001"));
+    let node = start(nodes.builder("node", &[]).join(["192.0.2.7:7001"]));
+    assert_eq!(stated(&seed, &node), "192.0.2.7");
 }
 
 #[test]

@@ -9,9 +9,14 @@ use std::time::{Duration, Instant};
 use mainspring::cluster::Config;
 use mainspring::node::{Builder, Event, Message, Node, Secret, Topic, Undelivered, Waiting};
 use mainspring::{Engine, Receiver};
+use parking_lot::RwLock;
 
 /// Nothing here takes longer, unless it never ends.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
+
+/// A child process has copies of all sockets until its program runs. So a test that starts one takes this lock to read,
+/// and a test that needs a port to be free at once takes it to write.
+pub(crate) static CHILDREN: RwLock<()> = RwLock::new(());
 
 /// Members notice each other's end within a second or two.
 pub(crate) fn hasty() -> Config {

@@ -50,7 +50,9 @@ pub(super) fn bind_default(seeds: &[Host], has_credentials: bool) -> io::Result<
         let mut all = Waiting::new(async {
             let mut found = Vec::new();
             for lookup in lookups {
-                found.push(lookup.await.ok().map(|addresses| addresses[0]));
+                // Of a name with both families, IPv4 counts: the other nodes of the state folder listen there.
+                let addresses = lookup.await.unwrap_or_default();
+                found.push(addresses.into_iter().min_by_key(SocketAddr::is_ipv6));
             }
             found
         });

@@ -49,6 +49,8 @@ pub(in crate::node) struct Host {
     pub(in crate::node) text: String,
     /// Its addresses. Empty for a name that needs a lookup.
     pub(in crate::node) fixed: Vec<SocketAddr>,
+    /// Which of the addresses of a name count.
+    is_usable: fn(&SocketAddr) -> bool,
     resolver: Resolver,
 }
 
@@ -63,7 +65,7 @@ impl Host {
             }
         };
         let fixed = fixed.into_iter().map(canonical).collect();
-        Ok(Self { text: text.to_owned(), fixed, resolver: resolver.clone() })
+        Ok(Self { text: text.to_owned(), fixed, is_usable: |_| true, resolver: resolver.clone() })
     }
 
     /// Reads an address to which nodes send.
@@ -75,7 +77,7 @@ impl Host {
         if !host.fixed.iter().all(is_one_machine) {
             return Err(invalid("it is not the address of one machine"));
         }
-        Ok(host)
+        Ok(Self { is_usable: is_one_machine, ..host })
     }
 
     pub(in crate::node) fn is_name(&self) -> bool {
@@ -88,14 +90,15 @@ impl Host {
             return Waiting::new(std::future::ready(Ok(self.fixed.clone())));
         }
 
-        let (Self { text, resolver, .. }, (answer, answered)) = (self.clone(), oneshot::channel());
+        let Self { text, is_usable, resolver, .. } = self.clone();
+        let (answer, answered) = oneshot::channel();
         let work = move || drop(answer.send(resolver.0(&text)));
         let spawned = std::thread::Builder::new().name("mainspring-lookup".to_owned()).spawn(work);
         Waiting::new(async move {
             spawned?;
             let found =
                 answered.await.map_err(|_| io::Error::other("the resolver has panicked"))??;
-            let found = found.into_iter().map(canonical).filter(is_one_machine);
+            let found = found.into_iter().map(canonical).filter(is_usable);
             let found = Vec::from_iter(found.take(ADDRESSES_MAX));
             if found.is_empty() {
                 return Err(io::Error::new(ErrorKind::NotFound, "the host has no address"));

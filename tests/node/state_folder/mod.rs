@@ -10,7 +10,7 @@ use mainspring::Engine;
 use mainspring::node::{Node, Secret, StartError};
 use tempfile::TempDir;
 
-use crate::support::{LONG, connect};
+use crate::support::{CHILDREN, LONG, connect};
 
 const SECRET: &str = include_str!("version_1/secret");
 const ENTRY_NAME: &str = "nodes/orders_1.26038.56584";
@@ -88,6 +88,7 @@ fn whatever_lies_in_the_folder_a_start_works_or_names_the_file() {
     type Make = fn(&Path);
     let things: [Make; 7] = [
         |path| {
+            let _children = CHILDREN.read();
             assert!(
                 Command::new("mkfifo").args(["-m", "600"]).arg(path).status().unwrap().success()
             );
