@@ -213,7 +213,8 @@ impl Builder {
     /// Sets the folder in which the nodes of one user find each other, if they have neither secret nor certificates.
     ///
     /// By default it is `mainspring` in `$XDG_STATE_HOME`. Without that variable it is in `~/.local/state`, on macOS in
-    /// `~/Library/Application Support`, and on Windows in `%LOCALAPPDATA%`.
+    /// `~/Library/Application Support`, and on Windows in `%LOCALAPPDATA%`. On macOS, an existing
+    /// `~/.local/state/mainspring` stays in use: nodes of the first release meet there.
     pub fn state_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.state_dir = Some(folder.into());
         self

@@ -135,7 +135,11 @@ impl Seed {
             if !host.is_name() {
                 return;
             }
-            sleep(jitter(pauses.take())).await;
+
+            // One lookup comes when the silence becomes an event.
+            let due = self.state.lock().silent_since + ANSWER;
+            let next = now() + jitter(pauses.take());
+            sleep_until(if due > now() { due.min(next) } else { next }.into()).await;
         }
     }
 

@@ -31,7 +31,7 @@ pub(in crate::node) fn keep_up(
     let closing = Closing(core);
     let cut_timeout = cut_timeout.unwrap_or_else(|| CUT_TIMEOUT.max(idle_timeout + REDIAL));
     // The first look that finds a cut may come right after its beginning.
-    let looks_max = cut_timeout.as_millis().div_ceil(PERIOD.as_millis()) + 1;
+    let looks_max = cut_timeout.as_millis().div_ceil(PERIOD.as_millis()).max(1) + 1;
     async move {
         let Closing(core) = &closing;
         let mut silences = HashMap::<NodeId, Silence>::new();
