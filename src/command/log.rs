@@ -3,26 +3,33 @@
 use std::env;
 use std::io::{self, Write};
 
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::terminal::say;
 
 const VARIABLE: &str = "RUST_LOG";
+const TARGET: &str = "mainspring";
 
 /// Begins to show events, if any are asked for. `verbosity` counts the options `-v`.
 pub(super) fn start(verbosity: u8) {
     let asked = targets_of_environment();
     let targets = match verbosity {
         0 => asked,
-        1 => Some(asked.unwrap_or_default().with_target("mainspring", LevelFilter::INFO)),
-        _ => Some(asked.unwrap_or_default().with_target("mainspring", LevelFilter::DEBUG)),
+        1 => Some(at_least(Level::INFO, asked.unwrap_or_default())),
+        _ => Some(at_least(Level::DEBUG, asked.unwrap_or_default())),
     };
     if let Some(targets) = targets {
         let lines = tracing_subscriber::fmt::layer().with_writer(Line::default);
         tracing_subscriber::registry().with(lines).with(targets).init();
     }
+}
+
+/// `-v` adds to what the variable asks for, and takes nothing away.
+fn at_least(level: Level, asked: Targets) -> Targets {
+    if asked.would_enable(TARGET, &level) { asked } else { asked.with_target(TARGET, level) }
 }
 
 /// The variable may be meant for another program, so a wrong one does not end the command.

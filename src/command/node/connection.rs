@@ -1,6 +1,7 @@
 //! The options by which a command finds the other nodes, and what ends it early: signals and refusals.
 
 use std::io::Read;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process;
 use std::sync::{Arc, OnceLock};
@@ -28,8 +29,8 @@ pub(super) const FAREWELL: Duration = Duration::from_secs(1);
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ConnectionArgs {
-    /// Address of another node, such as 10.0.0.2:7001; can be given several times
-    #[arg(short, long, value_name = "ADDRESS", value_parser = address)]
+    /// Address of another node, such as 10.0.0.2:7001; can be given several times, or with commas
+    #[arg(short, long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address)]
     join: Vec<String>,
 
     /// Address at which this node listens [default: a free port]
@@ -126,7 +127,9 @@ impl ConnectionArgs {
 
         let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
         early_end.node.get_or_init(|| node.clone());
-        tracing::info!(node = %node.id(), address = %node.address(), "the node has started");
+        let listen = self.listen.as_deref();
+        tracing::info!(node = %node.id(), listen, address = %node.address(), "the node has started");
+        self.note_if_hidden(&node);
 
         let refusals = Arc::new(Refusals::new(&self.join));
         let (watched, watcher, events) = (node.clone(), refusals.clone(), node.events());
@@ -134,6 +137,24 @@ impl ConnectionArgs {
         let watched = node.clone();
         early_end.spawn("silence", move |_| silence::watch(&watched))?;
         Ok(Connection { node, early_end, refusals })
+    }
+
+    /// Tells the user of options with which the other nodes will hardly find this one.
+    fn note_if_hidden(&self, node: &Node) {
+        if self.advertise.is_some() {
+            return;
+        }
+        match &self.listen {
+            None if self.join.is_empty() && self.keys.are_given() => say(format_args!(
+                "note: a node with a secret or certificates finds no other without --join or --listen"
+            )),
+            // Many hosts files give the machine's own name the address 127.0.1.1.
+            Some(listen) if is_machine_name(listen) && node.address().ip().is_loopback() => {
+                let address = node.address();
+                say(format_args!("note: {listen} is {address}, which other machines cannot reach"));
+            }
+            _ => {}
+        }
     }
 
     fn builder(&self) -> Result<Builder, Error> {
@@ -164,6 +185,10 @@ impl ConnectionArgs {
         }
         self.keys.apply(builder)
     }
+}
+
+fn is_machine_name(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_err() && !address.to_ascii_lowercase().contains("localhost")
 }
 
 impl EarlyEnd {
@@ -220,6 +245,12 @@ impl Connection {
                 thread::park();
             }
         }
+    }
+
+    /// Returns the error of a command that has found nothing, after the notes that say why.
+    pub(super) fn explained(&self, error: Error) -> Error {
+        self.refusals.wait_for_causes();
+        error
     }
 
     /// Waits until the command has to end early.

@@ -4,13 +4,14 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
-use mainspring::node::{Builder, Node, Secrets};
+use mainspring::node::{Builder, Node, Secret, Secrets};
 
 use super::error::Error;
 use crate::command::terminal::say;
 
 /// The variable that can have the secret.
 const SECRET_VARIABLE: &str = "MAINSPRING_SECRET";
+const SECRET_DIGITS: usize = 64;
 /// A longer file is no secret. It may be a device without an end.
 const SECRET_FILE_MAX: u64 = 1 << 20;
 
@@ -45,6 +46,10 @@ impl KeyArgs {
     pub(super) fn files(&self) -> Vec<&Path> {
         let files = [&self.secret_file, &self.cert, &self.cert_key, &self.ca];
         files.into_iter().filter_map(Option::as_deref).collect()
+    }
+
+    pub(super) fn are_given(&self) -> bool {
+        !self.files().is_empty() || std::env::var_os(SECRET_VARIABLE).is_some()
     }
 
     pub(super) fn apply(&self, builder: Builder) -> Result<Builder, Error> {
@@ -107,5 +112,20 @@ fn read_text(path: &Path) -> io::Result<String> {
 }
 
 fn parse(name: &str, text: &str) -> Result<Secrets, Error> {
-    text.parse().map_err(|source| Error::Secret { name: name.to_owned(), source })
+    text.parse().map_err(|source| {
+        let is_secret = |word: &str| word.parse::<Secret>().is_ok();
+        let mut lines = text.lines().zip(1..);
+        let wrong = lines.find(|(line, _)| !line.split_whitespace().all(is_secret));
+        let name = match wrong {
+            Some((_, number)) if text.trim().contains('\n') => format!("{name}: line {number}"),
+            _ => name.to_owned(),
+        };
+
+        // That comes of appending to a file whose last line has no end.
+        let halves = wrong.and_then(|(line, _)| line.trim().split_at_checked(SECRET_DIGITS));
+        if halves.is_some_and(|(old, new)| is_secret(old) && is_secret(new)) {
+            return Error::Usage(format!("{name}: two secrets need a line break between them"));
+        }
+        Error::Secret { name, source }
+    })
 }

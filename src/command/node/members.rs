@@ -71,7 +71,7 @@ fn show(args: &Args, connection: &Connection) -> Result<(), Error> {
     let node = &connection.node;
     let mut stats = find_others(node);
     if stats.is_empty() {
-        return Err(Error::Alone);
+        return Err(connection.explained(Error::Alone));
     }
     let known = stats.iter().flat_map(|it| &it.peers).filter(|it| it.id != *node.id());
     let silent = known.filter(|peer| stats.iter().all(|it| it.id != peer.id));

@@ -41,8 +41,9 @@ Exit codes:
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    args.exchange.run(HomeOffer::Never, async |exchange, _| {
-        let snapshot = exchange.cluster_snapshot().await.ok_or(Error::NoHome)?;
+    args.exchange.run(HomeOffer::Never, async |exchange, connection| {
+        let snapshot = exchange.cluster_snapshot().await;
+        let snapshot = snapshot.ok_or_else(|| connection.explained(Error::NoHome))?;
         let printed = if args.json {
             print_line(&json_line(&snapshot))
         } else {

@@ -6,13 +6,13 @@
 //! | its name | the refusing address has never accepted it |
 //! | a connection | no node has ever accepted it; or its own certificate is not valid, and no connection is left |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use mainspring::node::{Ended, Event, Node, Refusal};
 use mainspring::{Receiver, RecvTimeoutError};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use super::error::Error;
 use crate::command::terminal::say;
@@ -21,18 +21,41 @@ use crate::command::terminal::say;
 const OTHER_SEEDS: Duration = Duration::from_secs(1);
 /// How many addresses are remembered. Those to join are among the first.
 const ADDRESSES_MAX: usize = 1024;
+/// A refused node asks again and again. The same refusal is printed at most once in this time.
+const REPEAT: Duration = Duration::from_secs(60);
+/// How long a command that has found no node waits for the cause. The lookup of a name is repeated within this time.
+const CAUSE: Duration = Duration::from_secs(8);
 
 pub(super) struct Refusals {
     /// The command may dial several nodes at its start.
     has_several_seeds: bool,
     /// The first refusal, as long as no node has accepted the command.
     pending: Mutex<Option<(SocketAddr, Refusal)>>,
+    /// The addresses to join that no note has named, as long as no node has answered.
+    unexplained: Mutex<BTreeSet<String>>,
+    explained: Condvar,
 }
 
 impl Refusals {
     pub(super) fn new(join: &[String]) -> Self {
         let has_name = join.iter().any(|address| address.parse::<SocketAddr>().is_err());
-        Self { has_several_seeds: has_name || join.len() > 1, pending: Mutex::default() }
+        Self {
+            has_several_seeds: has_name || join.len() > 1,
+            pending: Mutex::default(),
+            unexplained: Mutex::new(join.iter().cloned().collect()),
+            explained: Condvar::new(),
+        }
+    }
+
+    /// Waits until a node has answered, or a note has named each address to join.
+    pub(super) fn wait_for_causes(&self) {
+        let mut seeds = self.unexplained.lock();
+        self.explained.wait_while_for(&mut seeds, |seeds| !seeds.is_empty(), CAUSE);
+    }
+
+    fn explain(&self, is_explained: impl Fn(&str) -> bool) {
+        self.unexplained.lock().retain(|seed| !is_explained(seed));
+        self.explained.notify_all();
     }
 
     /// Returns the refusal of a command that ends while it waits for other nodes to accept it.
@@ -44,6 +67,7 @@ impl Refusals {
     pub(super) fn watch(&self, node: &Node, mut events: Receiver<Event>) -> Option<Error> {
         let mut accepted_by = BTreeSet::new();
         let mut gives_up_at = None::<Instant>;
+        let mut printed = Printed::default();
         loop {
             let event = match gives_up_at {
                 None => events.recv().ok()?.1,
@@ -61,8 +85,10 @@ impl Refusals {
                         accepted_by.insert(address);
                     }
                     gives_up_at = None;
+                    printed.forget(address);
+                    self.explain(|_| true);
                     if let Some((address, reason)) = self.pending.lock().take() {
-                        note(&Event::Refused { address, has_asked: true, reason });
+                        printed.note(address, &Event::Refused { address, has_asked: true, reason });
                     }
                 }
                 // The subscriber warns of the gap, and goes on.
@@ -85,13 +111,16 @@ impl Refusals {
                         *self.pending.lock() = Some((address, reason.clone()));
                         gives_up_at = Some(Instant::now() + OTHER_SEEDS);
                     } else {
-                        note(&event);
+                        printed.note(address, &event);
                     }
                 }
                 Event::Replaced => return Some(Error::Replaced),
-                Event::Refused { .. }
-                | Event::Unreachable { .. }
-                | Event::Unsubscribed {
+                Event::Refused { address, .. } => printed.note(address, &event),
+                Event::Unreachable { ref address, .. } => {
+                    note(&event);
+                    self.explain(|seed| seed == address);
+                }
+                Event::Unsubscribed {
                     reason: Ended::Down | Ended::Cut, undelivered: 1.., ..
                 } => {
                     note(&event);
@@ -99,6 +128,28 @@ impl Refusals {
                 _ => {}
             }
         }
+    }
+}
+
+/// The refusals that were printed lately, with the time of each.
+#[derive(Default)]
+struct Printed(BTreeMap<(SocketAddr, String), Instant>);
+
+impl Printed {
+    fn note(&mut self, address: SocketAddr, refusal: &Event) {
+        self.0.retain(|_, at| at.elapsed() < REPEAT);
+        let key = (address, refusal.to_string());
+        if !self.0.contains_key(&key) {
+            note(refusal);
+            if self.0.len() < ADDRESSES_MAX {
+                self.0.insert(key, Instant::now());
+            }
+        }
+    }
+
+    /// After a connection, a refusal is news again.
+    fn forget(&mut self, address: SocketAddr) {
+        self.0.retain(|(refused, _), _| *refused != address);
     }
 }
 

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use mainspring::node::Secret;
 
-use super::Running;
+use super::{Running, User, text};
 use crate::skipped::skip;
 
 /// A network namespace without a name. It ends with its processes.
@@ -51,6 +51,43 @@ fn two_machines() -> Option<(Machine, Machine)> {
     one.run("ip address add 192.0.2.1/24 dev wire; ip link set wire up")?;
     two.run("ip address add 192.0.2.2/24 dev wire; ip link set wire up")?;
     Some((one, two))
+}
+
+/// Runs a script on a machine without a network, whose only names are those of a hosts file.
+fn with_hosts(user: &User, hosts: &str, script: &str) -> Command {
+    std::fs::write(user.path("hosts"), hosts).unwrap();
+    std::fs::write(user.path("nsswitch.conf"), "hosts: files\n").unwrap();
+    let prepare =
+        "ip link set lo up; for it in hosts nsswitch.conf; do mount --bind $it /etc/$it; done";
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--mount", "sh", "-ec", &format!("{prepare}; {script}")]);
+    command.arg(env!("CARGO_BIN_EXE_mainspring")).current_dir(user.path(""));
+    command.env("MAINSPRING_SECRET", Secret::generate().to_string()).env_remove("RUST_LOG");
+    command
+}
+
+#[test]
+fn a_command_that_finds_no_node_says_what_is_wrong_with_a_name() {
+    let user = User::new();
+    let run = |script| with_hosts(&user, "127.0.1.1 desk\n", script);
+    if !run("true").output().is_ok_and(|it| it.status.success()) {
+        return skip("the test with a hosts file (this user cannot make namespaces)");
+    }
+    let unknown = "note: no node answers at unknown:7001";
+    let cases = [
+        ("$0 members --join unknown:7001", unknown),
+        ("$0 objects --join unknown:7001", unknown),
+        (
+            "$0 members --listen desk:7001",
+            "note: desk:7001 is 127.0.1.1:7001, which other machines",
+        ),
+    ];
+    let started = cases.map(|(script, note)| (run(script).stderr(Stdio::piped()).spawn(), note));
+    for (command, note) in started {
+        let output = command.unwrap().wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(text(&output.stderr).starts_with(note), "{output:?}");
+    }
 }
 
 #[test]

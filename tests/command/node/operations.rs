@@ -209,6 +209,70 @@ fn running_commands_outlive_a_seed_that_refuses_them() {
 }
 
 #[test]
+fn a_refusal_that_is_repeated_is_one_note() {
+    let (user, seed) = (User::new(), free_address());
+    new_secret(&user, "ours");
+    fs::copy(user.path("ours"), user.path("theirs")).unwrap();
+    let first = Watched::start(&user, &format!("subscribe t -v -l {seed} --secret-file ours"));
+    let second = Watched::start(&user, &format!("subscribe t -v -j {seed} --secret-file theirs"));
+    first.expect("subscribes to");
+    second.expect("subscribes to");
+
+    new_secret(&user, "theirs");
+    second.signal("HUP");
+    // The log has each refusal. A note is due again only after a minute.
+    let began = Instant::now();
+    let (mut logged, mut noted) = (0, 0);
+    while logged < 5 || noted == 0 {
+        let is_note = first.expect("refused the node").starts_with("note: ");
+        *if is_note { &mut noted } else { &mut logged } += 1;
+    }
+    assert!(noted <= 1 + began.elapsed().as_secs() / 60, "{noted} notes");
+}
+
+#[test]
+fn addresses_to_join_may_have_commas_between_them() {
+    let (user, seed) = (User::new(), free_address());
+    new_secret(&user, "secret");
+    let subscriber = Watched::start(&user, &format!("subscribe t -l {seed} --secret-file secret"));
+    let args = format!("subscribe t -v -j {},{seed} --secret-file secret", free_address());
+    Watched::start(&user, &args).expect("subscribes to");
+    drop(subscriber);
+}
+
+#[test]
+fn a_command_with_a_secret_and_no_address_says_that_it_stays_alone() {
+    let user = User::new();
+    let mut command = user.command(&["subscribe", "t"]);
+    command.env("MAINSPRING_SECRET", Secret::generate().to_string());
+    Watched::of(command, Stdio::null()).expect("finds no other without --join or --listen");
+}
+
+#[test]
+fn the_wrong_line_of_a_secret_file_is_named() {
+    let user = User::new();
+    let (old, new) = (Secret::generate(), Secret::generate());
+    for (content, error) in [
+        (format!("{old}{new}\n"), "error: secret: two secrets need a line break between them"),
+        (format!("{old}\n\n{new}0\n"), "error: secret: line 3: a secret has 64"),
+        (format!("# old\r\n{old}\r\n"), "error: secret: line 1: a secret has 64"),
+    ] {
+        fs::write(user.path("secret"), content).unwrap();
+        let refused = user.run(&words("members --secret-file secret"));
+        assert_eq!(code(refused.status), Some(2));
+        assert!(text(&refused.stderr).starts_with(error), "{refused:?}");
+    }
+}
+
+#[test]
+fn verbose_takes_nothing_from_what_the_variable_selects() {
+    let user = User::new();
+    let mut command = user.command(&words("subscribe t -v"));
+    command.env("RUST_LOG", "debug");
+    Watched::of(command, Stdio::null()).expect("DEBUG mainspring");
+}
+
+#[test]
 fn a_publisher_names_the_subscriber_that_it_cannot_reach() {
     let user = User::new();
     let subscriber = Watched::start(&user, "subscribe t --name frozen");
