@@ -21,9 +21,9 @@ fn two_threads() -> Runtime {
 
 #[test]
 fn the_port_is_free_after_leave_and_after_the_drop_whatever_handles_are_left() {
+    let _no_children = CHILDREN.write();
     let (here, there) = pair();
     let _handles = (connect::<u32>(&here, &there), connect::<u32>(&there, &here));
-    let _no_children = CHILDREN.write();
     assert!(done(here.leave(LONG)));
     UdpSocket::bind(here.address()).unwrap();
 
@@ -34,6 +34,7 @@ fn the_port_is_free_after_leave_and_after_the_drop_whatever_handles_are_left() {
 
 #[test]
 fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
+    let _no_children = CHILDREN.write();
     for (runtime, is_in_task) in
         [(one_thread(), false), (one_thread(), true), (two_threads(), false), (two_threads(), true)]
     {
@@ -49,7 +50,6 @@ fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
         });
 
         let end = async move {
-            let _no_children = CHILDREN.write();
             let address = here.address();
             drop(here);
             UdpSocket::bind(address).unwrap();

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use mainspring::cluster::Config;
 use mainspring::node::{
     Builder, CertificateError, Event, Node, Refusal, Secret, SecretError, Secrets, SecretsError,
     StartError,
@@ -26,8 +25,8 @@ use tempfile::TempDir;
 use super::support::{LONG, connect, done, wait_for};
 
 fn start(builder: Builder, join: Option<&Node>) -> Node {
-    let builder = builder.listen("127.0.0.1:0").membership(Config::lan());
-    builder.join(join.map(|node| node.address().to_string())).start(&Engine::new()).unwrap()
+    let seed = join.map(|node| node.address().to_string());
+    super::support::start(builder.listen("127.0.0.1:0").join(seed))
 }
 
 fn with_secrets(secrets: impl Into<Secrets>, join: Option<&Node>) -> Node {

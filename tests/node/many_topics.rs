@@ -1,9 +1,8 @@
 //! Many topics: their names, the subscriptions that wait for them, and their end when nothing uses them.
 
-use mainspring::Engine;
 use mainspring::node::{Event, Node, TopicError, Undeliverable};
 
-use super::support::{LONG, Nodes, done, pair, wait_for};
+use super::support::{LONG, Nodes, done, pair, start, wait_for};
 use super::ways::eventually;
 
 fn names(node: &Node) -> Vec<String> {
@@ -26,10 +25,7 @@ fn names_of_255_bytes_differ_in_their_last_byte() {
 fn subscriptions_take_no_place_at_a_node_that_lacks_their_topics() {
     const TOPICS: usize = 500;
     let nodes = Nodes::new();
-    let start = |name, join| {
-        let builder = nodes.builder(name, join).membership(mainspring::cluster::Config::lan());
-        builder.subscriptions_max(1).start(&Engine::new()).unwrap()
-    };
+    let start = |name, join| start(nodes.builder(name, join).subscriptions_max(1));
     let collector = start("collector", &[]);
     let open = |node: &Node, number: usize| node.topic::<usize>(&number.to_string()).unwrap();
     let mut receivers: Vec<_> =

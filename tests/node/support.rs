@@ -64,7 +64,8 @@ pub(crate) fn connect<T: Message>(from: &Node, to: &Node) -> (Topic<T>, Receiver
 
 /// Starts a node that a busy machine does not make declare others dead.
 pub(crate) fn start(builder: Builder) -> Node {
-    builder.membership(Config::lan()).start(&Engine::new()).unwrap()
+    let patient = Config { suspicion_periods: LONG.as_secs_f64(), ..Config::lan() };
+    builder.membership(patient).start(&Engine::new()).unwrap()
 }
 
 /// The nodes "here" and "there".
