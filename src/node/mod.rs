@@ -29,6 +29,8 @@ mod identity;
 #[doc(hidden)] // for tests
 pub mod link;
 mod peers;
+#[doc(hidden)]
+pub mod quic;
 mod reason;
 mod registry;
 mod stats;

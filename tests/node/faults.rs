@@ -77,8 +77,10 @@ fn check_traffic(here: &Node, there: &Node, count: u32, mut disturb: impl FnMut(
 #[test]
 fn a_fifth_of_the_datagrams_may_be_lost() {
     let nodes = Nodes::new();
-    let (there, relay) = behind_relay(nodes.builder("there", &[]), &Engine::new());
-    let here = nodes.start("here", &[relay.address]);
+    // A run of losses makes QUIC pause for longer than a hasty suspicion lasts, which would end the subscription.
+    let builder = |name, join: &[SocketAddr]| nodes.builder(name, join).membership(Config::lan());
+    let (there, relay) = behind_relay(builder("there", &[]), &Engine::new());
+    let here = builder("here", &[relay.address]).start(&Engine::new()).unwrap();
     relay.lose(20);
     check_traffic(&here, &there, 20_000, |_| {});
 }

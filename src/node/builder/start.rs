@@ -19,8 +19,8 @@ use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
-use crate::node::link::{endpoint_config, transport_config};
 use crate::node::peers::Peers;
+use crate::node::quic::{endpoint_config, transport_config};
 use crate::node::registry::Registry;
 
 /// The round trip that a dial assumes. It repeats its first packet after 0.6 and 1.8 seconds.

@@ -20,8 +20,8 @@ use super::lookup::{Host, LOOKUP_PAUSE_MAX, LOOKUP_PAUSE_MIN};
 use crate::base::{RetryPauses, log};
 use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
-use crate::node::link::{Counts, Silence};
 use crate::node::peers::Peer;
+use crate::node::quic::{Counts, Silence};
 use crate::node::reason::Ended;
 use crate::node::waiting::now;
 

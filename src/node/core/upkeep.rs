@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use super::Core;
 use crate::base::log;
 use crate::node::identity::NodeId;
-use crate::node::link::{Counts, Silence};
 use crate::node::peers::Peer;
+use crate::node::quic::{Counts, Silence};
 use crate::node::registry::Stage;
 use crate::node::wire::Close;
 

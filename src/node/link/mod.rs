@@ -10,20 +10,13 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! `docs/wire.md` has the bytes. `settings` configures the connections, and `silence` tells when the way is cut,
-//! by a count of `congestion`.
+//! `docs/wire.md` has the bytes.
 
-mod congestion;
 mod incoming;
 mod outgoing;
-mod settings;
-mod silence;
 
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
-pub use settings::quic_settings;
-pub(super) use settings::{Limits, endpoint_config, transport_config};
-pub(super) use silence::{Counts, Silence};
 
 use crate::base::varint;
 

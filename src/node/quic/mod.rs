@@ -1,0 +1,10 @@
+//! How a node uses QUIC: the `settings` of its connections, and the `silence` that tells when a way is cut.
+//! `congestion` counts the acknowledgements for that.
+
+mod congestion;
+mod settings;
+mod silence;
+
+pub use settings::quic_settings;
+pub(super) use settings::{Limits, endpoint_config, transport_config};
+pub(super) use silence::{Counts, Silence};
