@@ -354,8 +354,9 @@ impl Peers {
 
     /// This node has left.
     pub(super) fn end_all(&self) {
-        let peers = std::mem::take(&mut *self.table.lock());
-        peers.into_values().for_each(|peer| peer.end(Ended::Left));
+        // Under the lock: a second caller closes the socket next, so all connections have to be closed by then.
+        let mut table = self.table.lock();
+        table.drain().for_each(|(_, peer)| peer.end(Ended::Left));
     }
 
     /// Keeps a datagram until there is a connection, in place of an earlier one.
