@@ -9,6 +9,13 @@ pub(crate) fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
+/// Prepares a PEM text to which another one may have been appended. The parser skips a section that does not begin its
+/// line, such as one behind a byte order mark.
+pub(crate) fn separate_sections(text: &[u8]) -> Vec<u8> {
+    let text = String::from_utf8_lossy(text).replace('\u{feff}', "");
+    text.replace("----------BEGIN", "-----\n-----BEGIN").into_bytes()
+}
+
 /// Returns the words for a PEM text that should have a certificate or a key.
 pub(crate) fn explain(error: &pem::Error) -> String {
     match error {
@@ -26,4 +33,14 @@ pub(crate) fn certificates(
 ) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
     let found: Vec<_> = sections.collect::<Result<_, _>>()?;
     if found.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(found) }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_section_begins_its_line() {
+        let joined = "\u{feff}-----BEGIN A-----\n-----END A-----\u{feff}-----BEGIN B-----\n";
+        let separate = "-----BEGIN A-----\n-----END A-----\n-----BEGIN B-----\n";
+        assert_eq!(super::separate_sections(joined.as_bytes()), separate.as_bytes());
+    }
 }

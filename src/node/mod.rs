@@ -13,6 +13,7 @@
 //! | `registry`, `core` | the topics by name; what all parts share |
 //! | `connect` | opening, accepting and serving connections |
 //! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
+//! | `quic` | the settings of connections, and when their way is cut |
 //! | `topic` | groups that span nodes |
 //! | `builder` | settings, and the start |
 //!
@@ -29,7 +30,7 @@ mod identity;
 #[doc(hidden)] // for tests
 pub mod link;
 mod peers;
-#[doc(hidden)]
+#[doc(hidden)] // for benchmarks
 pub mod quic;
 mod reason;
 mod registry;

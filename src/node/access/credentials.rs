@@ -18,7 +18,7 @@ use rustls::sign::CertifiedKey;
 
 use super::derive::derive;
 use super::fault::{CertificateError, explain};
-use super::secret::{BYTE_ORDER_MARK, Secrets};
+use super::secret::Secrets;
 use crate::base::tls::{self, provider};
 
 /// A longer file has no certificates. It may be a device without an end.
@@ -142,10 +142,7 @@ fn read<T>(
     let file = File::open(path).map_err(in_file)?;
     file.take(FILE_MAX).read_to_end(&mut text).map_err(in_file)?;
 
-    // A file may have been appended to another one. The parser skips a section that does not begin its line.
-    let text = String::from_utf8_lossy(&text).replace(BYTE_ORDER_MARK, "");
-    let text = text.replace("----------BEGIN", "-----\n-----BEGIN");
-    parse(text.as_bytes()).map_err(|error| {
+    parse(&tls::separate_sections(&text)).map_err(|error| {
         let mut cause = tls::explain(&error);
         if matches!(error, pem::Error::NoItemsFound) {
             cause = format!("{cause}, and needs {sought}");

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use ring::rand::{SecureRandom, SystemRandom};
 
 /// Some editors begin a file with it.
-pub(super) const BYTE_ORDER_MARK: &str = "\u{feff}";
+const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// What all nodes of a cluster know, and no other program: 256 random bits.
 ///

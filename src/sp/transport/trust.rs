@@ -52,7 +52,8 @@ impl Tls {
     ///
     /// [`Error::Tls`] if one cannot be read, or if the key is not the certificate's.
     pub fn identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, Error> {
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| tls::explain(&error));
+        let key = PrivateKeyDer::from_pem_slice(&tls::separate_sections(key));
+        let key = key.map_err(|error| tls::explain(&error));
         let key = key.map_err(bad("private key"))?;
         let key = CertifiedKey::from_der(certificates(chain)?, key, &tls::provider());
         self.identity = Some(Arc::new(key.map_err(bad("pair of certificate and key"))?.into()));
@@ -122,7 +123,8 @@ impl Tls {
 }
 
 fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    tls::certificates(CertificateDer::pem_slice_iter(text)).map_err(|error| match error {
+    let text = tls::separate_sections(text);
+    tls::certificates(CertificateDer::pem_slice_iter(&text)).map_err(|error| match error {
         pem::Error::NoItemsFound => Error::Tls("no certificate in PEM form".into()),
         error => bad("certificate")(tls::explain(&error)),
     })
