@@ -40,8 +40,9 @@ fn a_node_that_is_dropped_in_a_runtime_frees_its_port_and_tells_the_others() {
     {
         let nodes = Nodes::new();
         let there = start(nodes.builder("there", &[]));
-        let here =
-            start(nodes.builder("here", &[there.address()]).runtime(runtime.handle().clone()));
+        // The probes for larger datagrams could fill the new connection's window, and hold the last packet back.
+        let here = nodes.builder("here", &[there.address()]).datagram_max(1200);
+        let here = start(here.runtime(runtime.handle().clone()));
         let mut receiver = there.topic::<u32>("t").unwrap().subscribe().unwrap();
         let topic = here.topic::<u32>("t").unwrap();
         runtime.block_on(async {

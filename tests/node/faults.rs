@@ -78,7 +78,10 @@ fn check_traffic(here: &Node, there: &Node, count: u32, mut disturb: impl FnMut(
 fn a_fifth_of_the_datagrams_may_be_lost() {
     let nodes = Nodes::new();
     // A run of losses makes QUIC pause for longer than a hasty suspicion lasts, which would end the subscription.
-    let builder = |name, join: &[SocketAddr]| nodes.builder(name, join).membership(Config::lan());
+    let patient = Config { suspicion_periods: LONG.as_secs_f64(), ..Config::lan() };
+    let builder = |name, join: &[SocketAddr]| {
+        nodes.builder(name, join).membership(patient.clone()).cut_timeout(Duration::MAX)
+    };
     let (there, relay) = behind_relay(builder("there", &[]), &Engine::new());
     let here = builder("here", &[relay.address]).start(&Engine::new()).unwrap();
     relay.lose(20);
