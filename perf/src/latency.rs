@@ -10,7 +10,7 @@ use crate::scenario::AT_RATE;
 use crate::trial::{Effort, Trial, case};
 
 const METHOD: &str = "One thread sends messages of 8 bytes to another, on a schedule, for 30 ms. A latency lasts from \
-    when a message is due until it is received. Only mainspring and crossbeam-channel sleep between messages.";
+    when a message is due until it is received. The receivers of rtrb and disruptor never sleep.";
 
 pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
     let mut tally = Tally::new("latency", METHOD.into())?;
