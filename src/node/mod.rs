@@ -13,7 +13,6 @@
 //! | `registry`, `core` | the topics by name; what all parts share |
 //! | `connect` | opening, accepting and serving connections |
 //! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
-//! | `quic` | the settings of connections, and when their way is cut |
 //! | `topic` | groups that span nodes |
 //! | `builder` | settings, and the start |
 //!
@@ -30,8 +29,6 @@ mod identity;
 #[doc(hidden)] // for tests
 pub mod link;
 mod peers;
-#[doc(hidden)] // for benchmarks
-pub mod quic;
 mod reason;
 mod registry;
 mod stats;
@@ -43,6 +40,8 @@ pub use access::{CertificateError, Secret, SecretError, Secrets, SecretsError};
 pub use builder::{Builder, StartError};
 pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
+#[doc(hidden)] // for benchmarks
+pub use core::quic::quic_settings;
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};

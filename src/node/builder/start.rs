@@ -15,12 +15,12 @@ use crate::cluster::{Config, Membership};
 use crate::node::Node;
 use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
+use crate::node::core::quic::{endpoint_config, transport_config};
 use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
 use crate::node::peers::Peers;
-use crate::node::quic::{endpoint_config, transport_config};
 use crate::node::registry::Registry;
 
 /// The round trip that a dial assumes. It repeats its first packet after 0.6 and 1.8 seconds.

@@ -1,11 +1,12 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
 //! `tasks`, `port`, `address` and `transport` are four of the parts. `upkeep` looks after the topics. `leave`
-//! ends them all.
+//! ends them all. `quic` has the settings of connections, and tells when their way is cut.
 
 mod address;
 mod leave;
 mod port;
+pub(super) mod quic;
 mod tasks;
 mod transport;
 mod upkeep;
@@ -23,12 +24,12 @@ use std::time::Duration;
 
 use quinn::{AsyncUdpSocket, Connection, SendStream};
 
+use self::quic::Limits;
 use super::access::Keys;
 use super::event::{Event, Feed};
 use super::gossip::Gossip;
 use super::identity::NodeId;
 use super::peers::{Peer, Peers};
-use super::quic::Limits;
 use super::reason::Refusal;
 use super::registry::Registry;
 use super::stats::{NodeStats, PeerStats};

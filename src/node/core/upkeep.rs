@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::Core;
+use super::quic::{Counts, Silence};
 use crate::base::log;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
-use crate::node::quic::{Counts, Silence};
 use crate::node::registry::Stage;
 use crate::node::wire::Close;
 

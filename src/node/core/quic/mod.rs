@@ -6,5 +6,5 @@ mod settings;
 mod silence;
 
 pub use settings::quic_settings;
-pub(super) use settings::{Limits, endpoint_config, transport_config};
-pub(super) use silence::{Counts, Silence};
+pub(in crate::node) use settings::{Limits, endpoint_config, transport_config};
+pub(in crate::node) use silence::{Counts, Silence};
