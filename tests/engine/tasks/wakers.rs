@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use smol::stream::StreamExt;
 
 use crate::support::executors::{
-    Act, ActiveWaker, Hooked, Runtime, counter, job, poll_once, poll_until_asleep,
+    Act, ActiveWaker, Counter, Hooked, Runtime, counter, job, poll_once, poll_until_asleep,
 };
 use crate::support::{TILL_ASLEEP, repeats, to_the_end, until};
 
@@ -159,8 +159,7 @@ fn a_waker_that_panics_harms_no_other() {
                 let seq = all.send_stamped(0).unwrap();
                 members.iter_mut().for_each(|rx| assert!(rx.recv().is_ok()));
                 let mut waits: Vec<_> = members.iter_mut().map(|rx| rx.recv_async()).collect();
-                sleep_all(&mut waits, waker);
-                let before = woken.count();
+                let before = sleep_beside_thread(&mut waits, waker, &woken);
                 all.send(1).unwrap();
                 until(|| engine.clock().now() > seq);
                 until(|| woken.count() >= before + 2);
@@ -173,8 +172,7 @@ fn a_waker_that_panics_harms_no_other() {
                 let clock = engine.clock();
                 let mut waits: Vec<_> =
                     [1, 1, 2].iter().map(|more| clock.reached(Seq::new(now + more))).collect();
-                sleep_all(&mut waits, waker);
-                let before = woken.count();
+                let before = sleep_beside_thread(&mut waits, waker, &woken);
                 for n in 1..=2 {
                     rx.recv().unwrap();
                     tx.send(n).unwrap();
@@ -323,4 +321,19 @@ fn events_arrive_after_a_pending_stream_was_left() {
         assert!(count.count() > before);
         assert_eq!(poll_once(&mut event, &waker), Poll::Ready(Ok(Event::Clock(seq))));
     });
+}
+
+/// Parks the tasks, and returns a count of wake-ups after which each is woken once more. A dispatcher thread can wake a
+/// task late, for an earlier event. Such a task parks again.
+fn sleep_beside_thread<'a, F: Future + Unpin>(
+    waits: &mut [F],
+    waker: impl Fn(usize) -> &'a Waker + Copy,
+    woken: &Counter,
+) -> usize {
+    sleep_all(waits, waker);
+    let before = woken.count();
+    for (at, wait) in waits.iter_mut().enumerate() {
+        assert!(poll_once(wait, waker(at)).is_pending());
+    }
+    before
 }
