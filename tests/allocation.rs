@@ -192,13 +192,10 @@ fn threads_that_park_and_wake_each_other_allocate_nothing() {
     assert_eq!(question_and_answer(false), [(0, 0); 2]);
 }
 
-/// Goal: waiting for the clock does not allocate each time. Method: as above, by `send_stamped` and `recv_event`. The
-/// list of waits has a lock, and the first contention of a lock may allocate, once for the process: a handful in
-/// thousands of rounds is allowed.
+/// Goal: waiting for the clock allocates nothing. Method: as above, by `send_stamped` and `recv_event`.
 #[test]
-fn threads_that_wait_for_the_clock_allocate_a_handful_at_most() {
-    let asked = question_and_answer(true);
-    assert!(asked.iter().all(|&(calls, _)| calls <= 8), "{asked:?}");
+fn threads_that_wait_for_the_clock_allocate_nothing() {
+    assert_eq!(question_and_answer(true), [(0, 0); 2]);
 }
 
 /// What the asking and the answering thread request in 2,000 rounds after a warm-up.

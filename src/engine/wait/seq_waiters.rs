@@ -16,7 +16,7 @@
 //! | wants to | does |
 //! |---|---|
 //! | wake waiters | leaves its number in `reached`, and a request with the holder |
-//! | remove a waiter | leaves the id in `left`, and a request with the holder |
+//! | remove a waiter | leaves the id in `left_first` or `left`, and a request with the holder |
 //! | add a waiter | wakes that waiter, which looks again and does not park |
 //!
 //! Waiters are woken after the lock is released, for a task's waker runs foreign code, which may come back here.
@@ -32,7 +32,7 @@ use super::combining_lock::{CombiningGuard, CombiningLock};
 use super::parker::{Alarm, Parker};
 use super::stack::{Node, Stack};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{self, Arc, LIST_POLLS, Ordering::Relaxed};
+use crate::sync::{self, Arc, FIRST_WAITERS, LIST_POLLS, Ordering::Relaxed};
 
 /// In `least`: there is no waiter.
 const NONE: u64 = u64::MAX;
@@ -43,12 +43,18 @@ const NEVER: u64 = NONE - 1;
 /// Above each number that is reached, and below [`NEVER`].
 pub(crate) const ALL_REACHED: u64 = NEVER - 1;
 
+/// `order` keeps up to this many places of waiters that have left, and one for each waiter that is there.
+const STALE_PLACES: usize = 16;
+
 /// See the module's documentation.
 pub(crate) struct SeqWaiters {
     least: AtomicU64,
     /// One more than the highest number for which the holder of the lock has to wake waiters; 0 if there is none.
     reached: AtomicU64,
-    /// The waiters that the holder of the lock has to remove.
+    /// For each of the first keys: one more than the ticket of a waiter that the holder of the lock has to remove; 0 if
+    /// there is none. Of two waiters with one key, the older one is no longer in the list.
+    left_first: [AtomicU64; FIRST_WAITERS],
+    /// The waiters with other keys that the holder of the lock has to remove.
     left: Stack<WaiterId>,
     list: CombiningLock<List>,
 }
@@ -59,6 +65,8 @@ struct List {
     /// The next ticket: tells a waiter from a later one with the same key.
     next_ticket: u64,
 }
+
+type Alarms = SmallVec<[Alarm; FIRST_WAITERS]>;
 
 struct Waiter {
     ticket: u64,
@@ -81,13 +89,14 @@ impl Default for SeqWaiters {
     /// With memory for a few waiters, so that the first need not allocate.
     fn default() -> Self {
         let list = List {
-            waiters: Slab::with_capacity(8),
-            order: BinaryHeap::with_capacity(16),
+            waiters: Slab::with_capacity(FIRST_WAITERS),
+            order: BinaryHeap::with_capacity(2 * FIRST_WAITERS + STALE_PLACES + 1),
             next_ticket: 0,
         };
         Self {
             least: AtomicU64::new(NONE),
             reached: AtomicU64::new(0),
+            left_first: std::array::from_fn(|_| AtomicU64::new(0)),
             left: Stack::default(),
             list: CombiningLock::new(list),
         }
@@ -151,7 +160,11 @@ impl SeqWaiters {
             return;
         }
         let Some(mut list) = self.list.try_lock() else {
-            self.left.push(Node::new(id));
+            match self.left_first.get(id.key) {
+                // Relaxed: the request publishes it. A holder that sees it earlier learns nothing but the ticket.
+                Some(ticket) => _ = ticket.fetch_max(id.ticket + 1, Relaxed),
+                None => self.left.push(Node::new(id)),
+            }
             self.serve_or_request();
             return;
         };
@@ -202,7 +215,7 @@ impl SeqWaiters {
         mut now: Option<u64>,
     ) -> bool {
         loop {
-            let gone: Vec<_> = self.left.take().map(|id| list.remove(id.key, id.ticket)).collect();
+            let gone = self.remove_those_that_left(&mut list);
             let woken = list.take_up_to(now.take().max(self.take_reached()));
             let has_more = self.update_least(&mut list) < NEVER;
             let is_requested = list.release();
@@ -214,6 +227,20 @@ impl SeqWaiters {
                 None => return has_more,
             }
         }
+    }
+
+    fn remove_those_that_left(&self, list: &mut List) -> Alarms {
+        let mut gone = Alarms::new();
+        for (key, ticket) in self.left_first.iter().enumerate() {
+            // Relaxed: the lock orders it after the requests.
+            if ticket.load(Relaxed) != 0 {
+                gone.extend(list.remove(key, ticket.swap(0, Relaxed) - 1));
+            }
+        }
+        for id in self.left.take() {
+            gone.extend(list.remove(id.key, id.ticket));
+        }
+        gone
     }
 
     fn take_reached(&self) -> Option<u64> {
@@ -239,8 +266,8 @@ impl List {
     }
 
     /// Takes the waiters for numbers up to `now`.
-    fn take_up_to(&mut self, now: Option<u64>) -> SmallVec<[Alarm; 8]> {
-        let mut taken = SmallVec::new();
+    fn take_up_to(&mut self, now: Option<u64>) -> Alarms {
+        let mut taken = Alarms::new();
         while let Some(&Reverse((seq, ticket, key))) = self.order.peek()
             && Some(seq) <= now
         {
@@ -259,11 +286,61 @@ impl List {
         let is_there = |&Reverse((_, ticket, key)): &Reverse<(u64, u64, usize)>| {
             waiters.get(key).is_some_and(|waiter| waiter.ticket == ticket)
         };
-        if order.len() > 2 * waiters.len() + 16 {
+        if order.len() > 2 * waiters.len() + STALE_PLACES {
             order.retain(is_there);
         }
         while order.peek().is_some_and(|place| !is_there(place)) {
             order.pop();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::{FIRST_WAITERS, SeqWaiters};
+
+    /// Removes the waiter with this key while the lock is held. Returns how many nodes that took.
+    fn nodes_for_leaving(key: usize) -> usize {
+        let waiters = SeqWaiters::default();
+        let add = |_| waiters.add_waker_for_close(Waker::noop().clone());
+        let ids: Vec<_> = (0..=FIRST_WAITERS).map(add).collect();
+
+        let list = waiters.list.try_lock().unwrap();
+        waiters.remove(ids[key]);
+        let nodes: Vec<_> = waiters.left.take().collect();
+        nodes.iter().for_each(|&id| waiters.remove(id));
+        waiters.release_unchanged(list);
+
+        let list = waiters.list.try_lock().unwrap();
+        assert_eq!(list.waiters.len(), FIRST_WAITERS);
+        assert!(!list.waiters.contains(key));
+        assert!(!list.release());
+        nodes.len()
+    }
+
+    #[test]
+    fn the_first_waiters_leave_a_locked_list_without_a_node() {
+        assert_eq!(nodes_for_leaving(0), 0);
+        assert_eq!(nodes_for_leaving(FIRST_WAITERS - 1), 0);
+        assert_eq!(nodes_for_leaving(FIRST_WAITERS), 1);
+    }
+
+    #[test]
+    fn a_waiter_that_leaves_twice_does_not_remove_the_next_one_with_its_key() {
+        let waiters = SeqWaiters::default();
+        let old = waiters.add_waker_for_close(Waker::noop().clone());
+        waiters.remove(old);
+        let new = waiters.add_waker_for_close(Waker::noop().clone());
+        assert_eq!(old.key, new.key);
+
+        let list = waiters.list.try_lock().unwrap();
+        waiters.remove(old);
+        waiters.release_unchanged(list);
+
+        let list = waiters.list.try_lock().unwrap();
+        assert!(list.waiters.contains(new.key));
+        assert!(!list.release());
     }
 }
