@@ -10,6 +10,7 @@
 //! | a link to any other file | its text |
 //! | an SVG picture | the picture, embedded |
 //! | an example marked `rust,needs_net` | a doctest only with the feature `net` |
+//! | an example marked `rust,needs_router` | a doctest that is only compiled |
 
 use std::error::Error;
 use std::fmt::Write;
@@ -46,7 +47,11 @@ fn convert(path: &Path) -> Result<String> {
             parts.push(link_pages(&link_items(&part.replace("\n##", "\n#")))?);
         } else {
             let kind = if has_feature("NET") { "rust" } else { "rust,ignore" };
-            parts.push(part.replacen("rust,needs_net", kind, 1));
+            parts.push(part.replacen("rust,needs_net", kind, 1).replacen(
+                "needs_router",
+                "no_run",
+                1,
+            ));
         }
     }
     Ok(parts.join("\n```"))
@@ -101,6 +106,7 @@ fn module_of(page: &str) -> Option<&str> {
         "events" => Some("own_events"),
         "node" | "codecs" => has_feature("NET").then_some(page),
         "object" => has_feature("OBJECT").then_some(page),
+        "trees" => has_feature("WEBSOCKET").then_some(page),
         "sp" => (has_feature("SP") && env::var_os("CARGO_CFG_UNIX").is_some()).then_some(page),
         _ => Some(page),
     }

@@ -45,6 +45,15 @@ pub mod codecs {
     use crate::node::*;
 }
 
+#[cfg(feature = "websocket")]
+#[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
+pub mod trees {
+    #![doc = include_str!(concat!(env!("OUT_DIR"), "/trees.md"))]
+
+    #[cfg(doc)]
+    use crate::object::*;
+}
+
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/operations.md"))]
 pub mod operations {}
 

@@ -54,6 +54,7 @@
 //! | [Operations](operations) | nodes on several machines: deployment, keys, logs and metrics |
 //! | [Wire and state folder](wire) | what nodes send and store |
 //! | `object`, with the feature `object` | shared variables with one elected writer |
+//! | `trees`, with the feature `websocket` | objects for clients, routers and browsers |
 //! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |
 //! | [Route](route) | the command that splits lines by a key |
 //! | [Clusters](cluster) | which processes of a cluster are there |
@@ -78,6 +79,7 @@
 //! | `sp` | sockets, without tokio and quinn; needs Unix |
 //! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn, and includes `sp` |
 //! | `object` | shared objects; with `net` also across nodes |
+//! | `websocket` | objects over WebSocket; brings tokio and rustls, and includes `object` |
 //! | `cli` | the `mainspring` command; not for libraries |
 
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -235,7 +235,7 @@ fn time_is_read_in_one_place() {
             let reads = [
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
-                "src/node/waiting.rs",
+                "src/node/time.rs",
                 "src/object/time.rs",
                 "src/supervise/spawner.rs",
                 "src/sync/timer.rs",

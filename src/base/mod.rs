@@ -11,7 +11,7 @@
 mod backoff;
 mod deadlines;
 mod log;
-#[cfg(any(feature = "net", all(feature = "sp", unix)))]
+#[cfg(any(feature = "net", feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod tls;
 pub(crate) mod varint;
 

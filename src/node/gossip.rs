@@ -20,7 +20,7 @@ use super::event::{Event, Feed};
 use super::identity::{Contact, Name, NodeId, may_be_shortened};
 use super::peers::Peers;
 use super::reason::{Down, Ended};
-use super::waiting::now;
+use super::time::now;
 use crate::base::{Deadlines, log};
 use crate::cluster::{self, Cause, Membership, Notification, Runtime, Timer};
 

@@ -5,7 +5,7 @@
 //! | file | content |
 //! |---|---|
 //! | `identity`, `reason`, `event`, `stats` | what users are told |
-//! | `waiting`, `codec` | results that take time; messages as bytes |
+//! | `time`, `codec` | the clock; messages as bytes |
 //! | `access` | certificates and secrets |
 //! | `wire` | what nodes say before messages flow |
 //! | `peers` | the other nodes, and the one connection to each |
@@ -32,8 +32,8 @@ mod peers;
 mod reason;
 mod registry;
 mod stats;
+mod time;
 mod topic;
-mod waiting;
 mod wire;
 
 pub use access::{CertificateError, Secret, SecretError, Secrets, SecretsError};
@@ -50,7 +50,8 @@ pub use topic::{
     Gap, Publisher, ReachedError, Received, Subscriber, Topic, TopicError, TopicOptions,
     Undeliverable, Undelivered,
 };
-pub use waiting::Waiting;
+
+pub use crate::sync::Waiting;
 
 use std::fmt;
 use std::net::SocketAddr;

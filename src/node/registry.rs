@@ -18,8 +18,8 @@ use tokio::sync::{oneshot, watch};
 use super::peers::{Peer, remember};
 use super::reason::Ended;
 use super::stats::TopicStats;
-use super::waiting::Waiting;
 use super::wire::{LinkEnd, Subscribe, SubscriberTerms};
+use crate::sync::Waiting;
 use crate::sync::unique_id;
 use crate::{Progress, Seq, Ticket};
 

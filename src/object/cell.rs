@@ -6,7 +6,6 @@
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
@@ -16,7 +15,7 @@ use super::lease::Lease;
 use super::state::{
     DataBytes, DataFormat, DataVersion, Freshness, ObjectState, Office, StaleReason,
 };
-use super::time::Uptime;
+use super::time::{Instant, Uptime};
 use crate::engine::{Notify, SlotInner, VersionListGuard};
 use crate::sync::WakeUps;
 use crate::{Engine, Seq, Snapshot};

@@ -4,6 +4,8 @@ use std::convert::Infallible;
 use std::error::Error;
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use super::state::{FORMAT_MAX, ObjectState, StaleReason};
 
 /// The most bytes of a descriptor as canonical JSON, with its tags.
@@ -53,6 +55,32 @@ impl From<Infallible> for DescriptorError {
     }
 }
 
+/// Why an exchange further up in a tree does not take a contract. The contract has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Denial {
+    /// The client, or an exchange above it, lacks the right for a tag of the contract.
+    Forbidden,
+    /// The client, or an exchange above it, has as many contracts as its listener takes.
+    TooManyContracts,
+    /// The contract exposes, and the tree stands below a cluster with a quorum. Only nodes expose there.
+    Quorum,
+}
+
+impl fmt::Display for Denial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Forbidden => {
+                "the rights of the client do not cover the contract and all its tags"
+            }
+            Self::TooManyContracts => "the listener takes no more contracts",
+            Self::Quorum => "a cluster with a quorum takes no exposers from clients",
+        })
+    }
+}
+
+impl Error for Denial {}
+
 /// Why a contract was not made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -97,12 +125,15 @@ pub enum ReadError {
     },
     /// The engine is closed, or the node has left.
     Closed,
+    /// The upstream does not take the contract.
+    Denied(Denial),
 }
 
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Contract(error) => error.fmt(f),
+            Self::Denied(denial) => denial.fmt(f),
             Self::Timeout { stale } => match stale.as_ref().and_then(|it| it.freshness.reason()) {
                 Some(reason) => write!(f, "the state of the object is stale: {reason}"),
                 None => f.write_str("no exposer has sent a state in time"),
@@ -116,6 +147,7 @@ impl Error for ReadError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             Self::Contract(error) => Some(error),
+            Self::Denied(denial) => Some(denial),
             Self::Timeout { .. } | Self::Closed => None,
         }
     }

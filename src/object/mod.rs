@@ -4,7 +4,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `state`, `json`, `error`, `descriptor` | the values that programs pass |
+//! | `state`, `error`, `descriptor` | the values that programs pass |
 //! | `time` | the clocks |
 //! | `permit` | the time for which a node may have sinks, with a quorum |
 //! | `lease` | the right of a contract to read or write an object |
@@ -13,14 +13,24 @@
 //! | `arrival` | the states that have to reach an observer |
 //! | `shared` | the table's lock, and its timers |
 //! | `handle` | contracts, streams and sinks |
-//! | `cluster` | the home, and the way of states between nodes |
+//! | `link` | the way of contracts and states between two exchanges |
+//! | `cluster` | links between nodes, and their home |
 //! | `exchange` | the entry point |
+//! | `tree` | links between listeners and their clients, over WebSocket |
 //! -->
 //!
 #![doc = include_str!(concat!(env!("OUT_DIR"), "/object.md"))]
-#![cfg_attr(not(feature = "net"), expect(dead_code, reason = "the table's part in a cluster"))]
+#![cfg_attr(
+    not(all(feature = "net", feature = "websocket")),
+    allow(
+        dead_code,
+        unused_imports,
+        unreachable_pub,
+        unnameable_types,
+        reason = "the parts that only a cluster or a listener uses"
+    )
+)]
 
-#[cfg(feature = "net")]
 mod arrival;
 mod cell;
 #[cfg(feature = "net")]
@@ -29,8 +39,8 @@ mod descriptor;
 mod error;
 mod exchange;
 mod handle;
-mod json;
 mod lease;
+mod link;
 mod permit;
 #[expect(unsafe_code, reason = "readers search the registry while it changes")]
 mod registry;
@@ -38,14 +48,13 @@ mod shared;
 mod state;
 mod table;
 mod time;
+mod tree;
 
 #[cfg(feature = "net")]
-pub use cluster::HomeOffer;
-#[cfg(feature = "net")]
 #[doc(hidden)] // for tests
-pub use cluster::{Site, Transmit, Violation};
+pub use cluster::{Site, Transmit};
 pub use descriptor::{ObjectDescriptor, TagDescriptor};
-pub use error::{ContractError, DescriptorError, ReadError, SinkError, SinkReason};
+pub use error::{ContractError, Denial, DescriptorError, ReadError, SinkError, SinkReason};
 pub use exchange::{Exchange, ExchangeBuilder};
 pub use handle::contract::{
     ContractBuilder, ObjectExposeContract, ObjectObserveContract, TagExposeContract,
@@ -54,6 +63,23 @@ pub use handle::contract::{
 pub use handle::sink::{ObjectStateSink, ObjectStateSinkParams};
 pub use handle::stream::ObjectStateStream;
 pub use handle::till_next::{ForEachTillNextContext, ObjectStreamExt};
-pub use json::{JsonDeserializeError, JsonDeserializeState, JsonSerializeState};
+#[cfg(feature = "net")]
+pub use link::wire::HomeOffer;
+#[cfg(feature = "net")]
+#[doc(hidden)] // for tests
+pub use link::wire::Violation;
 pub use state::{DataBytes, DataFormat, DataVersion, Freshness, ObjectState, StaleReason};
+pub use state::{JsonDeserializeError, JsonDeserializeState, JsonSerializeState};
 pub use table::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
+#[cfg(feature = "websocket")]
+#[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
+pub use tree::websocket::{
+    ClientSnapshot, ConnectorBuilder, ListenerBuilder, Token, TokenError, Tokens, UpstreamError,
+    UpstreamStatus, WebsocketConnector, WebsocketError, WebsocketListener,
+};
+#[doc(hidden)] // for the browser client, and for tests
+pub use tree::{ClientLink, Hello, ListenerLink};
+pub use tree::{CloseReason, Rights};
+
+#[cfg(any(feature = "net", feature = "websocket"))]
+pub use crate::sync::Waiting;

@@ -3,22 +3,25 @@
 //! Locks are taken in this order: the table, a cell's parked streams, its slot, a lease. Tasks are woken after the last
 //! one is released.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-#[cfg(feature = "net")]
 use super::arrival::{Arrivals, Receipt};
 use super::permit::{NodePermit, Quorum};
 use super::registry::Registry;
 use super::table::Table;
-use super::time::{self, Uptime};
+use super::time::{self, Instant, Uptime};
 use crate::Engine;
 use crate::base::log;
 use crate::sync::TimerThread;
+
+/// No exchange takes a longer state.
+pub(super) const STATE_MAX_MAX: usize = 1 << 30;
 
 /// The limits of an exchange. All nodes of a cluster have the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,10 +34,10 @@ pub(super) struct Shared {
     pub(super) engine: Engine,
     pub(super) registry: Arc<Registry>,
     pub(super) limits: Limits,
-    #[cfg(feature = "net")]
+    /// That of `limits`, or of the upstream.
+    state_max: AtomicUsize,
     pub(super) arrivals: Arc<Arrivals>,
     /// The state that has to arrive before this node leaves.
-    #[cfg(feature = "net")]
     pub(super) required: Mutex<Option<Receipt>>,
     /// Only in a cluster with a quorum.
     pub(super) permit: Option<Box<NodePermit>>,
@@ -69,15 +72,32 @@ impl Shared {
             engine: engine.clone(),
             registry,
             limits,
-            #[cfg(feature = "net")]
+            state_max: AtomicUsize::new(limits.state_max),
             arrivals: Arc::default(),
-            #[cfg(feature = "net")]
             required: Mutex::default(),
             permit: quorum.map(|quorum| Box::new(NodePermit { quorum, until: Mutex::default() })),
             simulated: simulated.map(Mutex::new),
             timer: TimerThread::new("mainspring-objects"),
             inner: Mutex::new(Inner { table, alarm_at: None }),
         })
+    }
+
+    /// The most bytes of a state.
+    #[inline]
+    pub(super) fn state_max(&self) -> usize {
+        // Relaxed: the number stands for itself. An uplink checks a state again before it sends it.
+        self.state_max.load(Relaxed)
+    }
+
+    /// Takes the limit of an upstream, or this exchange's own again.
+    pub(super) fn adopt_state_max(&self, upstream: Option<usize>) {
+        // Relaxed: see `state_max`. The table's lock orders it before the wake-up of the clients.
+        self.state_max.store(upstream.unwrap_or(self.limits.state_max), Relaxed);
+    }
+
+    /// Whether no state is left that has to arrive before this exchange leaves.
+    pub(super) fn has_required_arrived(&self) -> bool {
+        self.required.lock().as_ref().is_none_or(|receipt| receipt.has_arrived(Waker::noop()))
     }
 
     pub(super) fn now(&self) -> Instant {
@@ -131,7 +151,7 @@ impl Shared {
         {
             let alarm = Waker::from(Arc::new(Alarm(Arc::downgrade(self))));
             // If the system refuses a thread, the next call tries again.
-            *alarm_at = self.timer.set(0, next, alarm).then_some(next);
+            *alarm_at = time::set_timer(&self.timer, next, alarm).then_some(next);
             if alarm_at.is_none() {
                 log!(WARN; "the system refuses a thread for timers, so elections may be late");
             }

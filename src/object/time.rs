@@ -1,7 +1,27 @@
 //! The time: exact for timers, rough for the age of a state, and with the sleep of the machine for permits.
 
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::task::Waker;
+use std::time::Duration;
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+pub(super) use std::time::Instant;
+
+#[cfg(all(target_family = "wasm", target_os = "unknown"))]
+pub(super) use web_time::Instant;
+
+use crate::sync::TimerThread;
+
+/// Returns false if there is no thread for the timer.
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+pub(super) fn set_timer(timer: &TimerThread, at: Instant, waker: Waker) -> bool {
+    timer.set(0, at, waker)
+}
+
+/// A browser has no thread. Its exchange is a client, which needs no timer.
+#[cfg(all(target_family = "wasm", target_os = "unknown"))]
+pub(super) fn set_timer(_: &TimerThread, _: Instant, _: Waker) -> bool {
+    false
+}
 
 pub(super) fn now() -> Instant {
     Instant::now()

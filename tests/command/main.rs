@@ -4,6 +4,8 @@
 
 mod demo;
 mod node;
+#[path = "../ports/mod.rs"]
+mod ports;
 mod process;
 mod route;
 #[path = "../skipped/mod.rs"]

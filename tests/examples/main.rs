@@ -6,6 +6,10 @@
 #[path = "../engine/support/mod.rs"]
 mod support;
 
+#[cfg(feature = "websocket")]
+#[path = "../ports/mod.rs"]
+mod ports;
+
 mod tests {
     mod actor;
     mod ask;
@@ -16,5 +20,7 @@ mod tests {
     mod node;
     mod replay;
     mod restarts;
+    #[cfg(feature = "websocket")]
+    mod tree;
     mod web_service;
 }

@@ -1,29 +1,22 @@
-//! The options by which a command finds the other nodes, and what ends it early: signals and refusals.
+//! The options by which a command finds the other nodes, and its node.
 
-use std::io::Read;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process;
 use std::sync::{Arc, OnceLock};
-use std::thread;
 use std::time::Duration;
 
 use clap::ArgAction;
 use mainspring::Engine;
 use mainspring::node::{Builder, Node};
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
 
+use super::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd, Reload};
 use super::error::Error;
-use super::keys::{KeyArgs, Reloader};
+use super::keys::KeyArgs;
 use super::refusals::Refusals;
 use super::silence;
-use crate::command::signal::Signal;
 use crate::command::terminal::say;
 use crate::command::values::{address, size, size_within, time, time_within};
-
-/// How long a command that is told to end may take to tell the other nodes.
-pub(super) const FAREWELL: Duration = Duration::from_secs(1);
 
 /// Without any of these, the nodes of one user on one machine find each other.
 #[derive(Debug, clap::Args)]
@@ -48,9 +41,9 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "NAME", default_value = "default")]
     cluster: String,
 
-    /// Name of this node [default: a random one]
+    /// Name of this node or client [default: a random one, or the client's address]
     #[arg(long, value_name = "NAME")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
 
     /// Folder in which the nodes of one user find each other [default: ~/.local/state/mainspring on Linux]
     #[arg(long, visible_alias = "home", value_name = "DIR")]
@@ -81,27 +74,8 @@ pub(crate) struct ConnectionArgs {
 /// The node of a command.
 pub(super) struct Connection {
     pub(super) node: Arc<Node>,
-    early_end: Arc<EarlyEnd>,
+    pub(super) early_end: Arc<EarlyEnd>,
     refusals: Arc<Refusals>,
-}
-
-/// What the threads share that can end a command early.
-struct EarlyEnd {
-    /// Empty while the node starts.
-    node: OnceLock<Arc<Node>>,
-    action: OnEarlyEnd,
-    reason: watch::Sender<Option<Error>>,
-}
-
-/// What a signal or a refusal does to a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OnEarlyEnd {
-    /// The node leaves. So the command's subscriptions close, and it ends by itself.
-    Close,
-    /// The node leaves, and the process exits a moment later if it still runs: its output may block for ever.
-    CloseThenExit,
-    /// The node leaves, and the process exits: the command may wait for input for ever.
-    Exit,
 }
 
 impl ConnectionArgs {
@@ -110,32 +84,40 @@ impl ConnectionArgs {
         self.keys.files()
     }
 
-    /// Starts the node, and the threads that watch it.
-    pub(super) fn start(&self, engine: &Engine, action: OnEarlyEnd) -> Result<Connection, Error> {
-        let builder = self.builder()?;
+    /// Whether an option says where the other nodes are, or who they are.
+    pub(super) fn names_cluster(&self) -> bool {
+        !self.join.is_empty()
+            || self.listen.is_some()
+            || self.advertise.is_some()
+            || self.state_dir.is_some()
+            || self.cluster != "default"
+            || !self.files().is_empty()
+    }
 
-        // First the signals: a start can wait for a name server or a file.
-        let reason = watch::Sender::new(None);
-        let early_end = Arc::new(EarlyEnd { node: OnceLock::new(), action, reason });
-        let is_ignored = Signal::Hangup.is_ignored();
-        let reloader = self.keys.reloader(is_ignored);
-        early_end.catch(Signal::Interrupt, None)?;
-        early_end.catch(Signal::Terminate, None)?;
-        if reloader.is_some() || !is_ignored {
-            early_end.catch(Signal::Hangup, reloader)?;
-        }
+    /// Starts the node, and the threads that watch it. SIGHUP reloads its keys, and does the other `reloads`.
+    pub(super) fn start(
+        &self,
+        engine: &Engine,
+        action: OnEarlyEnd,
+        mut reloads: Vec<Reload>,
+    ) -> Result<Connection, Error> {
+        let builder = self.builder()?;
+        let started = Arc::new(OnceLock::new());
+        reloads.extend(self.keys.reload(started.clone()));
+        let early_end = EarlyEnd::catch_signals(action, reloads)?;
 
         let node = Arc::new(builder.start(engine).map_err(Error::Start)?);
-        early_end.node.get_or_init(|| node.clone());
+        let leaving = started.get_or_init(|| node.clone()).clone();
+        early_end.set_leave(move || _ = leaving.leave(FAREWELL).wait());
         let listen = self.listen.as_deref();
         tracing::info!(node = %node.id(), listen, address = %node.address(), "the node has started");
         self.note_if_hidden(&node);
 
         let refusals = Arc::new(Refusals::new(&self.join));
         let (watched, watcher, events) = (node.clone(), refusals.clone(), node.events());
-        early_end.spawn("refusals", move |_| watcher.watch(&watched, events))?;
+        early_end.spawn("refusals", move || watcher.watch(&watched, events))?;
         let watched = node.clone();
-        early_end.spawn("silence", move |_| silence::watch(&watched))?;
+        early_end.spawn("silence", move || silence::watch(&watched))?;
         Ok(Connection { node, early_end, refusals })
     }
 
@@ -191,78 +173,18 @@ fn is_machine_name(address: &str) -> bool {
     address.parse::<SocketAddr>().is_err() && !address.to_ascii_lowercase().contains("localhost")
 }
 
-impl EarlyEnd {
-    /// Runs a thread that waits for a reason to end early.
-    fn spawn(
-        self: &Arc<Self>,
-        name: &str,
-        wait: impl FnOnce(&Self) -> Option<Error> + Send + 'static,
-    ) -> Result<(), Error> {
-        let this = self.clone();
-        let work = move || wait(&this).map(|reason| this.begin(reason));
-        thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).map_err(Error::System)
-    }
-
-    /// Makes a signal end the command, or reload its keys.
-    fn catch(self: &Arc<Self>, signal: Signal, reloader: Option<Reloader>) -> Result<(), Error> {
-        let mut socket = signal.catch().map_err(Error::System)?;
-        self.spawn("signal", move |this| {
-            loop {
-                socket.read_exact(&mut [0]).ok()?;
-                match &reloader {
-                    Some(reloader) if !reloader.has_lost_terminal() => {
-                        reloader.reload(this.node.wait());
-                    }
-                    _ => return Some(Error::Signal(signal)),
-                }
-            }
-        })
-    }
-
-    fn begin(&self, reason: Error) {
-        let code = reason.exit_code().into();
-        let Some(node) = self.node.get() else { process::exit(code) };
-        if self.action == OnEarlyEnd::Exit && !reason.is_silent() {
-            say(format_args!("error: {reason}"));
-        }
-        self.reason.send_modify(|first| _ = first.get_or_insert(reason));
-
-        node.leave(FAREWELL).wait();
-        if self.action == OnEarlyEnd::CloseThenExit {
-            thread::sleep(FAREWELL);
-        }
-        if self.action != OnEarlyEnd::Close {
-            process::exit(code);
-        }
-    }
-}
-
 impl Connection {
-    /// Blocks for good if another thread is ending the process.
-    pub(super) fn halt_if_exiting(&self) {
-        if self.early_end.action == OnEarlyEnd::Exit && self.early_end.reason.borrow().is_some() {
-            loop {
-                thread::park();
-            }
-        }
-    }
-
     /// Returns the error of a command that has found nothing, after the notes that say why.
     pub(super) fn explained(&self, error: Error) -> Error {
         self.refusals.wait_for_causes();
         error
     }
 
-    /// Waits until the command has to end early.
-    pub(super) async fn ending(&self) {
-        drop(self.early_end.reason.subscribe().wait_for(Option::is_some).await);
-    }
-
     /// Leaves the cluster. Returns whether nothing was lost, or what has ended the command early.
     pub(super) fn end(self, within: Duration) -> Result<bool, Error> {
-        self.halt_if_exiting();
+        self.early_end.halt_if_exiting();
         let is_whole = self.node.leave(within).wait();
-        let reason = self.early_end.reason.send_replace(None);
+        let reason = self.early_end.take_reason();
         reason.or_else(|| self.refusals.pending()).map_or(Ok(is_whole), Err)
     }
 }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mainspring::node::{Refusal, SecretsError, StartError, TopicError, Unreached};
+use mainspring::object::{Denial, SinkError, UpstreamError, WebsocketError};
 
 use crate::command::route;
 use crate::command::signal::Signal;
@@ -24,6 +25,14 @@ pub(crate) enum Error {
     Refused { address: SocketAddr, reason: Refusal },
     /// Another process has the node's name.
     Replaced,
+    /// A listener or a connector could not start.
+    Websocket(WebsocketError),
+    /// The upstream is not reached, or refuses this client.
+    Upstream { url: String, source: UpstreamError },
+    /// The upstream does not take the command's contract.
+    Denied(Denial),
+    /// A state is beyond the limit of the upstream.
+    State(SinkError),
     /// A file cannot be read or written.
     File { name: String, source: io::Error },
     /// Standard output cannot be written.
@@ -56,7 +65,10 @@ impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) | Self::Secret { .. } | Self::Start(_) | Self::Topic(_) => 2,
-            Self::Refused { .. } | Self::Replaced => 3,
+            Self::Websocket(WebsocketError::Bind { .. } | WebsocketError::System(_)) => 1,
+            Self::Websocket(_) => 2,
+            Self::Refused { .. } | Self::Replaced | Self::Denied(_) => 3,
+            Self::Upstream { source, .. } if source.is_refusal() => 3,
             Self::Input(error) => error.exit_code(),
             Self::Signal(signal) => signal.exit_code(),
             Self::Output(source) if source.kind() == io::ErrorKind::BrokenPipe => 141,
@@ -83,6 +95,10 @@ impl fmt::Display for Error {
             Self::Topic(error) => error.fmt(f),
             Self::Refused { address, reason } => write!(f, "refused by {address}: {reason}"),
             Self::Replaced => f.write_str("another node has started under the name of this one"),
+            Self::Websocket(error) => error.fmt(f),
+            Self::Upstream { url, source } => write!(f, "{url}: {source}"),
+            Self::Denied(denial) => write!(f, "the upstream refuses: {denial}"),
+            Self::State(error) => error.fmt(f),
             Self::File { name, source } => write!(f, "{name}: {source}"),
             Self::Output(source) => write!(f, "standard output: {source}"),
             Self::Undelivered { lines: 1, reason } => {
@@ -120,6 +136,10 @@ impl std::error::Error for Error {
             Self::Start(error) => Some(error),
             Self::Topic(error) => Some(error),
             Self::Refused { reason, .. } => Some(reason),
+            Self::Websocket(error) => Some(error),
+            Self::Upstream { source, .. } => Some(source),
+            Self::Denied(denial) => Some(denial),
+            Self::State(error) => Some(error),
             Self::Unreached(error) => Some(error),
             Self::Input(error) => Some(error),
             Self::File { source, .. } | Self::Output(source) | Self::System(source) => Some(source),

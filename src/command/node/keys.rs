@@ -1,19 +1,21 @@
 //! The secrets or certificates of a command: where they come from, and reading them again at SIGHUP.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use mainspring::node::{Builder, Node, Secret, Secrets};
 
+use super::early_end::Reload;
 use super::error::Error;
 use crate::command::terminal::say;
 
 /// The variable that can have the secret.
 const SECRET_VARIABLE: &str = "MAINSPRING_SECRET";
 const SECRET_DIGITS: usize = 64;
-/// A longer file is no secret. It may be a device without an end.
-const SECRET_FILE_MAX: u64 = 1 << 20;
+/// A longer file has no secrets, tokens or certificates. It may be a device without an end.
+const KEY_FILE_MAX: u64 = 16 << 20;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct KeyArgs {
@@ -33,13 +35,6 @@ pub(super) struct KeyArgs {
     /// Certificates of the authorities that have signed those of the other nodes
     #[arg(long, value_name = "FILE", requires = "cert")]
     ca: Option<PathBuf>,
-}
-
-/// Reads the files of a node again.
-pub(super) struct Reloader {
-    secret_file: Option<PathBuf>,
-    /// The terminal of the command, if its end has to end the command.
-    terminal: Option<File>,
 }
 
 impl KeyArgs {
@@ -64,24 +59,15 @@ impl KeyArgs {
     }
 
     /// Returns none if there is nothing to read again: no file, or a pipe.
-    pub(super) fn reloader(&self, outlives_terminal: bool) -> Option<Reloader> {
+    pub(super) fn reload(&self, node: Arc<OnceLock<Arc<Node>>>) -> Option<Reload> {
         let files = self.files();
         let has_files = !files.is_empty() && files.iter().all(|path| path.is_file());
-        has_files.then(|| Reloader {
-            secret_file: self.secret_file.clone(),
-            terminal: if outlives_terminal { None } else { File::open("/dev/tty").ok() },
-        })
-    }
-}
-
-impl Reloader {
-    /// Whether a SIGHUP means what its name says. A terminal that has closed answers no question.
-    pub(super) fn has_lost_terminal(&self) -> bool {
-        self.terminal.as_ref().is_some_and(|terminal| !terminal.is_terminal())
+        let keys = has_files.then(|| self.clone())?;
+        Some(Box::new(move || keys.reload_now(node.wait())))
     }
 
     /// Gives the node what the files have now, and tells the user. After an error, the node keeps what it had.
-    pub(super) fn reload(&self, node: &Node) {
+    fn reload_now(&self, node: &Node) {
         let (what, error) = match &self.secret_file {
             Some(path) => {
                 let done = read_secrets(path).map(|secrets| node.set_secrets(secrets));
@@ -97,17 +83,14 @@ impl Reloader {
 }
 
 fn read_secrets(path: &Path) -> Result<Secrets, Error> {
-    let name = path.display().to_string();
-    match read_text(path) {
-        Ok(text) => parse(&name, &text),
-        Err(source) => Err(Error::File { name, source }),
-    }
+    parse(&path.display().to_string(), &read_text(path)?)
 }
 
 /// Reads UTF-8, or UTF-16 after its byte order mark, as PowerShell writes it.
-fn read_text(path: &Path) -> io::Result<String> {
+pub(super) fn read_text(path: &Path) -> Result<String, Error> {
     let mut bytes = Vec::new();
-    File::open(path)?.take(SECRET_FILE_MAX).read_to_end(&mut bytes)?;
+    let read = File::open(path).and_then(|file| file.take(KEY_FILE_MAX).read_to_end(&mut bytes));
+    read.map_err(|source| Error::File { name: path.display().to_string(), source })?;
     Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
 }
 

@@ -9,7 +9,8 @@ use mainspring::Engine;
 use mainspring::node::{Node, NodeId, NodeStats, SubscriberStats, TopicStats};
 use serde_json::{Value, json};
 
-use super::connection::{Connection, ConnectionArgs, FAREWELL, OnEarlyEnd};
+use super::connection::{Connection, ConnectionArgs};
+use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::silence::is_connected;
 use super::table::Table;
@@ -61,7 +62,7 @@ Exit codes:
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit)?;
+    let connection = args.connection.start(&Engine::new(), OnEarlyEnd::Exit, Vec::new())?;
     let shown = show(args, &connection);
     let ended = connection.end(FAREWELL);
     ended.and(shown)

@@ -8,37 +8,34 @@
 //! | file | has |
 //! |---|---|
 //! | `error.rs` | the errors, with their messages and exit codes |
+//! | `early_end.rs` | what ends a command early: signals and refusals |
 //! | `keys.rs` | secrets and certificates, and their reload |
 //! | `refusals.rs`, `silence.rs` | tells of nodes that refuse this one; of members that are not reached |
-//! | `connection.rs` | the options that find the other nodes; what ends a command early |
+//! | `connection.rs` | the options that find the other nodes |
 //! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
 //! | `table.rs` | the tables of `members` and `objects` |
 //! | `members.rs` | shows the cluster |
-//! | `object.rs` | what the commands for objects share |
-//! | `states.rs` | the states in a file |
-//! | `observe.rs`, `expose.rs`, `objects.rs` | prints states; offers them; shows all objects |
+//! | `object/` | the commands for objects, and the router |
 
 mod connection;
+mod early_end;
 mod error;
-mod expose;
 mod keys;
 mod members;
 mod object;
-mod objects;
-mod observe;
 mod publish;
 mod refusals;
 mod silence;
-mod states;
 mod subscribe;
 mod table;
 
 pub(crate) use error::Error;
-pub(crate) use expose::{Args as ExposeArgs, run as expose};
 pub(crate) use members::{Args as MembersArgs, run as members};
-pub(crate) use objects::{Args as ObjectsArgs, run as objects};
-pub(crate) use observe::{Args as ObserveArgs, run as observe};
+pub(crate) use object::expose::{Args as ExposeArgs, run as expose};
+pub(crate) use object::objects::{Args as ObjectsArgs, run as objects};
+pub(crate) use object::observe::{Args as ObserveArgs, run as observe};
+pub(crate) use object::router::{Args as RouterArgs, run as router};
 pub(crate) use publish::{Args as PublishArgs, run as publish};
 pub(crate) use subscribe::{Args as SubscribeArgs, run as subscribe};
 
@@ -52,7 +49,8 @@ use super::json::print_line;
 /// Print a new secret, for the nodes of one cluster.
 ///
 /// Nodes on several machines need a common secret. Give it to each of them in a file that only its
-/// user can read (--secret-file), or in the variable MAINSPRING_SECRET.
+/// user can read (--secret-file), or in the variable MAINSPRING_SECRET. A secret also serves as a
+/// token for a router.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  (umask 077; mainspring secret > cluster.secret)")]
 pub(crate) struct SecretArgs {

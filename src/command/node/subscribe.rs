@@ -7,7 +7,8 @@ use clap::ArgAction;
 use mainspring::node::{Gap, Received, Topic};
 use mainspring::{Engine, Event, Receiver, Seq};
 
-use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd};
+use super::connection::ConnectionArgs;
+use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
 use crate::command::route::check_stdout;
@@ -62,7 +63,7 @@ Exit codes:
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_stdout().map_err(Error::Input)?;
     let engine = Engine::new();
-    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit)?;
+    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit, Vec::new())?;
     let topic = connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
     let printed = print(args, &topic);
     // What this node has not printed is undelivered at its publishers.

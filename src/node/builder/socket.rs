@@ -9,7 +9,7 @@ use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::{Domain, Type};
 
 use crate::node::connect::Host;
-use crate::node::waiting::Waiting;
+use crate::sync::Waiting;
 
 /// How much the system may keep for the node before the node reads or sends it.
 const SOCKET_BUFFER: usize = 4 << 20;

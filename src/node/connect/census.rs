@@ -14,7 +14,7 @@ use crate::node::core::Core;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::stats::NodeStats;
-use crate::node::waiting::Waiting;
+use crate::sync::Waiting;
 
 /// The pauses between two rounds.
 const PAUSE_MIN: Duration = Duration::from_millis(2);

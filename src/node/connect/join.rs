@@ -23,7 +23,7 @@ use crate::node::core::{Core, FirstDial};
 use crate::node::event::Event;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
-use crate::node::waiting::now;
+use crate::node::time::now;
 
 /// The longest time from one dial of a silent seed to the next. A dial that takes longer is followed at once.
 const SILENT_PAUSE_MAX: Duration = Duration::from_secs(1);

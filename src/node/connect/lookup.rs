@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::node::core::canonical;
-use crate::node::waiting::Waiting;
+use crate::sync::Waiting;
 
 /// The pauses between two lookups of one name.
 pub(super) const LOOKUP_PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::{Core, GOODBYE, GRACE};
 use crate::node::registry::Stage;
-use crate::node::waiting::now;
+use crate::node::time::now;
 use crate::{Progress, Seq};
 
 /// The time for step 3 if step 1 has taken all that there was.

@@ -53,7 +53,7 @@ use crate::node::identity::{NodeId, random};
 use crate::node::reason::Ended;
 use crate::node::registry::AnyTopic;
 use crate::node::stats::TopicStats;
-use crate::node::waiting::Waiting;
+use crate::sync::Waiting;
 use crate::{Address, Broadcaster, Group, Receiver, Seq};
 use frontier::Standing;
 use local::Reader;

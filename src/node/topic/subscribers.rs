@@ -20,8 +20,8 @@ use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::{AnyTopic, Arrived, Past, Stage};
 use crate::node::stats::{SubscriberStats, TopicStats};
-use crate::node::waiting::Waiting;
 use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, encode_frame};
+use crate::sync::Waiting;
 use crate::{Address, Progress, Receiver, Seq, Ticket};
 
 /// The id of a subscription in the group of each node, which decides over its share of the keys.

@@ -16,11 +16,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::site::{Site, Transmit};
-use super::transfer::LARGE_MAX;
-use super::wire::{HomeOffer, Violation};
 use crate::node::{
     Core, Event, LAYER, Layer, Node, NodeId, Peer, Refusal, UNKNOWN_STREAM, Waiting,
 };
+use crate::object::link::transfer::LARGE_MAX;
+use crate::object::link::wire::{HomeOffer, Violation};
 use crate::object::shared::Shared;
 use crate::object::state::DataBytes;
 use crate::object::table::{ExchangeSnapshot, Table};
@@ -44,7 +44,6 @@ pub(in crate::object) struct Network {
     site: Mutex<Site>,
     neighbours: Mutex<Slab<Arc<Neighbour>>>,
     deadline: watch::Sender<Option<Instant>>,
-    answered: watch::Sender<u64>,
     peers_heard: watch::Sender<usize>,
     has_left: watch::Sender<bool>,
 }
@@ -95,7 +94,6 @@ impl Network {
                 deadline: watch::Sender::new(site.deadline()),
                 site: Mutex::new(site),
                 neighbours: Mutex::default(),
-                answered: watch::Sender::new(0),
                 peers_heard: watch::Sender::new(0),
                 has_left: watch::Sender::new(false),
             });
@@ -108,7 +106,6 @@ impl Network {
         let mut site = self.site.lock();
         let result = work(&mut site);
         self.deadline.send_if_modified(|it| std::mem::replace(it, site.deadline()) != *it);
-        self.answered.send_if_modified(|it| std::mem::replace(it, site.answered()) != *it);
         if site.deadline().is_some() {
             self.peers_heard.send_replace(site.peers_heard());
         }
@@ -267,11 +264,6 @@ impl Network {
         };
         neighbour.violation.send_replace(Some(violation));
         None
-    }
-
-    pub(in crate::object) fn settled(&self) -> Waiting<()> {
-        let (ping, mut answered) = (self.with(Site::ping), self.answered.subscribe());
-        Waiting::new(async move { _ = answered.wait_for(|answered| *answered >= ping).await })
     }
 
     pub(in crate::object) fn snapshot(self: &Arc<Self>) -> Waiting<Option<ExchangeSnapshot>> {

@@ -7,10 +7,12 @@ use crate::Engine;
 #[cfg(feature = "net")]
 use crate::node::Node;
 #[cfg(feature = "net")]
-use crate::object::cluster::{HomeOffer, Network, Site};
+use crate::object::cluster::{Network, Site};
+#[cfg(feature = "net")]
+use crate::object::link::wire::HomeOffer;
 #[cfg(feature = "net")]
 use crate::object::permit::Quorum;
-use crate::object::shared::{Limits, Shared};
+use crate::object::shared::{Limits, STATE_MAX_MAX, Shared};
 
 /// The settings of a new exchange. Created by [`Exchange::builder`].
 ///
@@ -50,9 +52,9 @@ impl ExchangeBuilder {
     }
 
     /// Sets the most bytes of a state: 16 MiB by default, and at most 1 GiB. All nodes of a cluster need the same
-    /// limit.
+    /// limit. In a tree, the limit of the root counts.
     pub fn state_max(mut self, bytes: usize) -> Self {
-        self.limits.state_max = bytes.min(1 << 30);
+        self.limits.state_max = bytes.min(STATE_MAX_MAX);
         self
     }
 

@@ -19,12 +19,16 @@ use super::handle::contract::{
     ContractBuilder, ObjectExposeContract, ObjectObserveContract, TagExposeContract,
     TagObserveContract,
 };
+#[cfg(any(feature = "net", feature = "websocket"))]
+use super::handle::question::Question;
 use super::handle::read;
 use super::shared::Shared;
 use super::state::ObjectState;
 use super::table::{ExchangeSnapshot, Table, Target};
 #[cfg(feature = "net")]
-use crate::node::{Node, Waiting};
+use crate::node::Node;
+#[cfg(any(feature = "net", feature = "websocket"))]
+use crate::sync::Waiting;
 use crate::{AddressError, Cut, Engine};
 
 /// Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
@@ -56,7 +60,7 @@ use crate::{AddressError, Cut, Engine};
 /// [`Marker`](crate::Marker) may read states, and must not use or drop contracts, streams and sinks of the same engine.
 #[derive(Clone)]
 pub struct Exchange {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     #[cfg(feature = "net")]
     network: Option<Arc<Network>>,
 }
@@ -315,6 +319,13 @@ impl Exchange {
         &self.shared.engine
     }
 
+    pub(super) fn is_of_node(&self) -> bool {
+        #[cfg(feature = "net")]
+        return self.network.is_some();
+        #[cfg(not(feature = "net"))]
+        false
+    }
+
     /// Moves objects to exposers that have less load, at once. Only the home does so.
     ///
     /// Without this call, the home begins such moves a second after a load has changed.
@@ -342,22 +353,21 @@ impl Exchange {
     /// Waits until there is a home, and it has answered the contracts that this process has now.
     ///
     /// After that, a contract that is elected has its sink ready, and a contract for a tag has a stream for each
-    /// object. The states may still be on their way. The wait also ends when the node leaves.
+    /// object. The states may still be on their way. In a tree, the answer is that of the root. The wait also ends when
+    /// the exchange leaves.
     ///
     /// ```
-    /// # use {futures_util::{FutureExt, StreamExt}, mainspring::{Engine, node::Node, object::*}};
-    /// # let folder = tempfile::tempdir()?;
-    /// # let node = Node::builder().state_dir(folder.path()).start(&Engine::new())?;
-    /// let exchange = Exchange::of(&node);
+    /// # use {futures_util::{FutureExt, StreamExt}, mainspring::object::*};
+    /// # let exchange = Exchange::new();
     /// let _observe = exchange.object_observe_contract(("speed",)).build();
     /// let mut expose = exchange.object_expose_contract(("speed",)).build();
     /// exchange.settled().wait();
     /// assert!(expose.next().now_or_never().flatten().is_some()); // elected
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "websocket"))]
     pub fn settled(&self) -> Waiting<()> {
-        self.network.as_ref().map_or_else(|| Waiting::new(async {}), |network| network.settled())
+        Waiting::new(Question::ask(&self.shared))
     }
 
     /// Asks the home for all objects and tags of the cluster. Returns none if no home answers within three seconds.
@@ -369,10 +379,9 @@ impl Exchange {
         }
     }
 
-    /// Makes [`Node::leave`] return false unless an observer's node has got this state, which is about to be published.
+    /// Makes `leave` return false unless an observer's node has got this state, which is about to be published.
     ///
     /// The next call replaces the state.
-    #[cfg(feature = "net")]
     #[doc(hidden)] // for the command `expose`
     pub fn require_arrival(&self, state: &ObjectState) {
         let mut required = self.shared.required.lock();

@@ -14,7 +14,7 @@ use super::sink::ObjectStateSink;
 use super::stream::ObjectStateStream;
 use super::wait;
 use crate::RecvTimeoutError;
-use crate::object::error::{ContractError, DescriptorError};
+use crate::object::error::{ContractError, Denial, DescriptorError};
 use crate::object::lease::{ContractId, Key};
 use crate::object::shared::Shared;
 use crate::object::table::{LOCAL, Losses, Target, Terms};
@@ -44,6 +44,10 @@ impl Contract {
 
     pub(in crate::object) fn losses(&self) -> Losses {
         self.shared.with(|table| table.losses(self.id))
+    }
+
+    pub(in crate::object) fn denial(&self) -> Option<Denial> {
+        self.shared.with(|table| table.denial(self.id))
     }
 
     /// Changes the capacity or the limit.
@@ -120,7 +124,7 @@ macro_rules! contract {
         $(#[$doc])*
         ///
         /// Dropping the contract ends all that it has yielded. The contract itself ends only with its node or its
-        /// engine.
+        /// engine, or when an upstream [denies](Self::denial) it.
         #[must_use = "dropping a contract withdraws it"]
         pub struct $name(Contract);
 
@@ -130,6 +134,11 @@ macro_rules! contract {
                 target: Result<Target, DescriptorError>,
             ) -> ContractBuilder<Self> {
                 ContractBuilder { shared: shared.clone(), target, terms: $terms, wrap: Self }
+            }
+
+            /// Returns why an upstream has ended the contract, if it has.
+            pub fn denial(&self) -> Option<Denial> {
+                self.0.denial()
             }
 
             /// Waits for what the contract yields next. Returns none when the contract has ended.
@@ -225,6 +234,8 @@ impl TagObserveContract {
     }
 
     /// Returns how often the node has lost its home, other than by a short break or by an orderly change.
+    ///
+    /// In a tree, each broken connection on the way to the root counts.
     ///
     /// Objects that came and went in such a gap are unknown, and [`missed`](Self::missed) does not count them. The
     /// contract's task is woken when the count grows.

@@ -18,9 +18,10 @@ pub(in crate::object) async fn live(
 ) -> Result<ObjectState, ReadError> {
     let mut contract = contract.try_build().map_err(ReadError::Contract)?;
     let stream = poll_fn(|cx| Pin::new(&mut contract).poll_next(cx)).await;
-    let mut stream = stream.ok_or(ReadError::Closed)?;
+    let ended = || contract.denial().map_or(ReadError::Closed, ReadError::Denied);
+    let mut stream = stream.ok_or_else(ended)?;
     loop {
-        let state = poll_fn(|cx| stream.poll_state(cx)).await.ok_or(ReadError::Closed)?;
+        let state = poll_fn(|cx| stream.poll_state(cx)).await.ok_or_else(ended)?;
         if state.freshness.is_live() {
             return Ok(state);
         }

@@ -132,7 +132,7 @@ impl ObjectStateSink {
 
     #[inline]
     fn exceeded(&self, data: &[u8], format: &DataFormat) -> Option<SinkReason> {
-        let max = self.leased.shared.limits.state_max;
+        let max = self.leased.shared.state_max();
         if data.len() > max {
             return Some(SinkReason::TooLarge { max });
         }

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::{LOCAL, Table, Terms};
+use super::{Table, Terms};
 use crate::object::cell::Cell;
 use crate::object::lease::{ContractId, Key, Lease};
 
@@ -70,7 +70,8 @@ impl Table {
     }
 
     pub(in crate::object) fn losses(&self, id: ContractId) -> Losses {
-        self.backlogs.get(&id.key).map(|backlog| backlog.losses).unwrap_or_default()
+        let backlog = self.backlogs.get(&id.key).filter(|_| self.has_contract(id));
+        backlog.map(|backlog| backlog.losses).unwrap_or_default()
     }
 
     /// A session of the home has dropped so many objects of a contract in all.
@@ -86,11 +87,16 @@ impl Table {
 
     /// For a time, no home has kept objects for this node.
     pub(in crate::object) fn note_gap(&mut self) {
-        for (key, record) in &self.contracts {
-            if record.node == LOCAL && record.is_for_tag() && record.terms == Terms::Observe {
-                self.backlogs.entry(key as Key).or_default().losses.gaps += 1;
-                self.wake_ups.add(self.wakers.remove(&(key as Key)));
-            }
+        let own = self.contracts.iter().filter(|(_, record)| self.is_own(record.node));
+        let own: Vec<_> = own.map(|(_, record)| record.id).collect();
+        own.into_iter().for_each(|id| self.note_gap_of(id));
+    }
+
+    /// Counts a gap, if the contract observes a tag.
+    pub(in crate::object) fn note_gap_of(&mut self, id: ContractId) {
+        if self.find_contract(id).is_some_and(|it| it.is_for_tag() && it.terms == Terms::Observe) {
+            self.backlogs.entry(id.key).or_default().losses.gaps += 1;
+            self.wake_ups.add(self.wakers.remove(&id.key));
         }
     }
 }

@@ -4,9 +4,10 @@
 //! between which the table's lock is free.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::object::lease::Key;
+use crate::object::time::Instant;
 
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const SLICE_PAUSE: Duration = Duration::from_millis(10);

@@ -9,15 +9,16 @@
 //! - A contract that drops its sink has resigned. It comes after all others for this object, and not before a pause.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::object::Waits;
 use super::role::LastState;
-use super::{LOCAL, Record, Role, Table, Tag, Target};
+use super::{Record, Role, Table, Tag, Target};
 use crate::base::log;
 use crate::object::error::{SinkError, SinkReason};
 use crate::object::lease::{Key, Lease};
 use crate::object::state::{ObjectState, StaleReason};
+use crate::object::time::Instant;
 
 /// How long a contract that has resigned does not get the object again.
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -116,12 +117,13 @@ impl Table {
             lease.end(&mut self.wake_ups);
             self.offers.remove(&(lease.contract.key, lease.serial));
             let contract = lease.contract.key;
+            let is_own = self.is_own(self.contract(contract).node);
             let record = &mut self.contracts[contract as usize];
             if !record.is_below_limit() {
                 self.freed.push(record.id);
             }
             record.sinks -= 1;
-            if record.node == LOCAL && lease.unconfirmed().is_some() {
+            if is_own && lease.unconfirmed().is_some() {
                 let object = object.cell.descriptor.clone();
                 let target = record.describe(|_| object.clone());
                 self.last_states.insert(lease.serial, LastState { object, target, lease });

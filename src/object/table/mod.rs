@@ -11,6 +11,7 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `terms` | what a contract says |
 //! | `ranking` | contracts in an order that changes |
 //! | `object` | the contracts and leases of one object |
 //! | `backlog` | the offers of objects that have ended |
@@ -19,27 +20,32 @@
 //! | `balance` | when elections are repeated |
 //! | `role` | what changes in a cluster |
 //! | `permits` | what changes with a quorum |
+//! | `branch` | what changes in a tree |
+//! | `questions` | the wait for the answers of the home |
 //! | `snapshot` | the table as plain data |
 
 mod backlog;
 mod balance;
+mod branch;
 mod candidates;
 mod election;
 mod object;
 mod permits;
+mod questions;
 mod ranking;
 mod role;
 mod snapshot;
+mod terms;
 
 pub(super) use backlog::Losses;
 pub use snapshot::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
+pub(super) use terms::{Target, Terms};
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use slab::Slab;
 use smallvec::SmallVec;
 
@@ -48,45 +54,22 @@ use super::descriptor::{ObjectDescriptor, TagDescriptor};
 use super::lease::{ContractId, Key, Lease};
 use super::registry::Registry;
 use super::state::Office;
+use super::time::Instant;
 use crate::Engine;
 use crate::base::Deadlines;
 use crate::sync::WakeUps;
 use backlog::Backlog;
 use balance::Balance;
+use branch::Branch;
 use candidates::Rank;
 use object::Object;
 use permits::Reservation;
+use questions::Questions;
 use ranking::Ranking;
 use role::{Changes, LastState};
 
 /// The key of this process among the nodes.
 pub(super) const LOCAL: Key = 0;
-
-/// What a contract is for.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Target<O = ObjectDescriptor> {
-    Object(O),
-    Tag(TagDescriptor),
-}
-
-/// What a contract does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Terms {
-    Observe,
-    Expose {
-        capacity: u32,
-        limit: u32,
-    },
-    /// It keeps an object and its state for a home.
-    #[serde(skip)]
-    Hold,
-}
-
-impl Terms {
-    fn exposes(self) -> bool {
-        matches!(self, Self::Expose { .. })
-    }
-}
 
 /// What the table decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +115,8 @@ pub(super) struct Table {
     /// False while this node needs a permit, and has none.
     has_quorum: bool,
     reservations: BTreeMap<ObjectDescriptor, Reservation>,
+    branch: Branch,
+    questions: Questions,
     serial: u64,
 }
 
@@ -158,7 +143,7 @@ struct Record {
     load: u32,
 }
 
-/// A node with contracts in this table.
+/// A node or a client with contracts in this table.
 #[derive(Default)]
 struct Party {
     name: String,
@@ -169,6 +154,8 @@ struct Party {
     permit: Option<Instant>,
     /// The node has had a permit since its sinks were last ended for the lack of one.
     may_have_sinks: bool,
+    /// Only a client in a tree has this.
+    client: Option<Waker>,
 }
 
 impl Table {
@@ -201,6 +188,8 @@ impl Table {
             idle_claims: BTreeSet::new(),
             has_quorum: true,
             reservations: BTreeMap::new(),
+            branch: Branch::new(),
+            questions: Questions::default(),
             serial: 0,
         }
     }
@@ -223,6 +212,7 @@ impl Table {
         }
         self.contracts.insert(record);
         self.nodes[node as usize].contracts += usize::from(terms != Terms::Hold);
+        self.branch.client_contracts += usize::from(node != LOCAL && self.is_own(node));
         self.note(id, Changes::add);
         for object in self.objects_of(key) {
             if terms == Terms::Observe {
@@ -234,6 +224,9 @@ impl Table {
     }
 
     pub(super) fn remove(&mut self, id: ContractId) {
+        if self.branch.denied.remove(&id).is_some() {
+            return;
+        }
         let (objects, terms) = (self.objects_of(id.key), self.contract(id.key).terms);
         match self.contract(id.key).target.clone() {
             Target::Object(key) if terms.exposes() => {
@@ -259,12 +252,17 @@ impl Table {
         self.note(id, Changes::remove);
         let record = self.contracts.remove(id.key as usize);
         self.nodes[record.node as usize].contracts -= usize::from(record.terms != Terms::Hold);
+        self.branch.client_contracts -=
+            usize::from(record.node != LOCAL && self.is_own(record.node));
         self.backlogs.remove(&id.key);
         self.wake_ups.add(self.wakers.remove(&id.key));
     }
 
     /// Changes the capacity or the limit of an expose contract.
     pub(super) fn amend(&mut self, id: ContractId, change: impl FnOnce(&mut u32, &mut u32)) {
+        if !self.has_contract(id) {
+            return;
+        }
         let record = &mut self.contracts[id.key as usize];
         let before = record.place();
         let Terms::Expose { capacity, limit } = &mut record.terms else { return };
@@ -285,6 +283,9 @@ impl Table {
         id: ContractId,
         waker: &mut Option<Waker>,
     ) -> Poll<Option<(Arc<Lease>, Arc<Cell>)>> {
+        if !self.has_contract(id) {
+            return Poll::Ready(None);
+        }
         let (offers, is_closed) = ((id.key, 0)..(id.key + 1, 0), self.role == Role::Closed);
         if let Some(backlog) = self.backlogs.get_mut(&id.key) {
             let oldest = self.offers.range(offers.clone()).next().filter(|_| !is_closed);
@@ -474,5 +475,7 @@ impl Table {
             self.end_streams(key, None);
         }
         self.wake_ups.add(self.wakers.drain().map(|(_, waker)| waker));
+        self.answer_here();
+        self.wake_clients();
     }
 }

@@ -5,11 +5,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use super::ranking::Ranking;
 use crate::object::cell::Cell;
 use crate::object::lease::{ContractId, Key, Lease};
+use crate::object::time::Instant;
 
 /// No contract has this key.
 const NONE: Key = Key::MAX;

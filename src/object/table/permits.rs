@@ -4,12 +4,13 @@
 //! permit has run out, and no other contract is elected meanwhile.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{Record, Role, Table};
 use crate::base::log;
 use crate::object::lease::{ContractId, Key, Lease};
 use crate::object::state::StaleReason;
+use crate::object::time::Instant;
 
 #[derive(Clone, Copy)]
 pub(super) struct Reservation {

@@ -7,7 +7,7 @@
 //! Sinks stay open over these changes. A member's sinks post their states for the home, and a home's write them.
 //! The last state of a member's sink stays in the table until a home has accepted or refused it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -56,10 +56,6 @@ impl Record {
             Target::Tag(tag) => Target::Tag(tag.clone()),
         }
     }
-
-    fn concerns_home(&self) -> bool {
-        self.node == LOCAL && self.terms != Terms::Hold
-    }
 }
 
 impl Table {
@@ -79,7 +75,13 @@ impl Table {
             return;
         }
         // The exposers of other nodes keep their sinks for the next home.
-        self.all_objects().into_iter().for_each(|key| self.end_sinks_of(key, |node| node == LOCAL));
+        let own = self.nodes.iter().map(|(node, _)| node as Key).filter(|node| self.is_own(*node));
+        let own: BTreeSet<_> = own.collect();
+        for key in self.all_objects() {
+            self.end_sinks_of(key, |node| own.contains(&node));
+        }
+        self.answer_here();
+        self.wake_clients();
     }
 
     /// Ends the sinks that some nodes have for an object.
@@ -105,9 +107,9 @@ impl Table {
             return;
         }
         // Without a permit, this node writes nothing.
-        let last_states = std::mem::take(&mut self.last_states);
+        let last_states = self.take_last_states(|_| true);
         let has_quorum = self.has_quorum;
-        for LastState { object, lease, .. } in last_states.values().filter(|_| has_quorum) {
+        for LastState { object, lease, .. } in last_states.iter().filter(|_| has_quorum) {
             let Some((cell, state)) = self.registry.get(object).zip(lease.unconfirmed()) else {
                 continue;
             };
@@ -130,7 +132,7 @@ impl Table {
                 cell.take_over((&kept, office), state, self.now).ok();
             }
         }
-        self.last_states.clear(); // of the sinks that were deposed above
+        self.take_last_states(|_| true); // of the sinks that were deposed above
     }
 
     /// Goes on as the home in a higher term. The live states get versions of that term.
@@ -165,7 +167,8 @@ impl Table {
         }
         let key = self.find_or_create(descriptor);
         let object = &self.objects[key as usize];
-        if let Some(own) = object.sink().filter(|it| self.contract(it.contract.key).node == LOCAL)
+        if let Some(own) =
+            object.sink().filter(|it| self.is_own(self.contract(it.contract.key).node))
             && !object.cell.lock(&mut self.wake_ups).is_some_and(|mut it| it.is_written_by(own))
         {
             self.end_sinks(key, |_| true);
@@ -203,12 +206,15 @@ impl Table {
             }
         }
         self.review_all();
+        self.answer_here();
     }
 
-    /// Whether a contract of this process observes the object of a sink that is open.
+    /// Whether a contract of this process observes the object of a sink that is open, and writes into it.
     pub(in crate::object) fn is_observed_here(&self, sink: &Lease) -> bool {
         let is_local = |stream: &Arc<Lease>| self.contract(stream.contract.key).node == LOCAL;
-        !sink.is_over() && self.object(sink.object).streams().any(is_local)
+        self.role != Role::Member
+            && !sink.is_over()
+            && self.object(sink.object).streams().any(is_local)
     }
 
     pub(in crate::object) fn add_node(&mut self, name: &str) -> Key {
@@ -251,18 +257,30 @@ impl Table {
         &mut self,
         uplink: Waker,
     ) -> Vec<(ObjectDescriptor, Arc<Lease>)> {
-        let own = self.contracts.iter().filter(|(_, record)| record.concerns_home());
+        let own = self.contracts.iter().filter(|(_, record)| self.concerns_home(record));
         let contracts = own.map(|(_, record)| (record.id, true)).collect();
         self.changes = Some(Changes { contracts, uplink });
+        self.take_last_states(|lease| lease.unconfirmed().is_none());
         let sinks = self.objects.iter().flat_map(|(_, object)| {
             object.sinks().map(|lease| (object.cell.descriptor.clone(), lease.clone()))
         });
-        self.last_states.retain(|_, last| last.lease.unconfirmed().is_some());
         self.last_states().map(|it| (it.object.clone(), it.lease.clone())).chain(sinks).collect()
     }
 
     pub(in crate::object) fn last_states(&self) -> impl Iterator<Item = &LastState> {
         self.last_states.values().filter(|last| last.lease.unconfirmed().is_some())
+    }
+
+    /// Whether a sink has ended, and a home has yet to answer its last state. The answer wakes the sink's task.
+    pub(in crate::object) fn awaits_answer(&self, sink: &Lease) -> bool {
+        self.last_states.contains_key(&sink.serial) && sink.unconfirmed().is_some()
+    }
+
+    fn take_last_states(&mut self, takes: impl Fn(&Lease) -> bool) -> Vec<LastState> {
+        let taken = self.last_states.extract_if(.., |_, last| takes(&last.lease));
+        let taken: Vec<_> = taken.map(|(_, last)| last).collect();
+        self.wake_ups.add(taken.iter().filter_map(|last| last.lease.register(None)));
+        taken
     }
 
     pub(in crate::object) fn has_contract(&self, id: ContractId) -> bool {
@@ -273,14 +291,23 @@ impl Table {
     pub(in crate::object) fn revoke(&mut self, lease: &Lease) {
         self.release(lease);
         self.last_states.remove(&lease.serial);
+        self.wake_ups.add(lease.register(None));
+    }
+
+    pub(super) fn concerns_home(&self, record: &Record) -> bool {
+        self.is_own(record.node) && record.terms != Terms::Hold
+    }
+
+    pub(super) fn wake_uplink(&mut self) {
+        self.wake_ups.add(self.changes.as_ref().map(|changes| changes.uplink.clone()));
     }
 
     pub(super) fn note(&mut self, id: ContractId, change: fn(&mut Changes, ContractId)) {
-        if self.contract(id.key).concerns_home()
+        if self.concerns_home(self.contract(id.key))
             && let Some(changes) = &mut self.changes
         {
             change(changes, id);
-            self.wake_ups.add(Some(changes.uplink.clone()));
+            self.wake_uplink();
         }
     }
 

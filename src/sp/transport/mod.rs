@@ -10,7 +10,7 @@
 //! | `traits` | what a transport implements |
 //! | `system`, `stream` | calls that the standard library lacks; a byte stream |
 //! | `drain`, `framed` | a connection after the end of its pipe; a pipe over any byte stream |
-//! | `verifier`, `trust`, `tls` | which certificates pass; the settings of TLS; an encrypted stream |
+//! | `trust`, `tls` | the settings of TLS; an encrypted stream |
 //! | `address`, `tcp` | `tcp://`, `tls+tcp://`, `ws://`, `wss://` |
 //! | `ipc`, `inproc` | `ipc://`, `inproc://` |
 
@@ -25,7 +25,6 @@ mod tcp;
 mod tls;
 mod traits;
 mod trust;
-mod verifier;
 
 pub use super::mailbox::Watcher;
 pub(super) use address::Family;

@@ -7,6 +7,7 @@ mod forms;
 mod namespaces;
 mod objects;
 mod operations;
+mod router;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -35,7 +36,7 @@ impl User {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mainspring"));
         command.args(args).env("HOME", self.0.path()).current_dir(self.0.path());
         command.env_remove("XDG_STATE_HOME").env_remove("MAINSPRING_SECRET").stdin(Stdio::null());
-        command.env_remove("RUST_LOG");
+        command.env_remove("RUST_LOG").env_remove("MAINSPRING_TOKEN");
         command
     }
 

@@ -26,7 +26,8 @@ use clap::{ArgAction, value_parser};
 use indicatif::ProgressBar;
 use mainspring::Engine;
 
-use super::connection::{ConnectionArgs, FAREWELL, OnEarlyEnd, runtime};
+use super::connection::{ConnectionArgs, runtime};
+use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
 use crate::command::values::{number, time};
@@ -137,7 +138,7 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let undelivered = &Arc::new(List::open(args.undelivered.as_deref(), warnings)?);
 
     let engine = Engine::new();
-    let connection = args.connection.start(&engine, OnEarlyEnd::Close)?;
+    let connection = args.connection.start(&engine, OnEarlyEnd::Close, Vec::new())?;
     let topic = &connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
     let (list, reports) = (undelivered.clone(), topic.undelivered());
     let collector = thread::Builder::new().name("undelivered".to_owned());

@@ -199,7 +199,7 @@ impl Sending<'_> {
     async fn unless_ended<R>(&self, work: impl Future<Output = R>) -> Result<R, Stop> {
         tokio::select! {
             biased;
-            () = self.connection.ending() => Err(Stop::Ended),
+            () = self.connection.early_end.wait() => Err(Stop::Ended),
             done = work => Ok(done),
         }
     }

@@ -13,8 +13,8 @@ use crate::node::codec::Message;
 use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
+use crate::node::time::now;
 use crate::node::topic::subscription::{Followed, Phase};
-use crate::node::waiting::now;
 use crate::node::wire::{LinkEnd, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.

@@ -20,10 +20,10 @@ use std::time::Duration;
 
 use super::{Peer, Seat, Site};
 use crate::base::log;
-use crate::object::cluster::hold::Hold;
-use crate::object::cluster::session::{History, Phase};
-use crate::object::cluster::uplink::Uplink;
-use crate::object::cluster::wire::{Frame, HomeOffer, Side, Status};
+use crate::object::link::hold::Hold;
+use crate::object::link::session::{History, Phase};
+use crate::object::link::uplink::Uplink;
+use crate::object::link::wire::{Frame, HomeOffer, Side, Status};
 use crate::object::state::Office;
 use crate::object::table::Table;
 

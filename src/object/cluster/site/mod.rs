@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use super::hold::Hold;
-use super::session::{History, Phase, Session, Tenure};
-use super::uplink::Uplink;
-use super::wire::{BATCH, Extension, Frame, HomeOffer, Side, Status, Violation};
+use crate::object::link::hold::Hold;
+use crate::object::link::session::{History, Phase, Session, Tenure};
+use crate::object::link::uplink::Uplink;
+use crate::object::link::wire::{BATCH, Extension, Frame, HomeOffer, Side, Status, Violation};
 use crate::object::shared::Shared;
 use crate::object::state::{DataBytes, Office};
 use crate::object::table::Table;
@@ -53,7 +53,6 @@ pub struct Site {
     /// The home has said goodbye, after all that it had for this node.
     home_has_left: bool,
     votes: Option<Votes>,
-    pings: u64,
     is_leaving: bool,
     rng: fastrand::Rng,
 }
@@ -137,7 +136,6 @@ impl Site {
             departed: Vec::new(),
             had_contact: false,
             home_has_left: false,
-            pings: 0,
             is_leaving: false,
             rng: fastrand::Rng::with_seed(id),
         }
@@ -196,23 +194,6 @@ impl Site {
         if let Seat::At(key, _) = self.seat { Some(key) } else { None }
     }
 
-    /// Asks the home to answer the contracts that this node has now. Returns the number of the question.
-    pub(super) fn ping(&mut self) -> u64 {
-        self.pings += 1;
-        self.wake_links();
-        self.pings
-    }
-
-    /// The last ping that is answered.
-    pub(super) fn answered(&self) -> u64 {
-        match &self.seat {
-            _ if self.is_leaving => u64::MAX,
-            Seat::Here if self.deadline.is_none() && self.shared.check_permit() => self.pings,
-            Seat::At(_, Some(uplink)) => uplink.answered,
-            _ => 0,
-        }
-    }
-
     /// Ends the sinks of this node. Each link sends its last states, and says goodbye.
     pub fn leave(&mut self) {
         self.is_leaving = true;
@@ -235,7 +216,7 @@ impl Site {
     /// Whether a home has answered the last state of each sink that has ended, and no arrival is awaited.
     pub fn has_delivered(&self) -> bool {
         self.shared.with(|table| table.last_states().next().is_none())
-            && self.shared.required.lock().as_ref().is_none_or(|it| it.has_arrived(Waker::noop()))
+            && self.shared.has_required_arrived()
     }
 
     // ── time ───────────────────────────────────────────────────────────────────────────────────────────────
@@ -427,7 +408,7 @@ impl Site {
                 (session.transfer.next_large(), self.is_leaving && session.is_idle())
             }
             (Seat::At(home, Some(uplink)), _) if *home == key => {
-                uplink.write(self.pings, &mut link.out);
+                uplink.write(&mut link.out);
                 (uplink.transfer.next_large(), self.is_leaving && uplink.is_idle())
             }
             _ => (None, self.is_leaving),

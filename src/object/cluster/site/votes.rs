@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::{Peer, Seat, Site};
-use crate::object::cluster::wire::Frame;
+use crate::object::link::wire::Frame;
 use crate::object::permit::{Quorum, end_of};
 use crate::object::shared::Shared;
 use crate::object::table::Table;

@@ -6,3 +6,4 @@ mod last_states;
 mod partitions;
 mod stranger;
 mod traffic;
+mod trees;

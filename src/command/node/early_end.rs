@@ -1,0 +1,133 @@
+//! What ends a command early: signals and refusals. SIGHUP may reload files instead.
+
+use std::fs::File;
+use std::io::{IsTerminal, Read};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{process, thread};
+
+use tokio::sync::watch;
+
+use super::error::Error;
+use crate::command::signal::Signal;
+use crate::command::terminal::say;
+
+/// How long a command that is told to end may take to tell the other nodes.
+pub(super) const FAREWELL: Duration = Duration::from_secs(1);
+
+/// Reads some files of the command again, and tells the user.
+pub(super) type Reload = Box<dyn Fn() + Send>;
+
+/// What the threads share that can end a command early.
+pub(super) struct EarlyEnd {
+    /// Tells the other nodes, or the upstream. Empty while the command starts.
+    leave: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    action: OnEarlyEnd,
+    reason: watch::Sender<Option<Error>>,
+}
+
+/// What a signal or a refusal does to a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnEarlyEnd {
+    /// The node leaves. So the command's subscriptions close, and it ends by itself.
+    Close,
+    /// The node leaves, and the process exits a moment later if it still runs: its output may block for ever.
+    CloseThenExit,
+    /// The node leaves, and the process exits: the command may wait for input for ever.
+    Exit,
+}
+
+impl EarlyEnd {
+    /// To be called first: a start can wait for a name server or a file.
+    pub(super) fn catch_signals(
+        action: OnEarlyEnd,
+        reloads: Vec<Reload>,
+    ) -> Result<Arc<Self>, Error> {
+        let this =
+            Arc::new(Self { leave: OnceLock::new(), action, reason: watch::Sender::new(None) });
+        this.catch(Signal::Interrupt, || false)?;
+        this.catch(Signal::Terminate, || false)?;
+
+        let outlives_terminal = Signal::Hangup.is_ignored();
+        if outlives_terminal && reloads.is_empty() {
+            return Ok(this);
+        }
+        let may_lose_terminal = !outlives_terminal && !reloads.is_empty();
+        let terminal = may_lose_terminal.then(|| File::open("/dev/tty").ok()).flatten();
+        this.catch(Signal::Hangup, move || {
+            // A terminal that has closed answers no question. Then the signal means what its name says.
+            let goes_on = !reloads.is_empty() && terminal.as_ref().is_none_or(File::is_terminal);
+            reloads.iter().filter(|_| goes_on).for_each(|reload| reload());
+            goes_on
+        })?;
+        Ok(this)
+    }
+
+    /// The command has started. An early end calls `leave` from now on.
+    pub(super) fn set_leave(&self, leave: impl Fn() + Send + Sync + 'static) {
+        self.leave.get_or_init(|| Box::new(leave));
+    }
+
+    /// Runs a thread that waits for a reason to end early.
+    pub(super) fn spawn(
+        self: &Arc<Self>,
+        name: &str,
+        wait: impl FnOnce() -> Option<Error> + Send + 'static,
+    ) -> Result<(), Error> {
+        let this = self.clone();
+        let work = move || wait().map(|reason| this.begin(reason));
+        thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).map_err(Error::System)
+    }
+
+    /// Makes a signal end the command, unless `goes_on` has handled it.
+    fn catch(
+        self: &Arc<Self>,
+        signal: Signal,
+        goes_on: impl Fn() -> bool + Send + 'static,
+    ) -> Result<(), Error> {
+        let mut socket = signal.catch().map_err(Error::System)?;
+        self.spawn("signal", move || {
+            loop {
+                socket.read_exact(&mut [0]).ok()?;
+                if !goes_on() {
+                    return Some(Error::Signal(signal));
+                }
+            }
+        })
+    }
+
+    fn begin(&self, reason: Error) {
+        let code = reason.exit_code().into();
+        let Some(leave) = self.leave.get() else { process::exit(code) };
+        if self.action == OnEarlyEnd::Exit && !reason.is_silent() {
+            say(format_args!("error: {reason}"));
+        }
+        self.reason.send_modify(|first| _ = first.get_or_insert(reason));
+
+        leave();
+        if self.action == OnEarlyEnd::CloseThenExit {
+            thread::sleep(FAREWELL);
+        }
+        if self.action != OnEarlyEnd::Close {
+            process::exit(code);
+        }
+    }
+
+    /// Blocks for good if another thread is ending the process.
+    pub(super) fn halt_if_exiting(&self) {
+        if self.action == OnEarlyEnd::Exit && self.reason.borrow().is_some() {
+            loop {
+                thread::park();
+            }
+        }
+    }
+
+    /// Waits until the command has to end early.
+    pub(super) async fn wait(&self) {
+        drop(self.reason.subscribe().wait_for(Option::is_some).await);
+    }
+
+    pub(super) fn take_reason(&self) -> Option<Error> {
+        self.reason.send_replace(None)
+    }
+}

@@ -1,0 +1,164 @@
+//! `mainspring observe`: prints the states of an object, or of all objects with a tag.
+
+use std::cell::Cell;
+use std::io::{self, IsTerminal, Write};
+use std::pin::Pin;
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use mainspring::object::{
+    Denial, Exchange, HomeOffer, ObjectDescriptor, ObjectObserveContract, ObjectState,
+    ObjectStateStream, TagObserveContract,
+};
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::{ExchangeArgs, Place, Subject, SubjectArgs, watched};
+use crate::command::json::write_text;
+use crate::command::node::error::Error;
+use crate::command::terminal::{Escapes, say};
+use crate::command::values::number;
+
+/// Print the states of a shared object, from this machine or others.
+///
+/// It runs until Ctrl-C, and prints the newest state whenever that changes. States that come faster than they are
+/// printed are passed over.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    subject: SubjectArgs,
+
+    /// Print one JSON object a line: with the version, and again when a state becomes stale
+    #[arg(long)]
+    json: bool,
+
+    /// End after this many states
+    #[arg(short, long, value_name = "N", value_parser = number(1_u64..))]
+    count: Option<u64>,
+
+    #[command(flatten)]
+    pub(in crate::command) exchange: ExchangeArgs,
+}
+
+const AFTER_HELP: &str = r#"With --json:
+  {"object":"temperature","tags":[],"term":1,"home":"9b…","number":7,"stale":null,"value":21.5}
+  A state that is no JSON has "text" or "base64" instead of "value".
+
+Examples:
+  mainspring observe '"temperature"'
+  mainspring observe '{"room":1}' --tag '"sensor"' --count 1
+  mainspring observe --tag '"sensor"'           each line has the object, a tab, and the state
+  mainspring observe '"temperature"' --upstream ws://127.0.0.1:3001
+
+Exit codes:
+  0    it has printed --count states
+  1    standard output cannot be written
+  2    wrong usage
+  3    the other nodes or the upstream refuse this command
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)
+  141  the reader of standard output has closed it, as `head` does"#;
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let subject = args.subject.parse()?;
+    args.exchange.run(HomeOffer::IfAlone, async |exchange, place| {
+        observe(args, subject, exchange, place).await
+    })
+}
+
+async fn observe(
+    args: &Args,
+    subject: Subject,
+    exchange: &Exchange,
+    place: &Place,
+) -> Result<(), Error> {
+    let denied = Cell::new(None);
+    let (streams, names_objects) = match subject {
+        Subject::Object(object) => {
+            let contract = exchange.object_observe_contract(object).build();
+            (watched(contract, &denied, ObjectObserveContract::denial), false)
+        }
+        Subject::Tag(tag) => {
+            (watched(exchange.tag_observe_contract(tag).build(), &denied, warn_of_losses()), true)
+        }
+    };
+    let states = streams.flat_map_unordered(None, |mut states: ObjectStateStream| {
+        stream::poll_fn(move |cx| {
+            let next = ready!(states.poll_next_unpin(cx));
+            Poll::Ready(next.map(|state| (states.descriptor().clone(), !states.is_repeat(), state)))
+        })
+    });
+    let mut states = states.peekable();
+    let first = tokio::time::timeout(Duration::from_secs(3), Pin::new(&mut states).peek());
+    if first.await.is_err() && io::stderr().is_terminal() {
+        say(format_args!("note: waiting for an exposer; see `mainspring objects`"));
+    }
+    let escapes = Escapes::of_stdout(args.json);
+    let mut left = args.count.unwrap_or(u64::MAX);
+    while left > 0
+        && let Some((object, is_new, state)) = states.next().await
+    {
+        place.early_end().halt_if_exiting(); // then all states become stale
+        left -= u64::from(is_new);
+        let line = match (args.json, is_new) {
+            (true, _) => json_line(&object, &state),
+            (false, true) if names_objects => {
+                [object.json_to_string().as_bytes(), b"\t", &state.data, b"\n"].concat()
+            }
+            (false, true) => [&state.data[..], b"\n"].concat(),
+            (false, false) => Vec::new(),
+        };
+        io::stdout().write_all(&escapes.apply(&line)).map_err(Error::Output)?;
+        if let Some(reason) = state.freshness.reason().filter(|_| !args.json) {
+            say(format_args!("note: {object} is stale: {reason}"));
+        }
+    }
+    denied.get().map_or(Ok(()), |denial| Err(Error::Denied(denial)))
+}
+
+/// Returns a look at a contract, which warns when objects may be missing among its streams.
+fn warn_of_losses() -> impl FnMut(&TagObserveContract) -> Option<Denial> {
+    let (mut missed, mut gaps) = (0, 0);
+    move |contract| {
+        let before = std::mem::replace(&mut missed, contract.missed());
+        if missed > before {
+            say(format_args!(
+                "warning: the output is behind; ended objects that are missing: {}",
+                missed - before
+            ));
+        }
+        if std::mem::replace(&mut gaps, contract.gaps()) < gaps {
+            say(format_args!(
+                "warning: the home was lost; objects that have ended meanwhile may be missing"
+            ));
+        }
+        contract.denial()
+    }
+}
+
+fn json_line(object: &ObjectDescriptor, state: &ObjectState) -> Vec<u8> {
+    let mut line = format!(
+        r#"{{"object":{},"tags":[{}],"term":{},"home":"{:016x}","number":{},"stale":{},"#,
+        object.json_to_string(),
+        object.tags_to_strings().join(","),
+        state.version.term,
+        state.version.home,
+        state.version.number.get(),
+        json!(state.freshness.reason()),
+    )
+    .into_bytes();
+    if state.format.last().is_some_and(|name| name == "JSON") && is_json(&state.data) {
+        // Not parsed and written again, which would round numbers. In JSON, a line end is only space.
+        line.extend(br#""value":"#);
+        line.extend(state.data.iter().filter(|byte| !b"\r\n".contains(byte)));
+    } else {
+        write_text(&state.data, &mut |bytes| line.extend(bytes));
+    }
+    line.extend(b"}\n");
+    line
+}
+
+pub(super) fn is_json(data: &[u8]) -> bool {
+    str::from_utf8(data).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}

@@ -1,0 +1,188 @@
+//! `mainspring router`: an exchange with a listener, its page and its metrics.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use mainspring::object::{HomeOffer, ListenerBuilder, Rights, WebsocketError, WebsocketListener};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::{ExchangeArgs, Place, tokens};
+use crate::command::node::connection::runtime;
+use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
+use crate::command::node::error::Error;
+use crate::command::node::keys::read_text;
+use crate::command::terminal::say;
+use crate::command::values::{number, time_within};
+
+/// For connections in their handshake, and for all else.
+const SPARE_FILES: u64 = 2048;
+
+/// Let programs, browsers and other routers share objects over WebSocket.
+///
+/// A router stands alone, below another one (--upstream), or in a cluster (--join, --listen or --node). It serves a
+/// live page at / and metrics at /metrics. It runs until Ctrl-C.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples, the file of tokens, and exit codes.")]
+pub(crate) struct Args {
+    /// Where the router listens: ws://HOST:PORT or wss://HOST:PORT
+    #[arg(short, long, value_name = "URL", default_value = "ws://127.0.0.1:3001")]
+    bind: String,
+
+    /// File with the tokens of the clients, and their rights; SIGHUP reads it again
+    #[arg(long, value_name = "FILE")]
+    tokens: Option<PathBuf>,
+
+    /// Admit clients without a token, also from other machines
+    #[arg(long, value_name = "RIGHTS", num_args = 0..=1, default_missing_value = "all")]
+    open: Option<Open>,
+
+    /// Origin of web pages that may connect, such as https://example.org; can be given several times
+    #[arg(long, value_name = "ORIGIN")]
+    allow_origin: Vec<String>,
+
+    /// Host name that a proxy passes to a router on a loopback address; can be given several times
+    #[arg(long, value_name = "HOST")]
+    allow_host: Vec<String>,
+
+    /// Certificate chain for wss://
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+
+    /// Key of that certificate
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+
+    /// Most clients
+    #[arg(long, value_name = "N", default_value = "10000", value_parser = number(1_usize..))]
+    clients_max: usize,
+
+    /// Most contracts of one client, with those of its own clients
+    #[arg(long, value_name = "N", default_value = "10000", value_parser = number(1_usize..))]
+    client_contracts_max: usize,
+
+    /// How long the connection of a client may be silent or unread
+    #[arg(long, value_name = "TIME", default_value = "15s")]
+    #[arg(value_parser = time_within(Duration::from_millis(100), Duration::from_secs(3600)))]
+    client_timeout: Duration,
+
+    /// Be a node also without another option of clusters: the commands of this user find it
+    #[arg(long, conflicts_with = "upstream")]
+    node: bool,
+
+    #[command(flatten)]
+    pub(in crate::command) exchange: ExchangeArgs,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Open {
+    /// They may observe all objects
+    Observe,
+    /// They may observe and expose all objects
+    All,
+}
+
+const AFTER_HELP: &str = r#"Examples:
+  mainspring router                                     its page is at http://127.0.0.1:3001
+  mainspring observe '"temperature"' --upstream ws://127.0.0.1:3001
+  mainspring router --bind ws://127.0.0.1:3002 --upstream ws://127.0.0.1:3001
+  mainspring router --bind wss://0.0.0.0:3001 --tls-cert cert.pem --tls-key key.pem --tokens tokens.json
+
+The file of tokens has a JSON object for each token. `mainspring secret` prints a new token.
+"observe" and "expose" are lists of tags, or true for all objects:
+  {"name": "dashboard", "token": "…", "observe": true}
+  {"name": "sensors", "token": "…", "observe": ["settings"], "expose": ["room"]}
+
+Exit codes:
+  1    a file cannot be read, or the address cannot be bound
+  2    wrong usage
+  3    the upstream or the other nodes refuse this router
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)"#;
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let mut builder = args.builder()?;
+    raise_file_limit(args.clients_max as u64);
+
+    let started = Arc::new(OnceLock::new());
+    let file = args.tokens.as_deref().filter(|path| path.is_file());
+    let reloads = file.map(|path| reload(path, started.clone())).into_iter().collect();
+    let is_node = args.node || args.exchange.names_cluster();
+    let offer = is_node.then_some(HomeOffer::Always);
+    let (exchange, place) = args.exchange.start(offer, OnEarlyEnd::Close, reloads)?;
+    if let Place::Node(connection) = &place {
+        let node = connection.node.clone();
+        builder = builder.metrics(move || node.open_metrics());
+    }
+
+    let served = builder.bind(exchange, &args.bind).map_err(explain).and_then(|listener| {
+        let listener = Arc::new(listener);
+        started.get_or_init(|| Arc::downgrade(&listener));
+        announce(args, &listener);
+        runtime().map(|runtime| runtime.block_on(place.early_end().wait()))
+    });
+    let ended = place.end(FAREWELL).map(drop);
+    served.and(ended)
+}
+
+impl Args {
+    fn builder(&self) -> Result<ListenerBuilder, Error> {
+        let mut builder = WebsocketListener::builder()
+            .page()
+            .clients_max(self.clients_max)
+            .contracts_max(self.client_contracts_max)
+            .idle_timeout(self.client_timeout);
+        builder = self.allow_origin.iter().fold(builder, |it, origin| it.allow_origin(origin));
+        builder = self.allow_host.iter().fold(builder, |it, host| it.allow_host(host));
+        if let Some(path) = &self.tokens {
+            builder = builder.tokens(tokens::read(path)?);
+        }
+        if let (Some(chain), Some(key)) = (&self.tls_cert, &self.tls_key) {
+            builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
+        }
+        Ok(match self.open {
+            Some(Open::Observe) => builder.open(Rights::none().observe_all()),
+            Some(Open::All) => builder.open(Rights::all()),
+            None => builder,
+        })
+    }
+}
+
+fn announce(args: &Args, listener: &WebsocketListener) {
+    let url = listener.url();
+    say(format_args!("listening at {url}; the page is at {}", url.replacen("ws", "http", 1)));
+    let is_loopback = listener.address().ip().to_canonical().is_loopback();
+    if args.tokens.is_some() && args.tls_cert.is_none() && !is_loopback {
+        say(format_args!("note: without wss://, the network can read the tokens"));
+    }
+}
+
+/// Names the options that mend an error.
+fn explain(error: WebsocketError) -> Error {
+    match error {
+        WebsocketError::Unprotected(address) => Error::Usage(format!(
+            "other machines can reach {address}: give --tokens FILE, or --open"
+        )),
+        error => Error::Websocket(error),
+    }
+}
+
+fn reload(path: &Path, listener: Arc<OnceLock<Weak<WebsocketListener>>>) -> Reload {
+    let path = path.to_owned();
+    Box::new(move || match (tokens::read(&path), listener.wait().upgrade()) {
+        (Ok(tokens), Some(listener)) => {
+            listener.set_tokens(tokens);
+            say(format_args!("note: the tokens are reloaded"));
+        }
+        (Err(error), _) => say(format_args!("warning: the tokens stay as they were: {error}")),
+        (Ok(_), None) => {}
+    })
+}
+
+/// Each client takes a descriptor, and a process begins with about a thousand.
+fn raise_file_limit(clients: u64) {
+    let Rlimit { current: Some(limit), maximum } = getrlimit(Resource::Nofile) else { return };
+    let raised = clients.saturating_add(SPARE_FILES).min(maximum.unwrap_or(u64::MAX));
+    if raised > limit {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(raised), maximum }).ok();
+    }
+}

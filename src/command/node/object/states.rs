@@ -1,0 +1,107 @@
+//! The states in the input of `expose`: each line, or the input as a whole.
+
+use std::io;
+
+use bytes::Bytes;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+
+use crate::command::node::error::Error;
+use crate::command::route::{Batch, Records};
+use crate::command::terminal::say;
+
+pub(super) struct States {
+    pub(super) records: Records,
+    pub(super) is_whole: bool,
+    pub(super) is_raw: bool,
+    pub(super) state_max: usize,
+}
+
+impl States {
+    /// Passes each state to `offer`.
+    pub(super) fn read(mut self, mut offer: impl FnMut(Bytes)) -> Result<(), Error> {
+        let is_file = self.records.are_files();
+        let (mut has_text, mut ends_blank, mut has_warned) = (false, false, false);
+        while let Some(batch) = self.records.next_batch().map_err(Error::Input)? {
+            if self.is_whole {
+                let text = self.read_rest(&batch)?;
+                let state = if self.is_raw { &text } else { text.trim_ascii_end() };
+                return self.fit(text.slice_ref(state), &batch).map(offer);
+            }
+            for (line, _) in batch.lines() {
+                if self.is_raw {
+                    offer(self.fit(line, &batch)?);
+                    continue;
+                }
+                ends_blank = line.trim_ascii().is_empty();
+                let is_first = !ends_blank && !std::mem::replace(&mut has_text, true);
+                if is_first && is_file && opens_json(&line) {
+                    return self.read_json(&batch).map(offer);
+                }
+                // A comment may stand before the JSON.
+                let may_open = is_first || matches!(line.trim_ascii(), b"{" | b"[");
+                if may_open && opens_json(&line) && !std::mem::replace(&mut has_warned, true) {
+                    warn(
+                        "each line is a state of its own: give --whole for JSON over several lines",
+                    );
+                }
+                // An editor leaves empty lines. A program that writes one means it.
+                if !(ends_blank && is_file && has_text) {
+                    let state = line.slice_ref(line.strip_suffix(b"\r").unwrap_or(&line));
+                    offer(self.fit(state, &batch)?);
+                }
+            }
+        }
+        if self.is_whole {
+            return Err(Error::StateLost("the input is empty"));
+        }
+        if ends_blank && has_text && !is_file {
+            warn("the last line is empty, and so is the state");
+        }
+        Ok(())
+    }
+
+    /// Returns the last JSON value of the input.
+    fn read_json(&mut self, first: &Batch) -> Result<Bytes, Error> {
+        let text = self.read_rest(first)?;
+        let mut values = serde_json::Deserializer::from_slice(&text).into_iter::<&RawValue>();
+        match values.try_fold("", |_, value| value.map(RawValue::get)) {
+            Ok(last) => self.fit(text.slice_ref(last.as_bytes()), first),
+            Err(error) => Err(invalid(first, format!("begins as JSON, but is none: {error}"))),
+        }
+    }
+
+    fn read_rest(&mut self, first: &Batch) -> Result<Bytes, Error> {
+        let mut text = first.text.to_vec();
+        while let Some(batch) = self.records.next_batch().map_err(Error::Input)? {
+            text.extend_from_slice(&batch.text);
+            if text.len() > self.state_max.saturating_add(b"\r\n".len()) {
+                return self.fit(text.into(), first);
+            }
+        }
+        Ok(text.into())
+    }
+
+    fn fit(&self, state: Bytes, of: &Batch) -> Result<Bytes, Error> {
+        let max = self.state_max;
+        if state.len() > max {
+            return Err(invalid(of, format!("a state is longer than {max} bytes")));
+        }
+        Ok(state)
+    }
+}
+
+/// Whether a line is the beginning of an object or array, and not its end.
+fn opens_json(line: &[u8]) -> bool {
+    matches!(line.trim_ascii_start(), [b'{' | b'[', ..])
+        && serde_json::from_slice::<IgnoredAny>(line).is_err_and(|error| error.is_eof())
+}
+
+fn invalid(batch: &Batch, why: String) -> Error {
+    let source = io::Error::new(io::ErrorKind::InvalidData, why);
+    Error::File { name: batch.name().to_owned(), source }
+}
+
+fn warn(text: &str) {
+    say(format_args!("warning: {text}"));
+}

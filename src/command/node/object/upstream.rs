@@ -1,0 +1,142 @@
+//! The options by which a command connects to a router, and the notes about that connection.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use mainspring::object::{
+    ConnectorBuilder, Exchange, ExchangeSnapshot, Token, UpstreamStatus, WebsocketConnector,
+};
+
+use crate::command::node::connection::runtime;
+use crate::command::node::early_end::{EarlyEnd, FAREWELL};
+use crate::command::node::error::Error;
+use crate::command::node::keys::read_text;
+use crate::command::terminal::say;
+
+const TOKEN_VARIABLE: &str = "MAINSPRING_TOKEN";
+
+/// The options that make no sense without a node.
+const OF_NODES: [&str; 13] = [
+    "join",
+    "listen",
+    "advertise",
+    "secret_file",
+    "cert",
+    "cluster",
+    "state_dir",
+    "cut_timeout",
+    "idle_timeout",
+    "unhandled_max",
+    "datagram_max",
+    "contracts_max",
+    "voters",
+];
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Upstream")]
+pub(super) struct UpstreamArgs {
+    /// Be a client of this router, and no node of a cluster: ws://HOST:PORT or wss://HOST:PORT
+    #[arg(short, long, visible_alias = "connect", value_name = "URL", conflicts_with_all = OF_NODES)]
+    pub(super) upstream: Option<String>,
+
+    /// File with the token for the upstream. The variable MAINSPRING_TOKEN can have the token itself
+    #[arg(long, value_name = "FILE", requires = "upstream")]
+    token_file: Option<PathBuf>,
+
+    /// Certificates that wss:// trusts [default: those of the system]
+    #[arg(long, value_name = "FILE", requires = "upstream")]
+    trust: Option<PathBuf>,
+}
+
+/// The connection of a command to its upstream.
+pub(super) struct Upstream {
+    connector: WebsocketConnector,
+    url: String,
+    /// The end of the connection is no news then.
+    is_leaving: OnceLock<()>,
+}
+
+impl UpstreamArgs {
+    /// Begins to connect. A refusal of the first connection ends the command.
+    pub(super) fn connect(
+        &self,
+        (url, name): (&str, Option<&str>),
+        exchange: &Exchange,
+        early_end: &Arc<EarlyEnd>,
+    ) -> Result<Arc<Upstream>, Error> {
+        let builder = self.builder()?.name(name.unwrap_or_default());
+        let connector = builder.connect(exchange.clone(), url).map_err(Error::Websocket)?;
+        let upstream =
+            Arc::new(Upstream { connector, url: url.to_owned(), is_leaving: OnceLock::new() });
+
+        let leaving = upstream.clone();
+        early_end.set_leave(move || _ = leaving.leave(FAREWELL));
+        let (watched, runtime) = (upstream.clone(), runtime()?);
+        early_end.spawn("upstream", move || runtime.block_on(watched.watch()))?;
+        Ok(upstream)
+    }
+
+    pub(super) fn snapshot(&self, url: &str) -> Result<ExchangeSnapshot, Error> {
+        let snapshot = self.builder()?.snapshot(url).map_err(Error::Websocket)?.wait();
+        snapshot.map_err(|source| Error::Upstream { url: url.to_owned(), source })
+    }
+
+    fn builder(&self) -> Result<ConnectorBuilder, Error> {
+        let mut builder = WebsocketConnector::builder();
+        if let Some(token) = self.token()? {
+            builder = builder.token(token);
+        }
+        if let Some(path) = &self.trust {
+            builder = builder.trust(read_text(path)?.as_bytes());
+        }
+        Ok(builder)
+    }
+
+    fn token(&self) -> Result<Option<Token>, Error> {
+        let (name, text) = match (&self.token_file, std::env::var_os(TOKEN_VARIABLE)) {
+            (Some(path), _) => (path.display().to_string(), read_text(path)?),
+            (None, Some(text)) => (TOKEN_VARIABLE.to_owned(), text.to_string_lossy().into_owned()),
+            (None, None) => return Ok(None),
+        };
+        text.parse().map(Some).map_err(|error| Error::Usage(format!("{name}: {error}")))
+    }
+}
+
+impl Upstream {
+    /// Returns whether the last states have arrived.
+    pub(super) fn leave(&self, within: Duration) -> bool {
+        self.is_leaving.get_or_init(|| ());
+        self.connector.leave(within).wait()
+    }
+
+    /// Prints what the user should know. Returns an error if the command cannot go on.
+    async fn watch(&self) -> Option<Error> {
+        let url = &self.url;
+        let mut statuses = self.connector.statuses();
+        let mut was_admitted = false;
+        let mut told = None;
+        while let Some(status) = statuses.next().await.filter(|_| self.is_leaving.get().is_none()) {
+            match status {
+                UpstreamStatus::Connected => {
+                    was_admitted = true;
+                    if told.take().is_some() {
+                        say(format_args!("note: connected to {url}"));
+                    }
+                }
+                UpstreamStatus::Down(source) if source.is_refusal() && !was_admitted => {
+                    return Some(Error::Upstream { url: url.clone(), source });
+                }
+                UpstreamStatus::Down(error) => {
+                    let cause = error.to_string();
+                    if told.replace(cause.clone()).as_ref() != Some(&cause) {
+                        say(format_args!("note: waiting for {url}: {cause}"));
+                    }
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,103 @@
+//! `CloseReason`: why one side ends a connection of a tree.
+
+use std::error::Error;
+use std::fmt;
+
+use crate::object::link::wire::Violation;
+
+/// Why a listener or a client has closed their connection. The close frame has its [code](Self::code) and its text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+#[repr(u16)]
+pub enum CloseReason {
+    /// The listener or the connector was dropped, or its exchange has ended.
+    GoingAway = 1001,
+    /// A message is not of this protocol.
+    Malformed = 1002,
+    /// A message or a state is beyond its limit.
+    TooLarge = 1009,
+    /// The listener has as many clients as it takes.
+    Busy = 1013,
+    /// The two sides have no common version of the protocol.
+    Version = 4000,
+    /// The listener needs a token, and the client has sent none.
+    NoToken = 4001,
+    /// The listener does not know the token, or not any more.
+    WrongToken = 4002,
+    /// The upstream stands below the client in the tree.
+    Cycle = 4003,
+    /// The tree would have more than 16 levels.
+    TooDeep = 4004,
+    /// Nothing has arrived in time.
+    Silent = 4005,
+    /// The other side has not read in time.
+    Unread = 4006,
+    /// The client has opened a newer connection.
+    Replaced = 4007,
+    /// The rights of the client have changed. They hold from its next connection on.
+    NewRights = 4008,
+}
+
+impl CloseReason {
+    const ALL: [Self; 13] = [
+        Self::GoingAway,
+        Self::Malformed,
+        Self::TooLarge,
+        Self::Busy,
+        Self::Version,
+        Self::NoToken,
+        Self::WrongToken,
+        Self::Cycle,
+        Self::TooDeep,
+        Self::Silent,
+        Self::Unread,
+        Self::Replaced,
+        Self::NewRights,
+    ];
+
+    /// Returns the code of the close frame.
+    pub fn code(self) -> u16 {
+        self as u16
+    }
+
+    /// Returns the reason that has this code.
+    pub fn from_code(code: u16) -> Option<Self> {
+        Self::ALL.into_iter().find(|reason| reason.code() == code)
+    }
+
+    /// Returns whether each further connection will end the same way, until a setting changes.
+    pub fn is_refusal(self) -> bool {
+        matches!(
+            self,
+            Self::Version | Self::NoToken | Self::WrongToken | Self::Cycle | Self::TooDeep
+        )
+    }
+}
+
+impl From<Violation> for CloseReason {
+    fn from(violation: Violation) -> Self {
+        if violation == Violation::TooLarge { Self::TooLarge } else { Self::Malformed }
+    }
+}
+
+impl fmt::Display for CloseReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::GoingAway => "the other side is going away",
+            Self::Malformed => "a message is not of mainspring's protocol",
+            Self::TooLarge => "a message or a state is beyond its limit",
+            Self::Busy => "the listener takes no more clients",
+            Self::Version => "there is no common version of the protocol",
+            Self::NoToken => "the listener needs a token",
+            Self::WrongToken => "the listener does not know the token",
+            Self::Cycle => "the upstream stands below this exchange, which would be a cycle",
+            Self::TooDeep => "the tree would have more than 16 levels",
+            Self::Silent => "nothing has arrived in time",
+            Self::Unread => "the messages were not read in time",
+            Self::Replaced => "the client has a newer connection",
+            Self::NewRights => "the rights of the client have changed",
+        })
+    }
+}
+
+impl Error for CloseReason {}

@@ -1,0 +1,129 @@
+//! Why a listener or a connector was not made, and why a connector has no connection.
+
+use std::error::Error;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::{fmt, io};
+
+use crate::object::tree::reason::CloseReason;
+
+/// Why a listener or a connector was not made.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum WebsocketError {
+    /// The URL is wrong in this way. The error does not repeat the URL, which may have a secret.
+    Url(&'static str),
+    /// This text is no origin, such as `https://example.org`.
+    Origin(String),
+    /// The listener cannot bind its address.
+    Bind {
+        /// The host and the port.
+        address: String,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// Other machines can reach this address, and the listener neither has tokens nor is open.
+    Unprotected(SocketAddr),
+    /// A certificate or a key is bad, is missing for `wss://`, or is given for `ws://`.
+    Tls(String),
+    /// The name of the client has more than 255 bytes.
+    NameTooLong,
+    /// The exchange has a connector already, belongs to a node, or has ended.
+    NoRoot,
+    /// The system refuses a thread or a descriptor.
+    System(io::Error),
+}
+
+impl fmt::Display for WebsocketError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Url(fault) => write!(f, "the URL {fault}"),
+            Self::Origin(text) => {
+                write!(f, "{text:?} is no origin: give one such as https://example.org")
+            }
+            Self::Bind { address, source } => write!(f, "cannot listen at {address}: {source}"),
+            Self::Unprotected(address) => {
+                write!(
+                    f,
+                    "other machines can reach {address}, so the listener needs tokens or has to be open"
+                )
+            }
+            Self::Tls(reason) => write!(f, "TLS: {reason}"),
+            Self::NameTooLong => f.write_str("the name has more than 255 bytes"),
+            Self::NoRoot => {
+                f.write_str("the exchange has an upstream already, belongs to a node, or has ended")
+            }
+            Self::System(source) => write!(f, "the system: {source}"),
+        }
+    }
+}
+
+impl Error for WebsocketError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Bind { source, .. } | Self::System(source) => Some(source),
+            _ => None,
+        }
+    }
+}
+
+/// Why a connection to an upstream has failed or ended.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum UpstreamError {
+    /// The upstream cannot be reached, or the connection has broken.
+    Io(Arc<io::Error>),
+    /// The handshake of TLS has failed, for this reason.
+    Tls(&'static str),
+    /// A server has answered with this HTTP status, and not with a WebSocket.
+    Http(u16),
+    /// One side has closed the connection.
+    Closed(CloseReason),
+}
+
+impl UpstreamError {
+    /// Returns whether each further attempt will fail the same way, until a setting changes.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Self::Io(_) => false,
+            Self::Tls(_) => true,
+            // A proxy says so while its server is away or busy.
+            Self::Http(status) => !matches!(status, 408 | 429 | 500..),
+            Self::Closed(reason) => reason.is_refusal(),
+        }
+    }
+}
+
+impl From<io::Error> for UpstreamError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(Arc::new(error))
+    }
+}
+
+impl From<CloseReason> for UpstreamError {
+    fn from(reason: CloseReason) -> Self {
+        Self::Closed(reason)
+    }
+}
+
+impl fmt::Display for UpstreamError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io(error) => error.fmt(f),
+            Self::Tls(reason) => write!(f, "TLS: {reason}"),
+            Self::Http(403) => f.write_str("HTTP status 403: the server may not allow this host"),
+            Self::Http(status) => write!(f, "HTTP status {status}, and no WebSocket"),
+            Self::Closed(reason) => reason.fmt(f),
+        }
+    }
+}
+
+impl Error for UpstreamError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Io(error) => Some(&**error),
+            Self::Closed(reason) => Some(reason),
+            Self::Tls(_) | Self::Http(_) => None,
+        }
+    }
+}

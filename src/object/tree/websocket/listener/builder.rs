@@ -1,0 +1,238 @@
+//! `ListenerBuilder`: the settings of a listener, and its start.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use parking_lot::Mutex;
+use socket2::{Domain, Socket, Type};
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio_rustls::TlsAcceptor;
+
+use super::access::{Access, Origin, Sites};
+use super::clients::Clients;
+use super::server::{Metrics, Server};
+use super::snapshots::Snapshots;
+use super::{WebsocketListener, serve};
+use crate::base::tls::Certificates;
+use crate::object::exchange::Exchange;
+use crate::object::tree::handshake::Welcome;
+use crate::object::tree::rights::Rights;
+use crate::object::tree::websocket::error::WebsocketError;
+use crate::object::tree::websocket::token::Tokens;
+use crate::object::tree::websocket::url::Url;
+use crate::object::tree::websocket::worker::Worker;
+
+/// All clients of a listener that restarts come within a moment.
+const BACKLOG: i32 = 4096;
+
+/// The settings of a listener. Created by [`WebsocketListener::builder`].
+#[derive(Clone)]
+#[must_use]
+pub struct ListenerBuilder {
+    access: Access,
+    origins: Vec<String>,
+    hosts: Vec<String>,
+    /// The chain and the key.
+    identity: Option<[Vec<u8>; 2]>,
+    clients_max: usize,
+    contracts_max: usize,
+    idle_timeout: Duration,
+    has_page: bool,
+    metrics: Option<Metrics>,
+    runtime: Option<Handle>,
+}
+
+impl ListenerBuilder {
+    pub(super) fn new() -> Self {
+        Self {
+            access: Access::default(),
+            origins: Vec::new(),
+            hosts: Vec::new(),
+            identity: None,
+            clients_max: 10_000,
+            contracts_max: 10_000,
+            idle_timeout: Duration::from_secs(15),
+            has_page: false,
+            metrics: None,
+            runtime: None,
+        }
+    }
+
+    /// Admits the clients that show one of these tokens. Any other client is refused, unless the listener is
+    /// [open](Self::open).
+    pub fn tokens(mut self, tokens: Tokens) -> Self {
+        self.access.tokens = Some(tokens);
+        self
+    }
+
+    /// Gives these rights to each client without a token, from any machine that reaches the listener.
+    pub fn open(mut self, rights: Rights) -> Self {
+        self.access.open = Some(rights);
+        self
+    }
+
+    /// Lets the web pages of an origin connect, such as `https://example.org`.
+    ///
+    /// A listener always allows its own origin. At a loopback address it allows all loopback origins, too.
+    pub fn allow_origin(mut self, origin: &str) -> Self {
+        self.origins.push(origin.to_owned());
+        self
+    }
+
+    /// Lets a listener at a loopback address answer under another host name, which a proxy passes on.
+    ///
+    /// The hosts of [allowed origins](Self::allow_origin) are allowed already.
+    pub fn allow_host(mut self, host: &str) -> Self {
+        self.hosts.push(host.to_ascii_lowercase());
+        self
+    }
+
+    /// Sets the certificate chain and the private key for `wss://`. Both are PEM.
+    pub fn identity(mut self, chain: &[u8], key: &[u8]) -> Self {
+        self.identity = Some([chain.to_vec(), key.to_vec()]);
+        self
+    }
+
+    /// Sets the most clients: 10,000 by default.
+    pub fn clients_max(mut self, clients: usize) -> Self {
+        self.clients_max = clients;
+        self
+    }
+
+    /// Sets the most contracts of one client, with those of its own clients: 10,000 by default.
+    pub fn contracts_max(mut self, contracts: usize) -> Self {
+        self.contracts_max = contracts;
+        self
+    }
+
+    /// Sets how long a connection may be silent or unread: 15 s by default, from 100 ms to an hour.
+    ///
+    /// The clients take this time from the listener. Each side sends four pings in it.
+    pub fn idle_timeout(mut self, time: Duration) -> Self {
+        self.idle_timeout = time.clamp(Welcome::IDLE_MIN, Welcome::IDLE_MAX);
+        self
+    }
+
+    /// Serves the live page at `/`, and the [metrics](WebsocketListener::open_metrics) at `/metrics`.
+    pub fn page(mut self) -> Self {
+        self.has_page = true;
+        self
+    }
+
+    /// Sets the OpenMetrics text to which the listener adds its own figures, in place of the engine's.
+    pub fn metrics(mut self, text: impl Fn() -> String + Send + Sync + 'static) -> Self {
+        self.metrics = Some(Arc::new(text));
+        self
+    }
+
+    /// Runs the listener on a runtime that has I/O and time enabled, in place of a thread of its own.
+    pub fn runtime(mut self, runtime: Handle) -> Self {
+        self.runtime = Some(runtime);
+        self
+    }
+
+    /// Listens at `ws://host:port` or `wss://host:port`. With the port 0, the system chooses one.
+    ///
+    /// # Blocking
+    ///
+    /// Looks a host name up.
+    ///
+    /// # Errors
+    ///
+    /// If the URL or a setting is wrong, or the address cannot be bound. If other machines can reach the address, the
+    /// listener needs [tokens](Self::tokens) or has to be [open](Self::open).
+    pub fn bind(
+        self,
+        exchange: Exchange,
+        url: impl AsRef<str>,
+    ) -> Result<WebsocketListener, WebsocketError> {
+        let url = Url::parse(url.as_ref())?;
+        let tls = self.tls(&url)?;
+        let host = url.uri.host().unwrap_or_default();
+        let unbound =
+            |source| WebsocketError::Bind { address: format!("{host}:{}", url.port), source };
+        let (socket, address) = bind_first(&url).map_err(unbound)?;
+        let sites = self.sites(&url, address)?;
+        socket.listen(BACKLOG).map_err(unbound)?;
+
+        let server = Arc::new(Server {
+            exchange,
+            port: Mutex::new(None),
+            tls,
+            sites,
+            clients: Clients::new(self.access, self.clients_max),
+            snapshots: Snapshots::default(),
+            contracts_max: self.contracts_max,
+            idle_timeout: self.idle_timeout,
+            has_page: self.has_page,
+            metrics: self.metrics,
+        });
+        let worker = Worker::start(self.runtime, |stop| {
+            *server.port.lock() = Some(TcpListener::from_std(socket.into())?);
+            Ok(serve::accept(server.clone(), stop))
+        });
+        let scheme = if url.has_tls { "wss" } else { "ws" };
+        Ok(WebsocketListener {
+            _worker: worker.map_err(WebsocketError::System)?,
+            server,
+            address,
+            url: format!("{scheme}://{host}:{}", address.port()),
+        })
+    }
+
+    fn tls(&self, url: &Url) -> Result<Option<TlsAcceptor>, WebsocketError> {
+        if url.has_tls != self.identity.is_some() {
+            let reason = "a URL with wss:// goes together with a certificate and its key";
+            return Err(WebsocketError::Tls(reason.to_owned()));
+        }
+        let mut certificates = Certificates::default();
+        if let Some([chain, key]) = &self.identity {
+            certificates.set_identity(chain, key).map_err(WebsocketError::Tls)?;
+        }
+        Ok(certificates.server().map_err(WebsocketError::System)?.map(TlsAcceptor::from))
+    }
+
+    fn sites(&self, url: &Url, address: SocketAddr) -> Result<Sites, WebsocketError> {
+        let is_loopback = address.ip().to_canonical().is_loopback();
+        if !is_loopback && self.access.tokens.is_none() && self.access.open.is_none() {
+            return Err(WebsocketError::Unprotected(address));
+        }
+        let parse =
+            |text: &String| Origin::parse(text).ok_or_else(|| WebsocketError::Origin(text.clone()));
+        Ok(Sites {
+            is_loopback,
+            origins: self.origins.iter().map(parse).collect::<Result<_, _>>()?,
+            hosts: self.hosts.iter().chain([&url.host]).cloned().collect(),
+        })
+    }
+}
+
+/// Binds the first address of the host that this machine has. The socket does not listen yet.
+fn bind_first(url: &Url) -> io::Result<(Socket, SocketAddr)> {
+    let bind = |address: SocketAddr| {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        // On Windows, the option would let two listeners have one port.
+        socket.set_reuse_address(cfg!(unix))?;
+        socket.set_nonblocking(true)?;
+        socket.bind(&address.into())?;
+        let bound = socket.local_addr()?.as_socket().unwrap_or(address);
+        Ok((socket, bound))
+    };
+    let mut result: io::Result<_> = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in (&*url.host, url.port).to_socket_addrs()? {
+        result = bind(address);
+        if !result.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::AddrInUse) {
+            break;
+        }
+    }
+    result
+}
+
+impl fmt::Debug for ListenerBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ListenerBuilder").field("access", &self.access).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,48 @@
+//! `Server`: what a listener and all its connections share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+use super::access::Sites;
+use super::clients::Clients;
+use super::snapshots::Snapshots;
+use crate::object::exchange::Exchange;
+use crate::object::tree::websocket::token::Tokens;
+
+/// Returns a whole text in the OpenMetrics format.
+pub(super) type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
+
+pub(super) struct Server {
+    pub(super) exchange: Exchange,
+    /// None once the listener is dropped.
+    pub(super) port: Mutex<Option<TcpListener>>,
+    pub(super) tls: Option<TlsAcceptor>,
+    pub(super) sites: Sites,
+    pub(super) clients: Clients,
+    pub(super) snapshots: Snapshots,
+    pub(super) contracts_max: usize,
+    pub(super) idle_timeout: Duration,
+    pub(super) has_page: bool,
+    pub(super) metrics: Option<Metrics>,
+}
+
+impl Server {
+    pub(super) fn set_tokens(&self, tokens: Tokens) {
+        self.clients.change_access(|access| access.tokens = Some(tokens));
+    }
+
+    pub(super) fn open_metrics(&self) -> String {
+        const END: &str = "# EOF\n";
+        let text = match &self.metrics {
+            Some(metrics) => metrics(),
+            None => self.exchange.engine().stats().to_open_metrics(),
+        };
+        let mut text = text.strip_suffix(END).unwrap_or(&text).to_owned();
+        self.clients.write_open_metrics(&mut text).expect("a string takes everything");
+        text + END
+    }
+}

@@ -1,0 +1,71 @@
+//! `Snapshots`: the objects that a listener knows, for many readers at a bounded cost.
+//!
+//! A snapshot holds the table's lock for a time that grows with the objects. So readers that wait share one, and a
+//! pause follows each.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep_until;
+
+use crate::object::exchange::Exchange;
+use crate::object::table::ExchangeSnapshot;
+use crate::object::time::{self, Instant};
+use crate::object::tree::rights::Rights;
+
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pause is so many times as long as the snapshot took.
+const PAUSE_FACTOR: u32 = 4;
+
+#[derive(Default)]
+pub(super) struct Snapshots(Mutex<Option<Taken>>);
+
+struct Taken {
+    snapshot: Arc<ExchangeSnapshot>,
+    began: Instant,
+    pause_end: Instant,
+}
+
+impl Snapshots {
+    /// Returns a snapshot that has begun after this call. None if the runtime ends.
+    pub(super) async fn fresh(&self, exchange: &Exchange) -> Option<Arc<ExchangeSnapshot>> {
+        let asked = time::now();
+        let mut last = self.0.lock().await;
+        match &*last {
+            Some(last) if last.began >= asked => return Some(last.snapshot.clone()),
+            Some(last) => sleep_until(last.pause_end.into()).await,
+            None => {}
+        }
+
+        let (began, exchange) = (time::now(), exchange.clone());
+        let snapshot = Arc::new(spawn_blocking(move || take(&exchange)).await.ok()?);
+        let now = time::now();
+        let pause_end = now + ((now - began) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+        *last = Some(Taken { snapshot: snapshot.clone(), began, pause_end });
+        Some(snapshot)
+    }
+}
+
+/// A node asks its home.
+fn take(exchange: &Exchange) -> ExchangeSnapshot {
+    #[cfg(feature = "net")]
+    if let Some(snapshot) = exchange.cluster_snapshot().wait() {
+        return snapshot;
+    }
+    exchange.snapshot()
+}
+
+/// Returns what a client with these rights could observe.
+pub(super) fn visible(snapshot: &ExchangeSnapshot, rights: &Rights) -> ExchangeSnapshot {
+    let objects = snapshot.objects.iter().filter(|it| rights.observe.reaches(&it.descriptor));
+    let tags = snapshot.tags.iter().filter(|it| rights.observe.has(&it.descriptor));
+    ExchangeSnapshot {
+        node: snapshot.node.clone(),
+        is_home: snapshot.is_home,
+        objects: objects.cloned().collect(),
+        tags: tags.cloned().collect(),
+    }
+}

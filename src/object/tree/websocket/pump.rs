@@ -1,0 +1,163 @@
+//! `Pump`: carries the messages of a link over a socket, and finds a dead peer.
+//!
+//! One turn reads a little and writes one message, so neither direction and no other connection has to wait long.
+//! The link is asked for a message only when the socket has taken the last one: until then it conflates.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use futures_util::{SinkExt, StreamExt};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio_tungstenite::tungstenite::{Bytes, Message};
+
+use super::socket::{CLOSE_TIMEOUT, End, Socket, data_of};
+use crate::object::time;
+use crate::object::tree::reason::CloseReason;
+
+/// Each side sends so many pings in the idle timeout.
+const BEATS: u32 = 4;
+/// A few bytes can mean much work, such as a contract for a large tag. So a turn reads in slices, for a limited time.
+const SLICE: usize = 512;
+const TURN: Duration = Duration::from_millis(1);
+
+/// The state machine at one end of a connection.
+pub(super) trait Link {
+    fn wants_input(&self) -> bool;
+    fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason>;
+    fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason>;
+}
+
+/// Returns the waker of the calling task.
+pub(super) async fn own_waker() -> Waker {
+    poll_fn(|cx| Poll::Ready(cx.waker().clone())).await
+}
+
+pub(super) struct Pump<'a, L> {
+    socket: &'a mut Socket,
+    link: L,
+    /// The rest of the last message.
+    unhandled: Bytes,
+    /// The socket has yet to take the last message.
+    is_blocked: bool,
+    is_beat_due: bool,
+    /// The beats since a message has arrived, and since the socket has taken one.
+    silent: u32,
+    unread: u32,
+    period: Duration,
+}
+
+impl<'a, L: Link> Pump<'a, L> {
+    /// The link has to wake the task that runs the pump.
+    pub(super) fn new(socket: &'a mut Socket, link: L, idle_timeout: Duration) -> Self {
+        Self {
+            socket,
+            link,
+            unhandled: Bytes::new(),
+            is_blocked: false,
+            is_beat_due: false,
+            silent: 0,
+            unread: 0,
+            period: idle_timeout / BEATS,
+        }
+    }
+
+    /// Runs until the connection ends, or `stop` gives a reason to end it.
+    pub(super) async fn run(mut self, stop: impl Future<Output = CloseReason>) -> End {
+        let mut beat = pin!(sleep(self.period));
+        let running = poll_fn(|cx| match self.turn(beat.as_mut(), cx) {
+            Ok(()) => Poll::Pending,
+            Err(end) => Poll::Ready(end),
+        });
+        let reason = tokio::select! {
+            biased;
+            end = running => return end,
+            reason = stop => reason,
+        };
+        if reason == CloseReason::GoingAway {
+            timeout(CLOSE_TIMEOUT, self.send_rest()).await.ok();
+        }
+        reason.into()
+    }
+
+    fn turn(&mut self, beat: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Result<(), End> {
+        self.keep_time(beat, cx)?;
+        let has_read = self.read(cx)?;
+        let has_written = self.write(cx)?;
+        if has_read || has_written {
+            cx.waker().wake_by_ref();
+        }
+        Ok(())
+    }
+
+    /// Beats are counted, not time: a process that was paused does not blame its peer.
+    fn keep_time(&mut self, mut beat: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Result<(), End> {
+        while beat.as_mut().poll(cx).is_ready() {
+            beat.as_mut().reset(Instant::from_std(time::now()) + self.period);
+            self.is_beat_due = true;
+            self.silent += u32::from(self.link.wants_input() && self.unhandled.is_empty());
+            self.unread += u32::from(self.is_blocked);
+            if self.silent > BEATS {
+                return Err(CloseReason::Silent.into());
+            }
+            if self.unread > BEATS {
+                return Err(CloseReason::Unread.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether there may be more to read.
+    fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+        if !self.link.wants_input() {
+            return Ok(false);
+        }
+        if self.unhandled.is_empty() {
+            let Poll::Ready(next) = self.socket.poll_next_unpin(cx) else { return Ok(false) };
+            self.unhandled = data_of(next)?;
+            self.silent = 0;
+        }
+
+        let began = (self.unhandled.len() > SLICE).then(time::now);
+        let mut handled = 0;
+        for slice in self.unhandled.chunks(SLICE) {
+            self.link.handle(slice)?;
+            handled += slice.len();
+            if began.is_some_and(|began| time::now() - began > TURN) {
+                break;
+            }
+        }
+        self.unhandled = self.unhandled.slice(handled..);
+        Ok(true)
+    }
+
+    /// Returns whether there may be more to write.
+    fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+        if !self.is_blocked {
+            if std::mem::take(&mut self.is_beat_due) {
+                // A browser answers a ping even while its page sleeps, but the page sees only a message.
+                self.socket.start_send_unpin(Message::Ping(Bytes::new()))?;
+                self.socket.start_send_unpin(Message::Binary(Bytes::new()))?;
+            } else if let Some(message) = self.link.transmit()? {
+                self.socket.start_send_unpin(Message::Binary(message.into()))?;
+            } else {
+                return Ok(false);
+            }
+        }
+        self.is_blocked = self.socket.poll_flush_unpin(cx)?.is_pending();
+        if !self.is_blocked {
+            self.unread = 0;
+        }
+        Ok(!self.is_blocked)
+    }
+
+    /// Sends the states that are due.
+    async fn send_rest(&mut self) -> Option<()> {
+        loop {
+            self.socket.flush().await.ok()?;
+            let message = self.link.transmit().ok()??;
+            self.socket.feed(Message::Binary(message.into())).await.ok()?;
+        }
+    }
+}

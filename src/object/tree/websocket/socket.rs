@@ -1,0 +1,133 @@
+//! A WebSocket on TCP or TLS: its settings, its first message and its close.
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::{SinkExt, StreamExt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
+
+use super::error::UpstreamError;
+use crate::object::tree::pieces::MESSAGE_MAX;
+use crate::object::tree::reason::CloseReason;
+
+/// For TCP, TLS, HTTP and the first messages together.
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// For the last messages and the close.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+pub(super) type Socket = WebSocketStream<Box<dyn Stream>>;
+
+/// How a connection has ended.
+#[derive(Debug)]
+pub(super) enum End {
+    /// This side has to close it.
+    Here(CloseReason),
+    /// The other side has closed it.
+    There(CloseReason),
+    Broken(io::Error),
+}
+
+impl From<CloseReason> for End {
+    fn from(reason: CloseReason) -> Self {
+        Self::Here(reason)
+    }
+}
+
+impl From<Error> for End {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Io(error) => Self::Broken(error),
+            Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)
+            | Error::ConnectionClosed
+            | Error::AlreadyClosed => Self::cut(),
+            Error::Capacity(_) => Self::Here(CloseReason::TooLarge),
+            _ => Self::Here(CloseReason::Malformed),
+        }
+    }
+}
+
+impl From<End> for UpstreamError {
+    fn from(end: End) -> Self {
+        match end {
+            End::Here(reason) | End::There(reason) => reason.into(),
+            End::Broken(error) => error.into(),
+        }
+    }
+}
+
+impl End {
+    pub(super) fn cut() -> Self {
+        Self::Broken(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection has broken"))
+    }
+}
+
+pub(super) fn config() -> WebSocketConfig {
+    WebSocketConfig::default()
+        .read_buffer_size(16 << 10)
+        .max_write_buffer_size(4 * MESSAGE_MAX)
+        .max_message_size(Some(MESSAGE_MAX))
+        .max_frame_size(Some(MESSAGE_MAX))
+}
+
+pub(super) fn tune(tcp: &TcpStream) -> io::Result<()> {
+    // A state that waits in the system's buffer cannot be replaced by a newer one. An old kernel lacks the option.
+    #[cfg(any(target_os = "android", target_os = "linux"))]
+    socket2::SockRef::from(tcp).set_tcp_notsent_lowat(MESSAGE_MAX as u32).ok();
+    tcp.set_nodelay(true)
+}
+
+/// Returns the data of what a socket has yielded. A ping or a pong has none.
+pub(super) fn data_of(next: Option<Result<Message, Error>>) -> Result<Bytes, End> {
+    match next.ok_or_else(End::cut)?? {
+        Message::Binary(data) => Ok(data),
+        Message::Ping(_) | Message::Pong(_) => Ok(Bytes::new()),
+        Message::Text(_) | Message::Frame(_) => Err(CloseReason::Malformed.into()),
+        Message::Close(frame) => {
+            let reason = frame.and_then(|frame| CloseReason::from_code(frame.code.into()));
+            Err(End::There(reason.unwrap_or(CloseReason::GoingAway)))
+        }
+    }
+}
+
+/// Waits for a message that has data.
+pub(super) async fn receive(socket: &mut Socket) -> Result<Bytes, End> {
+    loop {
+        let data = data_of(socket.next().await)?;
+        if !data.is_empty() {
+            return Ok(data);
+        }
+    }
+}
+
+pub(super) async fn close(mut socket: Socket, end: &End) {
+    let closing = async {
+        match end {
+            End::Here(reason) => {
+                let frame =
+                    CloseFrame { code: reason.code().into(), reason: reason.to_string().into() };
+                socket.close(Some(frame)).await.ok()?;
+            }
+            // The answer to a close is queued already.
+            End::There(_) => socket.flush().await.ok()?,
+            End::Broken(_) => return None,
+        }
+        finish(socket.get_mut()).await
+    };
+    timeout(CLOSE_TIMEOUT, closing).await.ok();
+}
+
+/// Waits for the other side's end. Closing a socket with unread input would reset it, and lose the last words.
+pub(super) async fn finish(stream: &mut Box<dyn Stream>) -> Option<()> {
+    stream.shutdown().await.ok()?;
+    tokio::io::copy(stream, &mut tokio::io::sink()).await.ok().map(drop)
+}

@@ -1,0 +1,11 @@
+//! Trees of exchanges: listeners and connectors on the loopback interface.
+
+#![cfg(not(loom))]
+
+mod connections;
+mod decoding;
+mod levels;
+mod page;
+mod rights;
+mod strangers;
+mod support;
