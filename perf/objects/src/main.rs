@@ -13,7 +13,8 @@ use std::process::{Command, Stdio};
 use gauge::{Better, Measure, Probe, ROUNDS_MIN, Sample, Tally};
 
 const METHOD: &str = "One program runs with both libraries, each trial in a fresh process. A state has 100 bytes. A \
-    remote state passes a third node on the loopback interface; hakuban's connections have no TLS.";
+    remote state passes a third node on the loopback interface; hakuban's connections have no TLS. A router is a \
+    listener on one thread, without TLS; its 100 clients share another thread.";
 
 struct Trial {
     measure: Measure<'static>,

@@ -1,6 +1,8 @@
 //! The trials, for either library. Their threads end with the process.
 
+use std::io::{BufRead, BufReader};
 use std::mem::forget;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::thread;
@@ -9,10 +11,11 @@ use std::time::{Duration, Instant};
 use futures_util::{FutureExt, Sink, SinkExt, Stream, StreamExt};
 use gauge::Better::{Less, More};
 use pollster::block_on;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Handle};
 
-use super::{Exchange, ObjectState, connect};
+use super::{Exchange, ObjectState, connect, dial, listen};
 use crate::Trial;
 
 pub(crate) const ALL: &[Trial] = &[
@@ -21,7 +24,16 @@ pub(crate) const ALL: &[Trial] = &[
     Trial::timed("ns to create and drop an object, among 10", Less, || churn(10)),
     Trial::timed("the same, among 100,000", Less, || churn(100_000)),
     Trial::timed("remote: states/s of the slowest of 1,000 busy objects", More, flood),
-    Trial::timed("remote: µs from exposer to reader", Less, latency),
+    Trial::timed("remote: µs from exposer to reader", Less, || latency(remote())),
+    Trial::timed("router: µs from exposer to reader", Less, || latency(routed())),
+    Trial::timed("router: states/s to 100 clients together, of one busy object", More, || {
+        fan_out(1)
+    }),
+    Trial::timed("the same, of 100 busy objects", More, || fan_out(100)),
+    Trial::memory(
+        "router: bytes of each of 2,000 idle clients, which observe an object",
+        idle_clients,
+    ),
     Trial::memory("bytes of an observed object, named `{\"id\":7}`", || {
         memory(|id| json!({"id": id}), false)
     }),
@@ -116,15 +128,76 @@ fn churn(standing: u32) -> f64 {
     1e9 / rate(80, |object| create_and_drop(&exchange, object))
 }
 
+/// A runtime on a thread of its own.
+fn runtime() -> Handle {
+    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let handle = runtime.handle().clone();
+    thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+    handle
+}
+
 /// Two exchanges with a relay between them. Each of the three has a thread.
 fn remote() -> ([Exchange; 2], [Handle; 2]) {
-    let [relay, near, far] = [(); 3].map(|()| {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let handle = runtime.handle().clone();
-        thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
-        handle
-    });
+    let [relay, near, far] = [(); 3].map(|()| runtime());
     (connect(&relay, [&near, &far]), [near, far])
+}
+
+/// Two clients of a router. Each of the three has a thread.
+fn routed() -> ([Exchange; 2], [Handle; 2]) {
+    let ((_, url), ends) = (listen(&runtime()), [runtime(), runtime()]);
+    (ends.each_ref().map(|runtime| dial(runtime, &url)), ends)
+}
+
+/// A client writes all objects, and pauses, so that it takes no core from the others.
+fn fan_out(objects: u32) -> f64 {
+    static READ: AtomicU32 = AtomicU32::new(0);
+    let ((_, url), readers) = (listen(&runtime()), runtime());
+    let mut streams = Vec::new();
+    for client in (0..100).map(|_| dial(&readers, &url)) {
+        streams.extend((0..objects).map(|object| observe(&client, object)));
+    }
+    let exposer = dial(&runtime(), &url);
+    let mut sinks: Vec<_> = (0..objects).map(|object| expose(&exposer, object)).collect();
+    sinks.iter_mut().for_each(|sink| send(sink, data()));
+    for mut stream in streams {
+        block_on(stream.next());
+        readers.spawn(stream.map(|_| READ.fetch_add(1, Relaxed)).count());
+    }
+
+    let began = Instant::now();
+    for round in (0_u32..).take_while(|_| began.elapsed() < Duration::from_millis(400)) {
+        let data = Arc::new(round.to_le_bytes().repeat(25));
+        sinks.iter_mut().for_each(|sink| send(sink, data.clone()));
+        thread::sleep(Duration::from_micros(20 * u64::from(objects)));
+    }
+    f64::from(READ.load(Relaxed)) / began.elapsed().as_secs_f64()
+}
+
+/// The clients are in a second process of this trial, which finds the URL in its environment.
+fn idle_clients() -> f64 {
+    const CLIENTS: u32 = 2000;
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).ok();
+    if let Ok(url) = std::env::var("PERF_ROUTER") {
+        let runtime = runtime();
+        for _ in 0..CLIENTS {
+            block_on(Box::leak(Box::new(observe(&dial(&runtime, &url), 0))).next());
+        }
+        println!("all have the state");
+        return std::io::stdin().lines().count() as f64;
+    }
+
+    let (router, url) = listen(&runtime());
+    let (_observer, mut sink) = (observe(&router, 0), expose(&router, 0));
+    send(&mut sink, data());
+    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    command.args(std::env::args().skip(1)).env("PERF_ROUTER", url);
+    let mut clients =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a process");
+    let mut said = BufReader::new(clients.stdout.take().expect("a pipe")).lines();
+    let bytes = growth(1, |_| assert!(said.next().is_some(), "the clients have failed"));
+    clients.wait().expect("the process ends with its input");
+    (bytes / f64::from(CLIENTS)).round()
 }
 
 fn flood() -> f64 {
@@ -143,8 +216,7 @@ fn flood() -> f64 {
 }
 
 /// Half of the time that a state takes there and back.
-fn latency() -> f64 {
-    let ([near, far], runtimes) = remote();
+fn latency(([near, far], runtimes): ([Exchange; 2], [Handle; 2])) -> f64 {
     let (mut questions, mut answers) = (observe(&far, 0), observe(&near, 1));
     let (mut ask, mut answer) = (expose(&near, 0), expose(&far, 1));
     runtimes[1].spawn(async move {
