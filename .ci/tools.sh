@@ -32,3 +32,35 @@ find_cargo_deny() {
     cargo deny --version >/dev/null 2>&1 && return
     conda_tool "$folder" cargo-deny cargo-deny=0.19 && PATH=$folder/bin:$PATH
 }
+
+# apt_tools "PROGRAM..." PACKAGE...: succeeds if all these programs are there. With CI=true, apt-get installs the
+# packages for missing ones.
+apt_tools() {
+    local options=(-qq -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300) programs=$1
+    shift
+    # shellcheck disable=SC2086 # several names
+    type $programs >/dev/null 2>&1 && return
+    may_install || return 1
+    apt-get "${options[@]}" update || true # the lists that are there may do
+    DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" install -y --no-install-recommends "$@" || true
+    # shellcheck disable=SC2086
+    type $programs >/dev/null && return
+    echo "error: CI=true needs $programs, and apt-get cannot install $*" >&2
+    return 1
+}
+
+macos=aarch64-apple-darwin
+windows=x86_64-pc-windows-msvc
+wasm=wasm32-unknown-unknown
+
+# Prints the compiler that has the standard library of a target: rustup's, or for these three one from conda-forge.
+compiler_for() {
+    local version=1.96.0 name
+    local folder=$PWD/target/tools/rust-$version packages=("rust=$version")
+    [ -d "$(rustc --print target-libdir --target "$1")" ] && echo rustc && return
+    [[ $1 == "$macos" || $1 == "$windows" || $1 == "$wasm" ]] || return 1
+    for name in "$(rustc --print host-tuple)" $macos $windows $wasm; do
+        packages+=("rust-std-$name=$version")
+    done
+    conda_tool "$folder" rustc "${packages[@]}" >&2 && echo "$folder/bin/rustc"
+}

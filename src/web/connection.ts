@@ -1,0 +1,111 @@
+// One WebSocket after the other, for a client of the wasm module.
+
+import { type Client, close_text, is_refusal } from "./engine.js";
+
+const HANDSHAKE_MS = 10_000;
+/** Each side sends so many pings in the idle timeout. */
+const BEATS = 4;
+/** While the socket has more, newer states replace older ones. A socket tells of no drain, so a timer looks again. */
+const BUFFERED_MAX = 128 * 1024;
+const DRAIN_MS = 4;
+
+const GOING_AWAY = 1001;
+const MALFORMED = 1002;
+const SILENT = 4005;
+
+/** Why a connection has failed or ended. */
+export class ConnectionError extends Error {
+  override name = "ConnectionError";
+  /** The code of the close frame; 1006 if there was none. */
+  readonly code: number;
+  /** Whether each further attempt will fail the same way, until a setting changes. */
+  readonly isRefusal: boolean;
+
+  constructor(url: string, code: number) {
+    // A browser does not tell a page why a handshake has failed.
+    const unknown = "no router answers, or it does not allow the origin of this page";
+    super(`${url}: ${close_text(code) ?? unknown}`);
+    this.code = code;
+    this.isRefusal = is_refusal(code);
+  }
+}
+
+/** Runs one connection. It begins at once, and ends by itself or by `close`. @internal */
+export class Connection {
+  /** Resolves to the code of the close. */
+  readonly ended: Promise<number>;
+  readonly #client: Client;
+  readonly #socket: WebSocket;
+  #finish: ((code: number) => void) | undefined;
+  #timer: number;
+  /** The beats since a message has arrived. Null before the first message. */
+  #silent: number | null = null;
+
+  constructor(client: Client, url: string, onAdmitted: () => void) {
+    this.#client = client;
+    this.#socket = new WebSocket(url);
+    this.#socket.binaryType = "arraybuffer";
+    this.ended = new Promise((resolve) => (this.#finish = resolve));
+    this.#timer = setInterval(() => this.close(SILENT), HANDSHAKE_MS);
+
+    this.#socket.addEventListener("open", () => this.#send(client.hello()));
+    this.#socket.addEventListener("close", (event) => this.close(event.code));
+    this.#socket.addEventListener("message", (event) => this.#guard(() => this.#receive(event.data, onAdmitted)));
+  }
+
+  /** Does not wait for the other side, which may be dead. */
+  close(code = GOING_AWAY): void {
+    if (!this.#finish) return;
+    clearInterval(this.#timer);
+    // A page may send no code below 3000 but this one.
+    this.#socket.close(code >= 3000 ? code : 1000, close_text(code));
+    this.#finish(code);
+    this.#finish = undefined;
+  }
+
+  #receive(data: unknown, onAdmitted: () => void): void {
+    if (!(data instanceof ArrayBuffer)) return this.close(MALFORMED);
+    const isFirst = this.#silent === null;
+    this.#silent = 0;
+    if (!isFirst) return this.#client.handle(new Uint8Array(data));
+
+    const idleMs = this.#client.connect(new Uint8Array(data));
+    clearInterval(this.#timer);
+    this.#timer = setInterval(() => this.#beat(), idleMs / BEATS);
+    void this.#transmit();
+    onAdmitted();
+  }
+
+  #beat(): void {
+    this.#silent = (this.#silent ?? 0) + 1;
+    if (this.#silent > BEATS) return this.close(SILENT);
+    this.#send(new Uint8Array());
+  }
+
+  async #transmit(): Promise<void> {
+    while (this.#finish) {
+      if (this.#socket.bufferedAmount > BUFFERED_MAX) {
+        await new Promise((resolve) => setTimeout(resolve, DRAIN_MS));
+        continue;
+      }
+      const message = this.#guard(() => this.#client.transmit());
+      if (message) this.#send(message);
+      else if (this.#finish !== undefined) await this.#client.due();
+    }
+  }
+
+  #send(message: Uint8Array): void {
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(message as Uint8Array<ArrayBuffer>);
+  }
+
+  /** The module throws the code with which the connection has to close. */
+  #guard<T>(work: () => T): T | undefined {
+    try {
+      return this.#finish && work();
+    } catch (thrown) {
+      if (typeof thrown !== "number") throw thrown;
+      this.close(thrown);
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,207 @@
+// The packed package and the router's page, in a real browser.
+
+import assert from "node:assert/strict";
+import { readFile, writeFile } from "node:fs/promises";
+import { test } from "node:test";
+
+import { freeUrl, open, siteAt, start, startRouter } from "./support.mjs";
+
+const LIMIT = { timeout: 120_000 };
+const TEMPERATURE = ['"temperature"', "--tag", '"room"'];
+const [ADMIN, GUEST] = ["admin-0123456789", "guest-0123456789"];
+
+await writeFile("tokens.json", JSON.stringify([
+  { name: "admin", token: ADMIN, observe: true, expose: true },
+  { name: "guest", token: GUEST, observe: ["room"] },
+]));
+
+/** Runs an example of the manual in a page, which has a function `show`. */
+async function runExample(page, number, url) {
+  const example = (await readFile(process.env.MANUAL, "utf8")).split("```js\n")[number].split("```")[0];
+  await page.evaluate(() => (window.show = (value) => (window.shown ??= []).push(value)));
+  await page.addScriptTag({ type: "module", content: example.replace("ws://127.0.0.1:3001", url) });
+}
+
+test("the first example observes, and survives a restart of its router", LIMIT, async (t) => {
+  const [page, url] = [await open(t), await freeUrl()];
+  await runExample(page, 1, url);
+  let router = await startRouter(t, [], url);
+  const first = start(t, ["expose", ...TEMPERATURE, "-u", url], "21.5\n");
+  await page.waitForFunction(() => window.shown?.includes(21.5));
+
+  await Promise.all([router.kill(), first.kill()]);
+  router = await startRouter(t, [], url);
+  start(t, ["expose", ...TEMPERATURE, "-u", url], "very cold\n");
+  await page.waitForFunction(() => window.shown.includes("very cold"));
+});
+
+test("the second example exposes, and survives a restart of its router", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t)];
+  await runExample(page, 2, router.url);
+  const ask = (number) => start(t, ["observe", number, "--tag", '"square"', "-u", router.url]);
+  await ask("12").says("144");
+
+  await router.kill();
+  await startRouter(t, [], router.url);
+  await ask("5").says("25");
+});
+
+test("two exchanges have all four contracts, large states and an orderly end", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t, ["--state-max", "2MiB"])];
+  const seen = await page.evaluate(async (url) => {
+    const { connect } = await import("mainspring");
+    const [near, far] = await Promise.all([connect(url), connect(url)]);
+    const photo = { tags: ["photos"], name: { id: 1 } };
+    const [sinks, photos] = [near.expose(photo), far.observeTag("photos")];
+    const sink = (await sinks.next()).value;
+    const states = (await photos.next()).value;
+
+    const bytes = Uint8Array.from({ length: 1 << 20 }, (_, at) => at % 251);
+    sink.publishBytes(bytes, ["PNG"]);
+    const large = (await states.next()).value;
+    let refusal;
+    try {
+      sink.publishBytes(new Uint8Array(3 << 20));
+    } catch (error) {
+      refusal = error.message;
+    }
+
+    sink.publish({ last: true });
+    const hasDelivered = await near.close(60_000);
+    await sink.ended;
+    let last;
+    for await (last of states);
+    return {
+      descriptor: states.descriptor,
+      isWhole: large.data.length === bytes.length && large.data.every((byte, at) => byte === bytes[at]),
+      large: [large.format, large.stale],
+      refusal,
+      end: [hasDelivered, sink.signal.aborted, sink.publish(1), (await sinks.next()).done, near.isConnected],
+      last: [last.data, last.stale, last.version.number > large.version.number],
+    };
+  }, router.url);
+
+  assert.deepEqual(seen, {
+    descriptor: { name: { id: 1 }, tags: ["photos"] },
+    isWhole: true,
+    large: [["PNG"], null],
+    refusal: "the state has 3145728 bytes, and may have 2097152",
+    end: [true, true, false, true, false],
+    last: [{ last: true }, "exposer_lost", true],
+  });
+});
+
+test("a loop that ends withdraws its contract", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t)];
+  const value = await page.evaluate(async (url) => {
+    const exchange = await (await import("mainspring")).connect(url);
+    const sinks = exchange.expose({ name: 1 });
+    const elected = sinks.next().then(({ value: sink }) => (sink.publish("one"), sink.ended));
+    let state;
+    for await (state of exchange.observe({ name: 1 })) break;
+    await elected;
+    return state.data;
+  }, router.url);
+  assert.equal(value, "one");
+});
+
+test("a page finds a router that has stopped, and its states are stale meanwhile", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t, ["--client-timeout", "2s"])];
+  start(t, ["expose", "1", "-u", router.url], "7\n");
+  await page.evaluate(async (url) => {
+    window.exchange = await (await import("mainspring")).connect(url);
+    window.exchange.addEventListener("status", () => (window.codes ??= []).push(window.exchange.error?.code));
+    void (async () => {
+      for await (const state of window.exchange.observe({ name: 1 })) window.stale = state.stale;
+    })();
+  }, router.url);
+  await page.waitForFunction(() => window.stale === null);
+
+  router.signal("SIGSTOP");
+  await page.waitForFunction(() => window.stale === "home_lost" && window.codes.includes(4005));
+  router.signal("SIGCONT");
+  await page.waitForFunction(() => window.stale === null && window.exchange.isConnected);
+});
+
+test("refusals and wrong arguments are errors with their causes", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t, ["--tokens", "tokens.json"])];
+  const errors = await page.evaluate(async ([url, token]) => {
+    const { connect } = await import("mainspring");
+    const guest = await connect(url, { token });
+    const attempts = [
+      () => connect(url),
+      () => connect(url, { token: "wrong" }),
+      () => connect(`${url}/?token=${token}`),
+      () => guest.observe({ name: "without a tag" }).next(),
+      () => guest.exposeTag("room").next(),
+      () => guest.observe("temperature"),
+      () => guest.observe({ name: 2 ** 53 }),
+      () => guest.expose({ name: 1 }, { capacity: -1 }),
+    ];
+    return Promise.all(attempts.map((attempt) => Promise.resolve().then(attempt).catch(String)));
+  }, [router.url, GUEST]);
+
+  const expected = [
+    /^ConnectionError: .*needs a token$/,
+    /^ConnectionError: .*does not know the token$/,
+    /^TypeError: the URL/,
+    /^DeniedError: the rights/,
+    /^DeniedError: the rights/,
+    /^TypeError: an object is named like/,
+    /^Error: the descriptor has a number/,
+    /^RangeError: capacity/,
+  ];
+  expected.forEach((pattern, index) => assert.match(errors[index], pattern));
+});
+
+test("a page of a foreign origin connects only if that is allowed", LIMIT, async (t) => {
+  const page = await open(t, siteAt("foreign.test"));
+  const attempt = (url, timeout) => page.evaluate(
+    async ([to, limit]) => (await import("mainspring")).connect(to, { timeout: limit }).then(() => "admitted", String),
+    [url, timeout],
+  );
+  const closed = await startRouter(t, ["-v"]);
+  assert.match(await attempt(closed.url, 3000), /does not allow the origin/);
+  await closed.says(`the origin "${siteAt("foreign.test")}" is not allowed`);
+
+  const allowing = await startRouter(t, ["--allow-origin", siteAt("foreign.test")]);
+  assert.equal(await attempt(allowing.url, 60_000), "admitted");
+});
+
+test("the router's page obeys the token, filters, and shows names and values as text", LIMIT, async (t) => {
+  const router = await startRouter(t, ["--tokens", "tokens.json"]);
+  await writeFile("admin.token", ADMIN);
+  const markup = "<img src=x onerror=alert(1)>";
+  const client = ["-u", router.url, "--token-file", "admin.token"];
+  for (const [object, value] of [[TEMPERATURE, "21.5"], [[JSON.stringify(markup)], markup]]) {
+    start(t, ["expose", ...object, ...client, "--name", `<b>${value}</b>`], `${value}\n`);
+    await start(t, ["observe", ...object, ...client]).says(value);
+  }
+
+  const page = await open(t, router.url.replace("ws", "http"));
+  const urls = [];
+  page.on("request", (request) => urls.push(request.url()));
+  const rows = (count) => page.waitForFunction((it) => document.querySelector("#objects tbody").rows.length === it, count);
+  const enter = async (token) => {
+    await page.fill("#token", token);
+    await page.press("#token", "Enter");
+  };
+  await page.getByText("the listener needs a token").waitFor();
+
+  await enter(GUEST);
+  await rows(1);
+  assert.match(await page.innerText("#objects tbody"), /^"temperature"\s+"room"\s+21\.5\s+[\d.]+ s\s+<b>21\.5<\/b>/);
+  assert.equal(await page.isVisible("#clients"), false);
+
+  await enter(ADMIN);
+  await rows(2);
+  assert.equal(await page.locator("#clients tbody tr").count(), 4);
+  assert.equal(await page.getByText(markup, { exact: true }).count(), 1);
+  assert.equal(await page.locator("main img, main b").count(), 0);
+
+  await page.fill("#filter", "ROOM");
+  await rows(1);
+  await router.kill();
+  await page.getByText("the router does not answer").waitFor();
+  assert.ok(urls.length > 0 && urls.every((url) => !url.includes("0123456789")));
+});
