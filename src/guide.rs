@@ -57,6 +57,9 @@ pub mod trees {
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/operations.md"))]
 pub mod operations {}
 
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/c.md"))]
+pub mod c {}
+
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/wire.md"))]
 pub mod wire {}
 

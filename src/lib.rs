@@ -59,6 +59,7 @@
 //! | [Route](route) | the command that splits lines by a key |
 //! | [Clusters](cluster) | which processes of a cluster are there |
 //! | [Embedding](embedding) | threads, tasks, capacities, closing, statistics |
+//! | [C](c) | channels, topics and objects for C, C++ and other languages |
 //! | [Performance](performance) | figures beside other libraries |
 //! | [Verification](verification) | models, sanitizers, mutants, platforms |
 //! | [From crossbeam-channel](from_crossbeam) | what replaces each of its items, and what differs |
@@ -80,6 +81,7 @@
 //! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn, and includes `sp` |
 //! | `object` | shared objects; with `net` also across nodes |
 //! | `websocket` | objects over WebSocket; brings tokio and rustls, and includes `object` |
+//! | `ffi` | the functions of the [C interface](c); includes `net` and `websocket` |
 //! | `cli` | the `mainspring` command; not for libraries |
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -93,6 +95,8 @@ mod sync;
 
 mod base;
 mod engine;
+#[cfg(feature = "ffi")]
+mod ffi;
 mod guide;
 
 pub mod cluster;

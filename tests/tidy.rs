@@ -31,10 +31,14 @@ const UNSAFE: &[&str] = &[
     "src/engine/wait/combining_lock.rs",
     "src/engine/wait/stack.rs",
     "src/engine/wait/waker_cell.rs",
+    "src/ffi/arguments.rs",
+    "src/ffi/sender.rs",
+    "src/ffi/waiter.rs",
     "src/object/registry.rs",
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
     "benches/slots.rs",
+    "perf/c/src/shell.rs",
     "perf/src/scenario/suspended.rs",
     "tests/allocation.rs",
     "tests/engine/isolation.rs",
@@ -139,6 +143,8 @@ fn unsafe_code_is_where_it_may_be_and_argued() {
                 || file.path == "tests/tidy.rs"
                 || line.contains("unsafe_code")
                 || line.contains("reason =")
+                // `src/ffi/mod.rs` argues for all of these.
+                || file.path.starts_with("src/ffi/") && line == "#[unsafe(no_mangle)]"
             {
                 continue;
             }
@@ -235,6 +241,7 @@ fn time_is_read_in_one_place() {
             let reads = [
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
+                "src/ffi/waiter.rs",
                 "src/node/time.rs",
                 "src/object/time.rs",
                 "src/supervise/spawner.rs",

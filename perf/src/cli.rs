@@ -33,7 +33,7 @@ Examples:
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
-perf/figures measures what docs/performance.md shows. For engine, node, sp, objects, supervise,
+perf/figures measures what docs/performance.md shows. For engine, node, sp, objects, c, supervise,
 membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no round after N
 seconds.
 
@@ -109,6 +109,11 @@ pub(crate) enum Command {
     /// Compares shared objects with hakuban's. Needs OpenSSL installed.
     Objects {
         #[arg(default_value_t = 15, help = "How often each library has its turn")]
+        rounds: u32,
+    },
+    /// Compares the C interface with Rust and with libzmq. Needs libzmq installed.
+    C {
+        #[arg(default_value_t = 15, help = "How often each contender has its turn")]
         rounds: u32,
     },
     /// Compares the CPU time of `mainspring route` with mawk's, by perf/route.sh.

@@ -122,6 +122,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             &[args.rounds.into(), args.millis],
             "libzmq3-dev libnng-dev libnanomsg-dev",
         )?,
+        Command::C { rounds } => run_apart("c", &[rounds.into()], "libzmq3-dev")?,
         Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }
     Ok(())

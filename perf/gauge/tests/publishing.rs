@@ -24,6 +24,7 @@ impl Repository {
             "brokers",
             "objects",
             "sp",
+            "c",
             "supervise",
             "membership",
             "route",

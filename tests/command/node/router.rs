@@ -183,7 +183,7 @@ fn tokens_decide_and_stand_in_no_log() {
 
     fs::write(user.path("tokens"), sensor).unwrap();
     send_signal(&router.running.0, "HUP");
-    router.says("warning: the tokens stay as they were: tokens: is no JSON");
+    router.says("warning: the tokens stay as they were: tokens: the tokens are no JSON");
     fs::write(user.path("tokens"), entries.lines().next().unwrap()).unwrap();
     send_signal(&router.running.0, "HUP");
     router.says("note: the tokens are reloaded");

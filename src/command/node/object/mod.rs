@@ -5,14 +5,13 @@
 //! | `upstream.rs` | the connection to a router |
 //! | `states.rs` | the states in a file |
 //! | `observe.rs`, `expose.rs`, `objects.rs` | prints states; offers them; shows all objects |
-//! | `tokens.rs`, `router.rs` | the file of tokens; serves clients over WebSocket |
+//! | `router.rs` | serves clients over WebSocket |
 
 pub(super) mod expose;
 pub(super) mod objects;
 pub(super) mod observe;
 pub(super) mod router;
 mod states;
-mod tokens;
 mod upstream;
 
 use std::cell::Cell;

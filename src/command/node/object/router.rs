@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use mainspring::object::{HomeOffer, ListenerBuilder, Rights, WebsocketError, WebsocketListener};
+use mainspring::object::{
+    HomeOffer, ListenerBuilder, Rights, Tokens, WebsocketError, WebsocketListener,
+};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::{ExchangeArgs, Place, tokens};
+use super::{ExchangeArgs, Place};
 use crate::command::node::connection::runtime;
 use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
 use crate::command::node::error::Error;
@@ -134,7 +136,7 @@ impl Args {
         builder = self.allow_origin.iter().fold(builder, |it, origin| it.allow_origin(origin));
         builder = self.allow_host.iter().fold(builder, |it, host| it.allow_host(host));
         if let Some(path) = &self.tokens {
-            builder = builder.tokens(tokens::read(path)?);
+            builder = builder.tokens(read_tokens(path)?);
         }
         if let (Some(chain), Some(key)) = (&self.tls_cert, &self.tls_key) {
             builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
@@ -145,6 +147,10 @@ impl Args {
             None => builder,
         })
     }
+}
+
+fn read_tokens(path: &Path) -> Result<Tokens, Error> {
+    read_text(path)?.parse().map_err(|error| Error::Usage(format!("{}: {error}", path.display())))
 }
 
 fn announce(args: &Args, listener: &WebsocketListener) {
@@ -168,7 +174,7 @@ fn explain(error: WebsocketError) -> Error {
 
 fn reload(path: &Path, listener: Arc<OnceLock<Weak<WebsocketListener>>>) -> Reload {
     let path = path.to_owned();
-    Box::new(move || match (tokens::read(&path), listener.wait().upgrade()) {
+    Box::new(move || match (read_tokens(&path), listener.wait().upgrade()) {
         (Ok(tokens), Some(listener)) => {
             listener.set_tokens(tokens);
             say(format_args!("note: the tokens are reloaded"));

@@ -13,7 +13,7 @@ use tokio_tungstenite::client_async_with_config;
 use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
 
 use super::error::{UpstreamError, WebsocketError};
-use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream};
+use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream, Unvectored};
 use super::url::Url;
 use crate::base::tls::{Certificates, explain_failure};
 use crate::object::table::ExchangeSnapshot;
@@ -72,9 +72,12 @@ impl Dialer {
         let tcp = TcpStream::connect((&*self.url.host, self.url.port)).await?;
         socket::tune(&tcp)?;
         let stream: Box<dyn Stream> = match self.tls.clone() {
-            Some((config, name)) => {
-                Box::new(TlsConnector::from(config).connect(name, tcp).await.map_err(tls_error)?)
-            }
+            Some((config, name)) => Box::new(
+                TlsConnector::from(config)
+                    .connect(name, Unvectored(tcp))
+                    .await
+                    .map_err(tls_error)?,
+            ),
             None => Box::new(tcp),
         };
         match client_async_with_config(&self.url.uri, stream, Some(socket::config())).await {

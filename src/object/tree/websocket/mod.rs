@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `error`, `url`, `token` | what users pass, and what they are told |
+//! | `error`, `url`, `token`, `token_file` | what users pass, and what they are told |
 //! | `worker` | the thread or the runtime of a listener or a connector |
 //! | `socket` | TCP, TLS, and the first and last messages of a WebSocket |
 //! | `pump` | a link on a socket, with pings |
@@ -16,6 +16,7 @@ mod listener;
 mod pump;
 mod socket;
 mod token;
+mod token_file;
 mod url;
 mod worker;
 
@@ -23,3 +24,4 @@ pub use connector::{ConnectorBuilder, UpstreamStatus, WebsocketConnector};
 pub use error::{UpstreamError, WebsocketError};
 pub use listener::{ClientSnapshot, ListenerBuilder, WebsocketListener};
 pub use token::{Token, TokenError, Tokens};
+pub use token_file::TokensError;

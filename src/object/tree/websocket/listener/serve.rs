@@ -37,7 +37,7 @@ use crate::object::tree::pieces::MESSAGE_MAX;
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::pump::{Link, Pump, own_waker};
 use crate::object::tree::websocket::socket::{
-    self, CLOSE_TIMEOUT, End, HANDSHAKE_TIMEOUT, Socket, Stream,
+    self, CLOSE_TIMEOUT, End, HANDSHAKE_TIMEOUT, Socket, Stream, Unvectored,
 };
 use crate::object::tree::websocket::worker::Stop;
 
@@ -140,7 +140,7 @@ impl Connection {
             Some(tls) => {
                 let failed =
                     |error: &_| log!(WARN, address = self.address, cause = error; "TLS has failed");
-                Box::new(tls.accept(tcp).await.inspect_err(failed).ok()?)
+                Box::new(tls.accept(Unvectored(tcp)).await.inspect_err(failed).ok()?)
             }
             None => Box::new(tcp),
         };

@@ -1,27 +1,44 @@
-//! The file of tokens of a router: JSON objects, one after the other or in an array.
+//! Tokens as a text, which is the file of a router: JSON objects, one after the other or in an array.
 //!
 //! No message repeats a value of the file, because a token may stand in the wrong place.
 
-use std::path::Path;
+use std::error::Error;
+use std::fmt;
+use std::str::FromStr;
 
-use mainspring::object::{Rights, TagDescriptor, Tokens};
 use serde_json::{Deserializer, Value};
 
-use crate::command::node::error::Error;
-use crate::command::node::keys::read_text;
+use super::token::Tokens;
+use crate::object::descriptor::TagDescriptor;
+use crate::object::tree::rights::Rights;
 
 const FIELDS: [&str; 4] = ["name", "token", "observe", "expose"];
 
-pub(super) fn read(path: &Path) -> Result<Tokens, Error> {
-    parse(&read_text(path)?).map_err(|fault| Error::Usage(format!("{}: {fault}", path.display())))
+/// Why a text has no [`Tokens`]. The message repeats no token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokensError(String);
+
+impl fmt::Display for TokensError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl Error for TokensError {}
+
+/// Reads the [file of a router](crate::trees#rights).
+impl FromStr for Tokens {
+    type Err = TokensError;
+
+    fn from_str(text: &str) -> Result<Self, TokensError> {
+        parse(text.trim_start_matches('\u{feff}')).map_err(TokensError)
+    }
 }
 
 fn parse(text: &str) -> Result<Tokens, String> {
     let mut entries = Vec::new();
     for value in Deserializer::from_str(text).into_iter::<Value>() {
-        match value.map_err(|error| {
-            format!("is no JSON: {error}; `mainspring router --help` has the form")
-        })? {
+        match value.map_err(|error| format!("the tokens are no JSON: {error}"))? {
             Value::Array(values) => entries.extend(values),
             value => entries.push(value),
         }
@@ -98,7 +115,7 @@ mod tests {
     fn a_fault_is_named_without_the_token() {
         let good = r#"{"token": "@", "observe": true}"#;
         for (text, fault) in [
-            ("@", "is no JSON"),
+            ("@", "are no JSON"),
             (r#""@""#, "entry 1: give a JSON object"),
             (r#"{"@": true}"#, "no other fields"),
             (r#"{"token": "@ @", "observe": true}"#, "visible ASCII"),

@@ -1,0 +1,224 @@
+//! Nodes, and their topics of bytes.
+
+use std::ffi::c_char;
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::arguments::{Buffer, create, invalid, mainspring_text, mainspring_texts, required};
+use super::engine::mainspring_engine;
+use super::pending::mainspring_pending;
+use super::receiver::mainspring_receiver;
+use super::sender::mainspring_sender;
+use super::status::mainspring_status::*;
+use super::status::{Failure, Outcome, call, free, mainspring_status};
+use crate::node::{Builder, Node, StartError, Topic, TopicError};
+
+/// A member of a cluster. It has a thread of its own.
+pub(super) struct mainspring_node(pub(super) Node);
+
+/// A topic of bytes, as `mainspring publish` and `mainspring subscribe` use them.
+pub(super) struct mainspring_topic(Topic<Bytes>);
+
+fn builder(settings: mainspring_texts) -> Outcome<Builder> {
+    let (mut seeds, mut files) = (Vec::new(), [const { None }; 3]);
+    let builder = settings.apply(Node::builder(), |builder, setting| {
+        let value = setting.value.to_owned();
+        Ok(Some(match setting.key {
+            "name" => builder.name(value),
+            "cluster" => builder.cluster(value),
+            "listen" => builder.listen(value),
+            "advertise" => builder.advertise(value),
+            "secret" => builder.secrets(setting.parse()?),
+            "state_dir" => builder.state_dir(value),
+            "subscriptions_max" => builder.subscriptions_max(setting.parse()?),
+            "unhandled_max" => builder.unhandled_max(setting.parse()?),
+            "cut_timeout_ms" => builder.cut_timeout(setting.millis()?),
+            "idle_timeout_ms" => builder.idle_timeout(setting.millis()?),
+            "join" => {
+                seeds.push(value);
+                builder
+            }
+            key => {
+                let place =
+                    ["cert_file", "key_file", "ca_file"].iter().position(|file| *file == key);
+                let Some(place) = place else { return Ok(None) };
+                files[place] = Some(value);
+                builder
+            }
+        }))
+    })?;
+    match files {
+        [None, None, None] => Ok(builder.join(seeds)),
+        [Some(cert), Some(key), Some(authority)] => {
+            Ok(builder.join(seeds).certificates(cert, key, authority))
+        }
+        _ => Err(invalid("cert_file, key_file and ca_file go together")),
+    }
+}
+
+impl From<StartError> for Failure {
+    fn from(error: StartError) -> Self {
+        match &error {
+            StartError::Name(_) | StartError::NoSecret { .. } | StartError::Certificate(_) => {
+                invalid(error)
+            }
+            StartError::Address { error: cause, .. } if cause.raw_os_error().is_none() => {
+                invalid(error)
+            }
+            _ => MAINSPRING_SYSTEM.because(error),
+        }
+    }
+}
+
+impl From<TopicError> for Failure {
+    fn from(error: TopicError) -> Self {
+        if matches!(error, TopicError::Left) {
+            MAINSPRING_CLOSED.because(error)
+        } else {
+            invalid(error)
+        }
+    }
+}
+
+/// Starts a node. The caller owns it. Blocks for its files, and up to two seconds for a host name. Any threads.
+///
+/// The settings have the form "key=value". Without any, the nodes of one user on one machine find each other. The keys
+/// are name, cluster, listen, advertise, join (once for each address), secret, cert_file, key_file, ca_file, state_dir,
+/// subscriptions_max, unhandled_max, cut_timeout_ms and idle_timeout_ms.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_start(
+    engine: Option<&mainspring_engine>,
+    settings: mainspring_texts,
+    out: Option<&mut MaybeUninit<*mut mainspring_node>>,
+) -> mainspring_status {
+    create(out, || Ok(mainspring_node(builder(settings)?.start(&required(engine)?.engine)?)))
+}
+
+/// Writes the address at which other nodes join this one into the caller's buffer. `len` gets its length without the
+/// zero, and may be NULL. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_address(
+    node: Option<&mainspring_node>,
+    buffer: *mut c_char,
+    capacity: usize,
+    len: Option<&mut MaybeUninit<usize>>,
+) -> mainspring_status {
+    call(|| Buffer { start: buffer, capacity, len }.write(&required(node)?.0.address().to_string()))
+}
+
+/// Makes a receiver whose messages tell of members, connections and refusals, in their `note`. The caller owns it.
+/// Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_events(
+    node: Option<&mainspring_node>,
+    out: Option<&mut MaybeUninit<*mut mainspring_receiver>>,
+) -> mainspring_status {
+    create(out, || Ok(required(node)?.0.events().into()))
+}
+
+/// Opens a topic. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_topic(
+    node: Option<&mainspring_node>,
+    name: mainspring_text,
+    out: Option<&mut MaybeUninit<*mut mainspring_topic>>,
+) -> mainspring_status {
+    create(out, || Ok(mainspring_topic(required(node)?.0.topic(name.get()?)?)))
+}
+
+/// Begins to leave the cluster. The subscribers get `within_ms` for what was sent. The result is MAINSPRING_LOST if a
+/// message of this node was ever undelivered, or a last state has not arrived. The caller owns the result. Never
+/// blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_leave(
+    node: Option<&mainspring_node>,
+    within_ms: u64,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || {
+        Ok(mainspring_pending::of_leave(required(node)?.0.leave(Duration::from_millis(within_ms))))
+    })
+}
+
+/// Frees a node, or NULL. A node that has not left ends at once, and its topics close. Blocks until its thread has
+/// ended. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_free(node: Option<Box<mainspring_node>>) -> mainspring_status {
+    free(node)
+}
+
+/// Makes a sender to all subscribers. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_publisher(
+    topic: Option<&mainspring_topic>,
+    out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
+) -> mainspring_status {
+    create(out, || Ok(required(topic)?.0.publisher().into()))
+}
+
+/// Makes a receiver of all that is sent to the topic from now on. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_subscribe(
+    topic: Option<&mainspring_topic>,
+    out: Option<&mut MaybeUninit<*mut mainspring_receiver>>,
+) -> mainspring_status {
+    create(out, || Ok(required(topic)?.0.subscribe()?.into()))
+}
+
+/// Makes a receiver of the messages that a subscriber on another node may not have handled, from now on. The `note` of
+/// each has that node and the reason. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_undelivered(
+    topic: Option<&mainspring_topic>,
+    out: Option<&mut MaybeUninit<*mut mainspring_receiver>>,
+) -> mainspring_status {
+    create(out, || Ok(required(topic)?.0.undelivered().into()))
+}
+
+/// Returns a result that is done when the topic has `count` subscribers. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_subscribers(
+    topic: Option<&mainspring_topic>,
+    count: usize,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || {
+        let waiting = required(topic)?.0.wait_for_subscribers(count);
+        Ok(mainspring_pending::new(async { Ok(waiting.await?) }))
+    })
+}
+
+/// Returns a result that is done when the topic has the subscribers of all running nodes. It is MAINSPRING_UNREACHED
+/// if a node has not answered in `within_ms`. The caller owns it. Never blocks. Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_running_subscribers(
+    topic: Option<&mainspring_topic>,
+    within_ms: u64,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || {
+        let waiting =
+            required(topic)?.0.wait_for_running_subscribers(Duration::from_millis(within_ms));
+        Ok(mainspring_pending::new(async {
+            waiting.await.map_err(|error| MAINSPRING_UNREACHED.because(error))
+        }))
+    })
+}
+
+/// Returns a result that is done when each message so far is handled or undelivered. The caller owns it. Never blocks.
+/// Any threads.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_flush(
+    topic: Option<&mainspring_topic>,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || Ok(mainspring_pending::of_wait(required(topic)?.0.flush())))
+}
+
+/// Frees a topic, or NULL. Its senders and receivers go on. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_free(topic: Option<Box<mainspring_topic>>) -> mainspring_status {
+    free(topic)
+}

@@ -1,0 +1,210 @@
+//! The sending end of a channel or a topic.
+
+use std::cell::RefCell;
+use std::ffi::c_void;
+use std::mem::MaybeUninit;
+
+use bytes::Bytes;
+
+use super::arguments::{create, invalid, items, mainspring_bytes, required};
+use super::status::mainspring_status::*;
+use super::status::{Failure, Outcome, call, free, mainspring_status};
+use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
+use crate::node::Publisher;
+use crate::{Sender, StampedError, TrySendError};
+
+/// A message of a channel with so many bytes needs no allocation.
+const INLINE_MAX: usize = 64;
+
+/// A message of a channel.
+pub(super) enum Payload {
+    Inline { len: u8, bytes: [u8; INLINE_MAX] },
+    Boxed(Box<[u8]>),
+}
+
+impl Payload {
+    #[inline]
+    fn new(data: &[u8]) -> Self {
+        // A copy of a constant length is a few instructions, and any other one a call.
+        if let Ok(bytes) = data.try_into() {
+            return Self::Inline { len: INLINE_MAX as u8, bytes };
+        }
+        let mut bytes = [0; INLINE_MAX];
+        match bytes.get_mut(..data.len()) {
+            Some(used) => used.copy_from_slice(data),
+            None => return Self::Boxed(data.into()),
+        }
+        Self::Inline { len: data.len() as u8, bytes }
+    }
+
+    #[inline]
+    pub(super) fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            Self::Boxed(bytes) => bytes,
+        }
+    }
+}
+
+/// Sends bytes into a channel, or to all subscribers of a topic. Each sender has a lane of its own.
+pub(super) struct mainspring_sender(RefCell<End>);
+
+enum End {
+    Channel(Waitable<Sender<Payload>>),
+    Topic(Waitable<Publisher<Bytes>>),
+}
+
+impl From<Sender<Payload>> for mainspring_sender {
+    fn from(sender: Sender<Payload>) -> Self {
+        Self(RefCell::new(End::Channel(Waitable::new(sender))))
+    }
+}
+
+impl From<Publisher<Bytes>> for mainspring_sender {
+    fn from(publisher: Publisher<Bytes>) -> Self {
+        Self(RefCell::new(End::Topic(Waitable::new(publisher))))
+    }
+}
+
+fn closed(cause: impl std::fmt::Display) -> Failure {
+    MAINSPRING_CLOSED.because(cause)
+}
+
+/// The two kinds of senders have methods of the same names, and no common trait.
+macro_rules! send {
+    ($sender:expr, $message:expr, $wait:expr) => {
+        if $wait.is_plain() {
+            $sender.get().send($message).map_err(closed)
+        } else {
+            $wait.check()?;
+            match $sender.get().try_send($message) {
+                Ok(()) => Ok(()),
+                Err(TrySendError::Full(_) | TrySendError::NoMember(_)) if $wait.is_attempt() => {
+                    Err(MAINSPRING_TIMEOUT.into())
+                }
+                Err(error) => {
+                    let message = error.into_inner();
+                    $sender
+                        .wait($wait, async move |it| it.send_async(message).await)?
+                        .map_err(closed)
+                }
+            }
+        }
+    };
+}
+
+impl End {
+    #[inline]
+    fn send(&mut self, data: &[u8], wait: Wait<'_>) -> Outcome {
+        match self {
+            Self::Channel(sender) => send!(sender, Payload::new(data), wait),
+            Self::Topic(publisher) => send!(publisher, Bytes::copy_from_slice(data), wait),
+        }
+    }
+
+    fn send_batch(
+        &mut self,
+        messages: &[mainspring_bytes],
+        wait: Wait<'_>,
+        sent: &mut usize,
+    ) -> Outcome {
+        messages.iter().try_for_each(|message| message.get().map(drop))?;
+        let messages = messages.iter().map(|message| message.get().unwrap_or_default());
+        if let Self::Channel(sender) = self
+            && wait.is_plain()
+        {
+            let done = sender.get().send_batch(messages.map(Payload::new));
+            *sent = done.as_ref().map_or_else(|error| error.sent, |sent| *sent);
+            return done.map(drop).map_err(closed);
+        }
+
+        // Only a message that has to wait reads the clock.
+        let rest = wait.countdown();
+        wait.check()?;
+        for message in messages {
+            self.send(message, Wait::new(0, None)).or_else(|_| self.send(message, rest()))?;
+            *sent += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Sends a copy of the bytes, which stay the caller's. Blocks while the lane is full, and for a topic while there is no
+/// subscriber. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_send(
+    sender: Option<&mainspring_sender>,
+    data: *const c_void,
+    len: usize,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+) -> mainspring_status {
+    call(|| {
+        exclusive(&required(sender)?.0)?
+            .send(mainspring_bytes { data, len }.get()?, Wait::new(timeout_ms, waiter))
+    })
+}
+
+/// Sends copies of `count` messages in their order, which stay the caller's. `sent` gets how many were sent, also after
+/// a failure, and may be NULL. Blocks as a single send does; the timeout is for all. One thread.
+///
+/// Into a channel, with MAINSPRING_FOREVER and without a waiter, the messages are published together, which is faster.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_send_batch(
+    sender: Option<&mainspring_sender>,
+    messages: *const mainspring_bytes,
+    count: usize,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+    sent: Option<&mut MaybeUninit<usize>>,
+) -> mainspring_status {
+    call(|| {
+        let mut unwanted = MaybeUninit::uninit();
+        let sent = sent.unwrap_or(&mut unwanted).write(0);
+        // SAFETY: the caller promises `count` messages, for the time of the call.
+        let messages = unsafe { items(messages, count) }?;
+        exclusive(&required(sender)?.0)?.send_batch(messages, Wait::new(timeout_ms, waiter), sent)
+    })
+}
+
+/// Returns the sequence number of the last message into a channel. The caller keeps the sender. Blocks until that
+/// message has its number. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_stamped(
+    sender: Option<&mainspring_sender>,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+    out: Option<&mut MaybeUninit<u64>>,
+) -> mainspring_status {
+    call(|| {
+        let out = required(out)?;
+        let End::Channel(sender) = &mut *exclusive(&required(sender)?.0)? else {
+            return Err(invalid("the sender of a topic does not know its numbers"));
+        };
+        match sender.wait(Wait::new(timeout_ms, waiter), async |it| it.stamped_async().await)? {
+            Ok(seq) => _ = out.write(seq.get()),
+            Err(error @ StampedError::NothingSent) => return Err(invalid(error)),
+            Err(error) => return Err(closed(error)),
+        }
+        Ok(())
+    })
+}
+
+/// Makes another sender to the same channel or topic, for another thread. The caller owns it. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_clone(
+    sender: Option<&mainspring_sender>,
+    out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
+) -> mainspring_status {
+    create(out, || match &mut *exclusive(&required(sender)?.0)? {
+        End::Channel(sender) => Ok(sender.get().clone().into()),
+        End::Topic(publisher) => Ok(publisher.get().clone().into()),
+    })
+}
+
+/// Frees a sender, or NULL. Its messages are still delivered, and a channel closes with its last sender. Never blocks.
+/// One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_free(sender: Option<Box<mainspring_sender>>) -> mainspring_status {
+    free(sender)
+}
