@@ -81,8 +81,9 @@ impl mainspring_texts {
         self.get()?.iter().zip(1..).try_fold(builder, |builder, (text, number)| {
             let form =
                 || invalid(format_args!("setting {number} does not have the form key=value"));
-            let is_key =
-                |key: &str| key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+            let is_key = |key: &str| {
+                key.bytes().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(&byte))
+            };
             let (key, value) =
                 text.split_once('=').filter(|(key, _)| is_key(key)).ok_or_else(form)?;
             apply(builder, &Setting { key, value })?

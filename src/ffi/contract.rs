@@ -48,8 +48,8 @@ fn end_of_contract(denial: Option<Denial>) -> Failure {
 }
 
 /// Returns the next stream: at once for an object, and for a tag one for each object. A stream that is freed comes
-/// again. MAINSPRING_REFUSED says that the upstream has denied the contract, which also closes its streams. The caller
-/// owns the stream. Blocks until there is one. One thread.
+/// again. MAINSPRING_REFUSED says that the upstream has denied the contract. The caller owns the stream.
+/// Blocks until there is one. One thread.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_observer_next(
     observer: Option<&mainspring_observer>,
@@ -136,7 +136,8 @@ extern "C" fn mainspring_exposer_free(
     free(exposer)
 }
 
-/// Returns the newest state. The caller owns it. Blocks until the state or its freshness has changed. One thread.
+/// Returns the newest state. MAINSPRING_REFUSED says that the upstream has denied the stream's contract. The caller
+/// owns the state. Blocks until the state or its freshness has changed. One thread.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_stream_next(
     stream: Option<&mainspring_stream>,
@@ -146,7 +147,8 @@ extern "C" fn mainspring_stream_next(
 ) -> mainspring_status {
     create(out, || {
         let stream = &mut *exclusive(&required(stream)?.0)?;
-        let state = next(stream, Wait::new(timeout_ms, waiter))?.ok_or(MAINSPRING_CLOSED)?;
+        let state = next(stream, Wait::new(timeout_ms, waiter))?
+            .ok_or_else(|| end_of_contract(stream.denial()))?;
         Ok(mainspring_state::new(state, stream.is_repeat()))
     })
 }
@@ -201,8 +203,8 @@ extern "C" fn mainspring_sink_wait_ended(
     })
 }
 
-/// Returns the last state of a sink that has ended, or NULL if the home is known to have accepted it. The caller owns
-/// the state. Never blocks. One thread.
+/// Returns the last state of a sink that has ended, or NULL if the home is known to have accepted it. An exchange whose
+/// connector is freed is its own home. The caller owns the state. Never blocks. One thread.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_sink_unconfirmed(
     sink: Option<&mainspring_sink>,
@@ -210,7 +212,11 @@ extern "C" fn mainspring_sink_unconfirmed(
 ) -> mainspring_status {
     call(|| {
         let out = required(out)?.write(std::ptr::null_mut());
-        if let Some(state) = exclusive(&required(sink)?.0)?.unconfirmed() {
+        let sink = exclusive(&required(sink)?.0)?;
+        if !sink.has_ended() {
+            return Err(invalid("the sink has not ended"));
+        }
+        if let Some(state) = sink.unconfirmed() {
             *out = Box::into_raw(Box::new(mainspring_state::new(state, false)));
         }
         Ok(())

@@ -13,7 +13,12 @@ pub(super) struct mainspring_descriptor(pub(super) ObjectDescriptor);
 
 impl From<DescriptorError> for Failure {
     fn from(error: DescriptorError) -> Self {
-        MAINSPRING_INVALID_JSON.because(error)
+        let hint = if matches!(error, DescriptorError::NotJson(_)) {
+            "; a string as a name or a tag needs its quotes"
+        } else {
+            ""
+        };
+        MAINSPRING_INVALID_JSON.because(format_args!("{error}{hint}"))
     }
 }
 

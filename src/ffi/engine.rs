@@ -12,6 +12,9 @@ use super::status::mainspring_status::*;
 use super::status::{call, free, mainspring_status};
 use crate::{Clock, Engine, Seq};
 
+/// A lane gets its memory at the first send, where a failed allocation would abort the process.
+const CAPACITY_MAX: usize = 1 << 20;
+
 /// Gives the messages of all its channels and topics one order, and has the clock.
 pub(super) struct mainspring_engine {
     pub(super) engine: Engine,
@@ -30,8 +33,8 @@ extern "C" fn mainspring_engine_new(
     })
 }
 
-/// Makes a channel. The lane of each sender holds `capacity` messages; 0 chooses the default. The caller owns both
-/// ends. Never blocks. Any threads.
+/// Makes a channel. The lane of each sender holds `capacity` messages, up to 1,048,576; 0 chooses the default. The
+/// caller owns both ends. Never blocks. Any threads.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_engine_channel(
     engine: Option<&mainspring_engine>,
@@ -45,6 +48,9 @@ extern "C" fn mainspring_engine_channel(
             receiver.map(|it| it.write(ptr::null_mut())),
         );
         let (sender, receiver) = (required(sender)?, required(receiver)?);
+        if capacity > CAPACITY_MAX {
+            return Err(invalid(format_args!("a lane holds up to {CAPACITY_MAX} messages")));
+        }
         let options = required(engine)?.engine.options::<Payload>();
         let options = if capacity == 0 { options } else { options.capacity(capacity) };
         let ends = options.channel().map_err(invalid)?;
@@ -81,8 +87,9 @@ extern "C" fn mainspring_engine_reached(
     })
 }
 
-/// Closes all channels, topics and objects of the engine, which ends their waits. Returns MAINSPRING_LOST if a message
-/// has not been received. The caller keeps the engine. Waits for no receiver, and blocks only briefly. Any threads.
+/// Closes all channels and topics of the engine, which ends the waits of their senders and receivers, and those for the
+/// clock. Other waits need a waiter to end them. Returns MAINSPRING_LOST if a message has not been received. The caller
+/// keeps the engine. Waits for no receiver, and blocks only briefly. Any threads.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_engine_close(engine: Option<&mainspring_engine>) -> mainspring_status {
     call(|| {

@@ -1,16 +1,17 @@
 //! The exchange, which hands out contracts.
 
 use std::mem::MaybeUninit;
+use std::time::Duration;
 
-use super::arguments::{create, mainspring_text, required};
+use super::arguments::{Setting, create, invalid, mainspring_text, mainspring_texts, required};
 use super::contract::{Contract, mainspring_exposer, mainspring_observer};
 use super::descriptor::mainspring_descriptor;
 use super::engine::mainspring_engine;
 use super::node::mainspring_node;
 use super::pending::mainspring_pending;
 use super::status::mainspring_status::MAINSPRING_LIMIT;
-use super::status::{Failure, free, mainspring_status};
-use crate::object::{ContractError, Exchange, TagDescriptor};
+use super::status::{Failure, Outcome, free, mainspring_status};
+use crate::object::{ContractError, Exchange, ExchangeBuilder, HomeOffer, TagDescriptor};
 
 /// Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
 pub(super) struct mainspring_exchange(pub(super) Exchange);
@@ -24,26 +25,65 @@ impl From<ContractError> for Failure {
     }
 }
 
-/// Makes an exchange for this process. Its states are in one order with the messages of `engine`; with NULL it has an
-/// engine of its own. The caller owns it. Never blocks. Any threads.
-#[unsafe(no_mangle)]
-extern "C" fn mainspring_exchange_new(
-    engine: Option<&mainspring_engine>,
-    out: Option<&mut MaybeUninit<*mut mainspring_exchange>>,
-) -> mainspring_status {
-    create(out, || {
-        Ok(mainspring_exchange(engine.map_or_else(Exchange::new, |it| Exchange::on(&it.engine))))
+fn apply(builder: ExchangeBuilder, setting: &Setting<'_>) -> Outcome<Option<ExchangeBuilder>> {
+    Ok(match setting.key {
+        "state_max" => Some(builder.state_max(setting.parse()?)),
+        "linger_ms" => Some(builder.linger(setting.millis()?)),
+        _ => None,
     })
 }
 
-/// Returns the exchange of a node, which spans the cluster and ends with the node. The caller owns the handle. Never
-/// blocks. Any threads.
+fn builder_for_node(settings: mainspring_texts) -> Outcome<ExchangeBuilder> {
+    let (mut voters, mut lease) = (Vec::new(), Duration::from_secs(3));
+    let builder = settings.apply(Exchange::builder(), |builder, setting| {
+        Ok(Some(match (setting.key, setting.value) {
+            ("contracts_max", _) => builder.contracts_max(setting.parse()?),
+            ("home", "always") => builder.home(HomeOffer::Always),
+            ("home", "if_alone") => builder.home(HomeOffer::IfAlone),
+            ("home", "never") => builder.home(HomeOffer::Never),
+            ("home", _) => return Err(invalid("home: give always, if_alone or never")),
+            ("voter", name) => {
+                voters.push(name.to_owned());
+                builder
+            }
+            ("lease_ms", _) => {
+                lease = setting.millis()?;
+                builder
+            }
+            _ => return apply(builder, setting),
+        }))
+    })?;
+    Ok(if voters.is_empty() { builder } else { builder.quorum(voters, lease) })
+}
+
+/// Makes an exchange for this process. Its states are in one order with the messages of `engine`; with NULL it has an
+/// engine of its own. The caller owns it. Never blocks. Any threads.
+///
+/// The settings have the form "key=value". The keys are state_max and linger_ms.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_exchange_new(
+    engine: Option<&mainspring_engine>,
+    settings: mainspring_texts,
+    out: Option<&mut MaybeUninit<*mut mainspring_exchange>>,
+) -> mainspring_status {
+    create(out, || {
+        let engine = engine.map(|it| it.engine.clone()).unwrap_or_default();
+        Ok(mainspring_exchange(settings.apply(Exchange::builder(), apply)?.on(&engine)))
+    })
+}
+
+/// Returns the exchange of a node, which spans the cluster and ends with the node. A node has one, with the settings of
+/// the first call. The caller owns the handle. Never blocks. Any threads.
+///
+/// The settings have the form "key=value". The keys are state_max, linger_ms, contracts_max, home (always, if_alone or
+/// never), voter (once for each name) and lease_ms (3000 by default).
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_exchange_of_node(
     node: Option<&mainspring_node>,
+    settings: mainspring_texts,
     out: Option<&mut MaybeUninit<*mut mainspring_exchange>>,
 ) -> mainspring_status {
-    create(out, || Ok(mainspring_exchange(Exchange::of(&required(node)?.0))))
+    create(out, || Ok(mainspring_exchange(builder_for_node(settings)?.of(&required(node)?.0))))
 }
 
 /// Makes a contract that observes one object. The caller owns it. Never blocks. Any threads.

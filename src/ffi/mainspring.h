@@ -286,8 +286,8 @@ extern "C" {
 
 /**
  * Returns the next stream: at once for an object, and for a tag one for each object. A stream that is freed comes
- * again. MAINSPRING_REFUSED says that the upstream has denied the contract, which also closes its streams. The caller
- * owns the stream. Blocks until there is one. One thread.
+ * again. MAINSPRING_REFUSED says that the upstream has denied the contract. The caller owns the stream.
+ * Blocks until there is one. One thread.
  */
 enum mainspring_status mainspring_observer_next(const struct mainspring_observer *observer,
                                                 int64_t timeout_ms,
@@ -328,7 +328,8 @@ enum mainspring_status mainspring_exposer_set_capacity(const struct mainspring_e
 enum mainspring_status mainspring_exposer_free(struct mainspring_exposer *exposer);
 
 /**
- * Returns the newest state. The caller owns it. Blocks until the state or its freshness has changed. One thread.
+ * Returns the newest state. MAINSPRING_REFUSED says that the upstream has denied the stream's contract. The caller
+ * owns the state. Blocks until the state or its freshness has changed. One thread.
  */
 enum mainspring_status mainspring_stream_next(const struct mainspring_stream *stream,
                                               int64_t timeout_ms,
@@ -363,8 +364,8 @@ enum mainspring_status mainspring_sink_wait_ended(const struct mainspring_sink *
                                                   const struct mainspring_waiter *waiter);
 
 /**
- * Returns the last state of a sink that has ended, or NULL if the home is known to have accepted it. The caller owns
- * the state. Never blocks. One thread.
+ * Returns the last state of a sink that has ended, or NULL if the home is known to have accepted it. An exchange whose
+ * connector is freed is its own home. The caller owns the state. Never blocks. One thread.
  */
 enum mainspring_status mainspring_sink_unconfirmed(const struct mainspring_sink *sink, struct mainspring_state **out);
 
@@ -417,8 +418,8 @@ enum mainspring_status mainspring_descriptor_free(struct mainspring_descriptor *
 enum mainspring_status mainspring_engine_new(struct mainspring_engine **out);
 
 /**
- * Makes a channel. The lane of each sender holds `capacity` messages; 0 chooses the default. The caller owns both
- * ends. Never blocks. Any threads.
+ * Makes a channel. The lane of each sender holds `capacity` messages, up to 1,048,576; 0 chooses the default. The
+ * caller owns both ends. Never blocks. Any threads.
  */
 enum mainspring_status mainspring_engine_channel(const struct mainspring_engine *engine,
                                                  size_t capacity,
@@ -438,8 +439,9 @@ enum mainspring_status mainspring_engine_reached(const struct mainspring_engine 
                                                  struct mainspring_pending **out);
 
 /**
- * Closes all channels, topics and objects of the engine, which ends their waits. Returns MAINSPRING_LOST if a message
- * has not been received. The caller keeps the engine. Waits for no receiver, and blocks only briefly. Any threads.
+ * Closes all channels and topics of the engine, which ends the waits of their senders and receivers, and those for the
+ * clock. Other waits need a waiter to end them. Returns MAINSPRING_LOST if a message has not been received. The caller
+ * keeps the engine. Waits for no receiver, and blocks only briefly. Any threads.
  */
 enum mainspring_status mainspring_engine_close(const struct mainspring_engine *engine);
 
@@ -451,15 +453,22 @@ enum mainspring_status mainspring_engine_free(struct mainspring_engine *engine);
 /**
  * Makes an exchange for this process. Its states are in one order with the messages of `engine`; with NULL it has an
  * engine of its own. The caller owns it. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value". The keys are state_max and linger_ms.
  */
 enum mainspring_status mainspring_exchange_new(const struct mainspring_engine *engine,
+                                               mainspring_texts settings,
                                                struct mainspring_exchange **out);
 
 /**
- * Returns the exchange of a node, which spans the cluster and ends with the node. The caller owns the handle. Never
- * blocks. Any threads.
+ * Returns the exchange of a node, which spans the cluster and ends with the node. A node has one, with the settings of
+ * the first call. The caller owns the handle. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value". The keys are state_max, linger_ms, contracts_max, home (always, if_alone or
+ * never), voter (once for each name) and lease_ms (3000 by default).
  */
 enum mainspring_status mainspring_exchange_of_node(const struct mainspring_node *node,
+                                                   mainspring_texts settings,
                                                    struct mainspring_exchange **out);
 
 /**

@@ -2,13 +2,16 @@
 
 import type * as engine from "./engine.js";
 
-/** A JSON value. */
-export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
-
-/** Names an object. The tags are part of the name; their order does not matter. */
+/** Names an object by JSON values. The tags are part of the name; their order does not matter. */
 export interface Descriptor {
-  readonly name: Json;
-  readonly tags?: readonly Json[];
+  readonly name: unknown;
+  readonly tags?: readonly unknown[];
+}
+
+/** The name of an object that a contract has yielded. Its values have the type that `JSON.parse` gives. */
+export interface ObjectName {
+  readonly name: any;
+  readonly tags: readonly any[];
 }
 
 /** Why a state is stale: its exposer has stopped, the root cannot be reached, or a cluster has no quorum. */
@@ -103,13 +106,13 @@ function end(contract: engine.Contract): undefined {
 /** Yields the newest state of an object, whenever the state or its freshness has changed. */
 export class States<T = unknown> extends Source<State<T>> {
   /** The object, with all its tags. */
-  readonly descriptor: Required<Descriptor>;
+  readonly descriptor: ObjectName;
   readonly #stream: Promise<engine.Stream | undefined>;
   /** Only if the contract is for this one object. */
   readonly #contract: engine.Contract | undefined;
 
   /** @internal */
-  constructor(descriptor: Required<Descriptor>, from: { stream: engine.Stream } | { contract: engine.Contract }) {
+  constructor(descriptor: ObjectName, from: { stream: engine.Stream } | { contract: engine.Contract }) {
     super();
     this.descriptor = descriptor;
     this.#contract = "contract" in from ? from.contract : undefined;
@@ -165,9 +168,9 @@ export class TagStates<T = unknown> extends Source<States<T>> {
 }
 
 /** Takes the states of an object from its elected exposer. */
-export class Sink<T = Json> {
+export class Sink<T = unknown> {
   /** The object, with all its tags. */
-  readonly descriptor: Required<Descriptor>;
+  readonly descriptor: ObjectName;
   /** Resolves when the exposer is to stop. */
   readonly ended: Promise<void>;
   /** Is aborted when the exposer is to stop. */
@@ -194,6 +197,7 @@ export class Sink<T = Json> {
   /** Makes bytes the newest state. Returns false if the sink has ended. Throws if the state is too large. */
   publishBytes(bytes: Uint8Array, format: readonly string[] = []): boolean {
     if (!(bytes instanceof Uint8Array)) throw new TypeError("the bytes of a state are a Uint8Array");
+    if (!Array.isArray(format)) throw new TypeError('a format is a list such as ["JSON"]');
     return this.#sink.publish(bytes, Array.from(format, String));
   }
 
@@ -204,7 +208,7 @@ export class Sink<T = Json> {
 }
 
 /** Yields a sink each time that the contract is elected for an object. */
-export class Sinks<T = Json> extends Source<Sink<T>> {
+export class Sinks<T = unknown> extends Source<Sink<T>> {
   readonly #contract: engine.Contract;
 
   /** @internal */

@@ -1,12 +1,12 @@
 // Shared objects of mainspring, in a web page.
 
 import { Connection, ConnectionError } from "./connection.js";
-import { count, type Descriptor, type Json, jsonText, keep, Sinks, States, TagStates } from "./contracts.js";
+import { count, type Descriptor, jsonText, keep, Sinks, States, TagStates } from "./contracts.js";
 import init, { Client } from "./engine.js";
 
 export { ConnectionError } from "./connection.js";
 export { DeniedError } from "./contracts.js";
-export type { Descriptor, Json, Sink, Sinks, StaleReason, State, States, TagStates } from "./contracts.js";
+export type { Descriptor, ObjectName, Sink, Sinks, StaleReason, State, States, TagStates } from "./contracts.js";
 
 export interface ConnectOptions {
   /** The token, if the router needs one. It travels in the first message, and in no URL. */
@@ -32,6 +32,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
     throw new TypeError("the URL must have the form ws://host:port or wss://host:port, without a user or a query");
   }
   if (new TextEncoder().encode(options.name).length > 255) throw new RangeError("the name has more than 255 bytes");
+  if (typeof WebSocket === "undefined") throw new Error("this package needs a browser");
   await (loaded ??= init().catch((error: unknown) => {
     loaded = undefined;
     throw error;
@@ -95,17 +96,17 @@ class Exchange extends EventTarget {
   }
 
   /** Observes all objects with a tag. */
-  observeTag<T = unknown>(tag: Json): TagStates<T> {
+  observeTag<T = unknown>(tag: unknown): TagStates<T> {
     return new TagStates(keep(this.#client.observe_tag(jsonText(tag))));
   }
 
   /** Offers to expose one object. `capacity` is the weight in elections. */
-  expose<T = Json>(object: Descriptor, { capacity = 1 } = {}): Sinks<T> {
+  expose<T = unknown>(object: Descriptor, { capacity = 1 } = {}): Sinks<T> {
     return new Sinks(keep(this.#client.expose_object(...texts(object), count("capacity", capacity))));
   }
 
   /** Offers to expose all objects with a tag. `limit` is the most sinks that are open at once. */
-  exposeTag<T = Json>(tag: Json, { capacity = 1, limit = Infinity } = {}): Sinks<T> {
+  exposeTag<T = unknown>(tag: unknown, { capacity = 1, limit = Infinity } = {}): Sinks<T> {
     return new Sinks(keep(this.#client.expose_tag(jsonText(tag), count("capacity", capacity), count("limit", limit))));
   }
 
@@ -163,8 +164,8 @@ class Exchange extends EventTarget {
 
 export type { Exchange };
 
-function texts({ name, tags = [] }: Descriptor): [string, string[]] {
-  if (name === undefined || !Array.isArray(tags)) {
+function texts({ name, tags = [], ...others }: Descriptor): [string, string[]] {
+  if (name === undefined || !Array.isArray(tags) || Object.keys(others).length > 0) {
     throw new TypeError('an object is named like { name: "temperature", tags: ["room"] }');
   }
   return [jsonText(name), tags.map(jsonText)];

@@ -71,7 +71,7 @@ static void channels(void) {
     ASSERT(strstr(mainspring_status_text(-1), "unknown"));
     IS(NULL_POINTER, mainspring_engine_new(NULL));
     OK(mainspring_engine_new(&engine));
-    IS(INVALID_ARGUMENT, mainspring_engine_channel(engine, SIZE_MAX, &sender, &receiver));
+    IS(INVALID_ARGUMENT, mainspring_engine_channel(engine, (size_t)1 << 31, &sender, &receiver));
     ASSERT(sender == NULL && receiver == NULL);
     OK(mainspring_engine_channel(engine, 4, &sender, &receiver));
 
@@ -270,7 +270,8 @@ static void nodes(void) {
     ASSERT(event.len == large && strstr(event.note, "there"));
 
     mainspring_exchange *exchange;
-    OK(mainspring_exchange_of_node(there, &exchange));
+    IS(INVALID_ARGUMENT, mainspring_exchange_of_node(there, LIST("home=sometimes"), &exchange));
+    OK(mainspring_exchange_of_node(there, LIST("voter=there", "lease_ms=1000"), &exchange));
     OK(mainspring_exchange_settled(exchange, &pending));
     OK(finish(pending));
     OK(mainspring_exchange_free(exchange));
@@ -328,8 +329,8 @@ static void objects(void) {
     mainspring_listener *listener;
     mainspring_connector *connector;
     char url[64];
-    OK(mainspring_exchange_new(NULL, &root));
-    OK(mainspring_exchange_new(NULL, &leaf));
+    OK(mainspring_exchange_new(NULL, LIST("state_max=1000"), &root));
+    OK(mainspring_exchange_new(NULL, NULL, &leaf));
     IS(INVALID_ARGUMENT, mainspring_listener_new(root, "ws://0.0.0.0:0", NULL, &listener));
     OK(mainspring_listener_new(root, "ws://127.0.0.1:0", LIST("tokens=[]", "page=true"), &listener));
     OK(mainspring_listener_url(listener, url, sizeof url, NULL));
@@ -345,6 +346,7 @@ static void objects(void) {
     IS(INVALID_JSON, mainspring_exchange_observe_tag(root, "room", &of_tag));
     OK(mainspring_exchange_observe_tag(leaf, "\"room\"", &denied));
     IS(REFUSED, mainspring_observer_next(denied, LONG, NULL, &other));
+    OK(mainspring_observer_free(denied));
     OK(mainspring_connector_status(connector));
     OK(mainspring_exchange_expose_tag(leaf, "\"room\"", 1, UINT32_MAX, &exposer));
     IS(TIMEOUT, mainspring_exposer_next(exposer, 5, NULL, &sink));
@@ -369,10 +371,9 @@ static void objects(void) {
     OK(mainspring_sink_publish(sink, "1", 1, "JSON+plain"));
     ASSERT(is_readable(descriptor, LONG));
     expect_state(stream, "1", MAINSPRING_LIVE);
-    size_t large = 17 << 20;
-    void *zeros = calloc(large, 1);
-    IS(LIMIT, mainspring_sink_publish(sink, zeros, large, NULL));
-    free(zeros);
+    char zeros[1001] = {0};
+    IS(LIMIT, mainspring_sink_publish(sink, zeros, sizeof zeros, NULL));
+    IS(INVALID_ARGUMENT, mainspring_sink_unconfirmed(sink, &state));
 
     /* The object is handed over. */
     OK(mainspring_exchange_expose(root, object, 1, &standby));
@@ -404,7 +405,6 @@ static void objects(void) {
     OK(mainspring_listener_free(listener));
     OK(mainspring_waiter_free(waiter));
     OK(mainspring_observer_free(of_tag));
-    OK(mainspring_observer_free(denied));
     OK(mainspring_exposer_free(exposer));
     OK(mainspring_exposer_free(standby));
     OK(mainspring_stream_free(stream));

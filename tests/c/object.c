@@ -13,7 +13,7 @@ static void check(mainspring_status status) {
 int main(int count, char **words) {
     mainspring_exchange *exchange;
     mainspring_connector *upstream;
-    check(mainspring_exchange_new(NULL, &exchange));
+    check(mainspring_exchange_new(NULL, NULL, &exchange));
     check(mainspring_connector_new(exchange, count > 1 ? words[1] : "ws://127.0.0.1:3001", NULL, &upstream));
 
     mainspring_descriptor *temperature;

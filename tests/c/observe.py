@@ -18,7 +18,7 @@ def call(name: str, *arguments: object) -> None:
 
 exchange, upstream, descriptor, observer, stream, state = (c_void_p() for _ in range(6))
 view, minute = View(), c_int64(60_000)
-call("exchange_new", None, byref(exchange))
+call("exchange_new", None, None, byref(exchange))
 call("connector_new", exchange, sys.argv[2].encode(), None, byref(upstream))
 call("descriptor_new", b'"temperature"', (c_char_p * 2)(b'"room"', None), byref(descriptor))
 call("exchange_observe", exchange, descriptor, byref(observer))

@@ -187,6 +187,29 @@ fn leaving_delivers_the_last_state_or_says_that_it_has_not() {
 }
 
 #[test]
+fn a_last_state_that_a_restart_has_lost_counts_until_a_later_one_is_accepted() {
+    for is_sent_again in [false, true] {
+        let roots = [Exchange::new(), Exchange::new()];
+        let listeners = roots.each_ref().map(listen);
+        let wire = Wire::to(&listeners[0]);
+        let (exchange, connector) = client(&wire.url, "exposer");
+        let _observed = Observer::new(&roots[0]);
+        let (mut contract, mut sink) = expose(&exchange);
+
+        wire.break_for_clients();
+        sink.publish(state(2)).unwrap();
+        wire.lead_to(&listeners[1]);
+        assert!(sink.wait_ended_timeout(LONG), "the new root has no observer");
+        settle(&exchange);
+
+        let _observed = is_sent_again.then(|| Observer::new(&roots[1]));
+        let next = is_sent_again.then(|| contract.recv_timeout(LONG).unwrap());
+        next.iter().for_each(|sink| sink.publish(state(2)).unwrap());
+        assert_eq!(connector.leave(LONG).wait(), is_sent_again);
+    }
+}
+
+#[test]
 fn a_listener_that_is_dropped_sends_what_is_due_and_frees_its_port() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for builder in [
@@ -236,6 +259,11 @@ fn wss_needs_a_certificate_that_the_client_trusts() {
         _ => None,
     });
     assert!(error.is_refusal() && error.to_string().contains("no trusted authority"), "{error}");
+
+    let (chain, key) = (other.cert.pem(), other.signing_key.serialize_pem());
+    assert!(listener.set_identity(own.cert.pem().as_bytes(), key.as_bytes()).is_err());
+    listener.set_identity(chain.as_bytes(), key.as_bytes()).unwrap();
+    settle(&trusting(chain).0);
 }
 
 #[tokio::test]

@@ -118,3 +118,23 @@ fn a_listener_takes_no_input_from_a_client_that_leaves_its_answers_unread() {
     while listener.transmit().unwrap().is_some() {}
     assert!(listener.wants_input());
 }
+
+#[test]
+fn a_listener_says_where_each_frame_ends_however_the_bytes_arrive() {
+    let bytes = frames(&[ATTACH, OBSERVE, READY]);
+    for message_len in 1..=bytes.len() {
+        let mut listener =
+            ListenerLink::new(&Exchange::new(), "any", Rights::all(), 10, Waker::noop());
+        let (mut handled, mut ends) = (0, Vec::new());
+        for mut message in bytes.chunks(message_len) {
+            while !message.is_empty() {
+                let frame = message.split_off(..listener.frame_len(message)).unwrap();
+                listener.handle(frame).unwrap();
+                handled += frame.len();
+                ends.push(handled);
+            }
+        }
+        assert!([4, 13, 16].iter().all(|end| ends.contains(end)), "{ends:?}");
+        assert_eq!(listener.contracts(), 1);
+    }
+}

@@ -132,6 +132,25 @@ fn clients_and_their_contracts_have_limits() {
 }
 
 #[test]
+fn a_client_cannot_multiply_its_contracts_by_the_observers_of_a_tag() {
+    let root = Exchange::new();
+    let _observers: Vec<_> = (0..2000).map(|_| root.tag_observe_contract("room").build()).collect();
+    let listener = WebsocketListener::builder().contracts_max(1000).bind(root, FREE_PORT).unwrap();
+    let (exchange, _connector) = client(listener.url(), "greedy");
+
+    // Each counts as 2,000 streams. All name one object, so the test takes little memory.
+    let offer = || exchange.object_expose_contract(OBJECT).with_capacity(0).build();
+    let mut offers: Vec<_> = (0..501).map(|_| offer()).collect();
+    settle(&exchange);
+    assert_eq!([499, 500].map(|at| offers[at].denial()), [None, Some(Denial::TooManyContracts)]);
+
+    offers.truncate(499);
+    let next = offer();
+    settle(&exchange);
+    assert_eq!(next.denial(), None);
+}
+
+#[test]
 fn a_loopback_listener_refuses_foreign_origins_and_hosts() {
     let builder = WebsocketListener::builder()
         .allow_origin("https://app.example")

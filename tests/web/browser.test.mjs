@@ -135,6 +135,7 @@ test("refusals and wrong arguments are errors with their causes", LIMIT, async (
       () => guest.observe({ name: "without a tag" }).next(),
       () => guest.exposeTag("room").next(),
       () => guest.observe("temperature"),
+      () => guest.observe({ name: "temperature", tag: "room" }),
       () => guest.observe({ name: 2 ** 53 }),
       () => guest.expose({ name: 1 }, { capacity: -1 }),
     ];
@@ -147,6 +148,7 @@ test("refusals and wrong arguments are errors with their causes", LIMIT, async (
     /^TypeError: the URL/,
     /^DeniedError: the rights/,
     /^DeniedError: the rights/,
+    /^TypeError: an object is named like/,
     /^TypeError: an object is named like/,
     /^Error: the descriptor has a number/,
     /^RangeError: capacity/,
@@ -204,4 +206,12 @@ test("the router's page obeys the token, filters, and shows names and values as 
   await router.kill();
   await page.getByText("the router does not answer").waitFor();
   assert.ok(urls.length > 0 && urls.every((url) => !url.includes("0123456789")));
+});
+
+test("the page of a router says that its root is not reached", LIMIT, async (t) => {
+  const root = await freeUrl();
+  const page = await open(t, (await startRouter(t, ["--upstream", root])).url.replace("ws", "http"));
+  await page.getByText("this router does not reach its root").waitFor();
+  await startRouter(t, [], root);
+  await page.getByText("live: the objects that pass this router").waitFor();
 });

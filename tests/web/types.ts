@@ -5,7 +5,7 @@ import { connect, ConnectionError, type Exchange, type StaleReason } from "mains
 export async function use(): Promise<[number, StaleReason | null] | ConnectionError | null> {
   const exchange: Exchange = await connect("ws://127.0.0.1:3001", { name: "types" });
   for await (const sink of exchange.exposeTag<number>("square", { limit: 10 })) {
-    sink.publish(4);
+    sink.publish(sink.descriptor.name ** 2);
     // @ts-expect-error: this sink takes numbers
     sink.publish("four");
   }

@@ -83,7 +83,7 @@ fn word(message: &[u8]) -> u64 {
 
 fn rust_batches(count: usize) -> u64 {
     let (mut sender, mut receiver) =
-        Engine::new().options().capacity(CAPACITY).channel::<Message>().unwrap();
+        Engine::new().options::<Message>().capacity(CAPACITY).channel().unwrap();
     let messages = messages();
     thread::spawn(move || {
         (0..count / BATCH)
@@ -96,7 +96,7 @@ fn rust_batches(count: usize) -> u64 {
 
 fn rust_single(count: usize) -> u64 {
     let (mut sender, mut receiver) =
-        Engine::new().options().capacity(CAPACITY).channel::<Message>().unwrap();
+        Engine::new().options::<Message>().capacity(CAPACITY).channel().unwrap();
     let messages = messages();
     thread::spawn(move || (0..count).try_for_each(|at| sender.send(messages[at % BATCH])));
     receiver.messages().map(|(_, message)| word(&message)).sum()

@@ -104,7 +104,7 @@ pub(super) fn batches(count: usize) -> u64 {
     };
     channel(send, |receiver| {
         let recv = black_box(
-            mainspring_receiver_recv_batch as extern "C" fn(_, _, _, &mut u64, _, _, _) -> _,
+            mainspring_receiver_recv_batch as extern "C" fn(_, _, Handler, &mut u64, _, _, _) -> _,
         );
         let mut sum = 0;
         while recv(receiver, BATCH, black_box(add), &mut sum, FOREVER, null(), null_mut()) == OK {}
@@ -114,7 +114,7 @@ pub(super) fn batches(count: usize) -> u64 {
 
 pub(super) fn single(count: usize) -> u64 {
     let send = move |sender| {
-        let send = black_box(mainspring_sender_send as extern "C" fn(_, _, _, _, _) -> _);
+        let send = black_box(mainspring_sender_send as extern "C" fn(_, _, usize, _, _) -> _);
         let messages = messages();
         for at in 0..count {
             send(sender, messages[at % BATCH].as_ptr(), 64, FOREVER, null());

@@ -96,6 +96,11 @@ impl fmt::Display for Error {
             Self::Refused { address, reason } => write!(f, "refused by {address}: {reason}"),
             Self::Replaced => f.write_str("another node has started under the name of this one"),
             Self::Websocket(error) => error.fmt(f),
+            Self::Upstream { url, source: source @ UpstreamError::Tls(reason) }
+                if reason.contains("trust") =>
+            {
+                write!(f, "{url}: {source}; the option for that is --trust")
+            }
             Self::Upstream { url, source } => write!(f, "{url}: {source}"),
             Self::Denied(denial) => write!(f, "the upstream refuses: {denial}"),
             Self::State(error) => error.fmt(f),

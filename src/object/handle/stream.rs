@@ -12,6 +12,7 @@ use super::leased::Leased;
 use super::wait;
 use crate::object::cell::{Numbering, Written};
 use crate::object::descriptor::ObjectDescriptor;
+use crate::object::error::Denial;
 use crate::object::state::ObjectState;
 use crate::sync::{block_on, give_way};
 use crate::{RecvTimeoutError, Snapshot};
@@ -157,6 +158,11 @@ impl ObjectStateStream {
     /// is no repeat.
     pub fn is_repeat(&self) -> bool {
         self.is_repeat
+    }
+
+    /// Returns why an upstream has ended the stream's contract, if it has and the contract is not dropped yet.
+    pub fn denial(&self) -> Option<Denial> {
+        self.leased.shared.with(|table| table.denial(self.leased.lease.contract))
     }
 
     pub(in crate::object) fn has_ended(&self) -> bool {

@@ -3,14 +3,18 @@
 //! Towards a home, the contracts of the clients count as this exchange's own. So a client's contract climbs to the root
 //! of the tree, and only the root elects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::task::Waker;
 
-use super::{LOCAL, Party, Role, Table};
+use super::{LOCAL, Party, Role, Table, Target};
+use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::Denial;
-use crate::object::lease::{ContractId, Key};
+use crate::object::lease::{ContractId, Key, Lease};
 use crate::object::state::Office;
+
+/// So many objects with a refused state are remembered. After that, no later state makes up for a loss.
+const REFUSED_MAX: usize = 10_000;
 
 /// The place of an exchange in its tree.
 pub(super) struct Branch {
@@ -20,6 +24,8 @@ pub(super) struct Branch {
     ancestors: Vec<u64>,
     /// Above the terms of all states that this exchange has had from an upstream, or has written as a root again.
     next_term: u64,
+    /// While there is an upstream: the objects whose last state from this exchange the root has not accepted.
+    refused: Option<BTreeSet<ObjectDescriptor>>,
     pub(super) client_contracts: usize,
     /// Contracts that are removed, while their handles are still there.
     pub(super) denied: BTreeMap<ContractId, Denial>,
@@ -31,6 +37,7 @@ impl Branch {
             id: RandomState::new().hash_one(()),
             ancestors: Vec::new(),
             next_term: 0,
+            refused: None,
             client_contracts: 0,
             denied: BTreeMap::new(),
         }
@@ -56,6 +63,23 @@ impl Table {
         self.branch.client_contracts
     }
 
+    /// How many streams a contract would add at most: for the objects of its tag, or the observers of its tags.
+    pub(in crate::object) fn streams_for(&self, target: &Target) -> usize {
+        match target {
+            Target::Tag(tag) => self.tags.get(tag).map_or(0, |tag| tag.objects.len()),
+            Target::Object(object) => object
+                .tag_texts()
+                .filter_map(|tag| self.tags.get(tag))
+                .map(|tag| tag.observers.len())
+                .sum(),
+        }
+    }
+
+    /// Whether this exchange elects, or has a link to an exchange above it.
+    pub(in crate::object) fn has_home(&self) -> bool {
+        matches!(self.role, Role::Home(_)) || self.changes.is_some()
+    }
+
     /// The ids of the exchanges from the root down to this one. None if this one leaves, or has ended.
     pub(in crate::object) fn path(&self) -> Option<Vec<u64>> {
         let Branch { id, ancestors, .. } = &self.branch;
@@ -77,6 +101,7 @@ impl Table {
     pub(in crate::object) fn join_tree(&mut self) -> Option<u64> {
         let Role::Home(_) = self.role else { return None };
         self.follow();
+        self.branch.refused = Some(BTreeSet::new());
         let may_have_had_states = self.engine.clock().now().get() > 0;
         Some(self.branch.next_term.max(may_have_had_states.into()))
     }
@@ -84,6 +109,7 @@ impl Table {
     /// Elects again, in a term that is above those of the upstream.
     pub(in crate::object) fn become_root(&mut self, term: u64) {
         self.branch.next_term = term.saturating_add(1);
+        self.branch.refused = None;
         self.gather(Office { term, home: self.branch.id });
         self.preside();
     }
@@ -96,6 +122,31 @@ impl Table {
         self.branch.ancestors = ancestors;
         self.wake_clients();
         true
+    }
+
+    pub(in crate::object) fn has_upstream(&self) -> bool {
+        self.branch.refused.is_some()
+    }
+
+    /// The home has answered the last state of a sink, which is about to be revoked.
+    pub(super) fn note_verdict(&mut self, sink: &Lease) {
+        let object = match self.last_states.get(&sink.serial) {
+            Some(last) => &last.object,
+            None if sink.is_over() || sink.posted().is_none() => return,
+            None => &self.objects[sink.object as usize].cell.descriptor,
+        };
+        let refused = self.branch.refused.as_mut().filter(|it| it.len() < REFUSED_MAX);
+        let Some(refused) = refused else { return };
+        _ = if sink.unconfirmed().is_some() {
+            refused.insert(object.clone())
+        } else {
+            refused.remove(object)
+        };
+    }
+
+    /// Whether the root has refused the last state of an object.
+    pub(in crate::object) fn has_refused_states(&self) -> bool {
+        self.branch.refused.as_ref().is_some_and(|refused| !refused.is_empty())
     }
 
     /// Ends a contract that the upstream does not take.

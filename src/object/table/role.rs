@@ -289,6 +289,7 @@ impl Table {
 
     /// Ends a sink of which the home takes no more states.
     pub(in crate::object) fn revoke(&mut self, lease: &Lease) {
+        self.note_verdict(lease);
         self.release(lease);
         self.last_states.remove(&lease.serial);
         self.wake_ups.add(lease.register(None));

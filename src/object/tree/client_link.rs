@@ -14,7 +14,6 @@ use super::reason::CloseReason;
 use crate::base::RetryPauses;
 use crate::object::exchange::Exchange;
 use crate::object::handle::question::Question;
-use crate::object::lease::Lease;
 use crate::object::link::hold::Hold;
 use crate::object::link::uplink::Uplink;
 use crate::object::link::wire::{Frame, Position};
@@ -35,8 +34,7 @@ pub struct ClientLink {
     next_term: u64,
     pauses: RetryPauses,
     rng: fastrand::Rng,
-    /// Once the exchange leaves: the sinks whose last states had no answer then.
-    last_states: Option<Vec<Arc<Lease>>>,
+    is_leaving: bool,
     /// The exchange leaves, and the upstream has answered everything.
     is_done: bool,
     waker: Waker,
@@ -64,7 +62,7 @@ impl ClientLink {
             connection: None,
             pauses: RetryPauses::new(PAUSE_FIRST, PAUSE_LONGEST),
             rng: fastrand::Rng::with_seed(seed),
-            last_states: None,
+            is_leaving: false,
             is_done: false,
             waker: Waker::noop().clone(),
         })
@@ -123,7 +121,7 @@ impl ClientLink {
             out.write_piece(&mut uplink.transfer);
         }
         let message = out.take_message();
-        self.is_done = self.last_states.is_some() && message.is_none() && uplink.is_idle();
+        self.is_done = self.is_leaving && message.is_none() && uplink.is_idle();
         if self.is_done { Err(CloseReason::GoingAway) } else { Ok(message) }
     }
 
@@ -135,7 +133,7 @@ impl ClientLink {
             self.shared.with(|table| {
                 table.follow();
                 table.set_ancestors(Vec::new());
-                if connection.uplink.is_ready && self.last_states.is_none() {
+                if connection.uplink.is_ready && !self.is_leaving {
                     table.note_gap();
                 }
             });
@@ -155,28 +153,28 @@ impl ClientLink {
 
     /// Ends the sinks of the exchange. The link sends their last states, and then ends its connection.
     pub fn leave(&mut self) {
-        let sinks = self.shared.with(|table| {
-            table.leave();
-            table.last_states().map(|last| last.lease.clone()).collect()
-        });
-        self.last_states.get_or_insert(sinks);
+        self.is_leaving = true;
+        self.shared.with(Table::leave);
         self.waker.wake_by_ref();
     }
 
     /// Whether a further connection would be of no use: the exchange has ended, or leaves with nothing to send.
     pub fn has_left(&self) -> bool {
         let is_idle = |table: &Table| self.is_done || table.last_states().next().is_none();
-        let has_left =
-            |table: &mut Table| table.is_closed() || self.last_states.is_some() && is_idle(table);
+        let has_left = |table: &mut Table| table.is_closed() || self.is_leaving && is_idle(table);
         self.connection.is_none() && self.shared.with(has_left)
     }
 
-    /// Ends all contracts, for good. Returns whether the root has accepted each last state.
+    /// Ends all contracts, for good. Returns whether the root has accepted the last state of each object.
     pub fn end(&mut self) -> bool {
         self.leave();
         self.shared.with(Table::close);
-        self.last_states.iter().flatten().all(|sink| sink.unconfirmed().is_none())
-            && self.shared.has_required_arrived()
+
+        // A state that has to arrive replaces all that were before it.
+        let is_refused = self.shared.required.lock().is_none()
+            && self.shared.with(|table| table.has_refused_states());
+        let is_open = self.shared.with(|table| table.last_states().next().is_some());
+        !is_refused && !is_open && self.shared.has_required_arrived()
     }
 }
 

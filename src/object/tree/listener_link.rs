@@ -2,6 +2,7 @@
 //!
 //! It stands between the client and a session, and passes on only the frames that a client may send.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::task::Waker;
@@ -14,6 +15,7 @@ use super::rights::Rights;
 use crate::object::error::Denial;
 use crate::object::exchange::Exchange;
 use crate::object::handle::question::Question;
+use crate::object::lease::ContractId;
 use crate::object::link::agenda::Agenda;
 use crate::object::link::session::{Phase, Session, Tenure};
 use crate::object::link::wire::{Frame, Position};
@@ -22,6 +24,11 @@ use crate::object::table::{Target, Terms};
 
 /// The link takes no input while so many bytes wait for the client. That bounds the answers to one that does not read.
 const UNREAD_MAX: usize = 256 << 10;
+
+/// Each pair of an object and a contract for its tag is a stream. The contracts of a client may add so many for each
+/// contract that it may have, and at least the second number.
+const STREAMS_A_CONTRACT: usize = 20;
+const STREAMS_MIN: usize = 1_000_000;
 
 /// The listener's end of one connection. Dropping it ends the contracts of the client.
 pub struct ListenerLink {
@@ -33,6 +40,9 @@ struct Client {
     shared: Arc<Shared>,
     rights: Rights,
     contracts_max: usize,
+    /// The streams that each contract has added, if any, and how many more the client may add.
+    streams: BTreeMap<ContractId, usize>,
+    streams_left: usize,
     session: Session,
     /// The client's `Ready` or ping waits for this, because the listener's own home has to answer first.
     question: Option<Question>,
@@ -60,6 +70,8 @@ impl ListenerLink {
             shared,
             rights,
             contracts_max,
+            streams: BTreeMap::new(),
+            streams_left: contracts_max.saturating_mul(STREAMS_A_CONTRACT).max(STREAMS_MIN),
             question: None,
             moves,
             out: Outbound::default(),
@@ -82,6 +94,11 @@ impl ListenerLink {
     /// How many contracts the client has.
     pub fn contracts(&self) -> usize {
         self.client.session.contract_count()
+    }
+
+    /// How many of these next bytes of the client end one frame. The owner can take turns with other work by that.
+    pub fn frame_len(&self, bytes: &[u8]) -> usize {
+        self.inbound.frame_len(bytes)
     }
 
     /// Handles bytes of the client. After an error, the owner drops the link.
@@ -115,7 +132,8 @@ impl Client {
             _ if self.session.phase == Phase::Detached => return Err(CloseReason::Malformed),
             Frame::Declare(id, target, terms) => {
                 if !self.session.has_contract(*id)
-                    && let Some(denial) = self.check(target, *terms)
+                    && let Some(denial) =
+                        self.check(target, *terms).or_else(|| self.charge(*id, target))
                 {
                     Frame::Deny(*id, denial).write(&mut self.out.frames);
                     return Ok(());
@@ -129,8 +147,8 @@ impl Client {
                 }
             }
             Frame::Ready | Frame::Ping(_) => self.question = Some(Question::ask(&self.shared)),
-            Frame::Withdraw(_) | Frame::Resign(_) | Frame::Await(_) => {}
-            Frame::Sync(_) | Frame::Confirm(_) => {}
+            Frame::Withdraw(id) => self.streams_left += self.streams.remove(id).unwrap_or(0),
+            Frame::Resign(_) | Frame::Await(_) | Frame::Sync(_) | Frame::Confirm(_) => {}
             _ => return Err(CloseReason::Malformed),
         }
         Ok(self.session.handle((frame, data), Tenure::default(), &mut self.out.frames)?)
@@ -149,6 +167,16 @@ impl Client {
         let is_full = self.session.contract_count() >= self.contracts_max
             || of_all_clients >= self.shared.limits.contracts_max / 2;
         is_full.then_some(Denial::TooManyContracts)
+    }
+
+    fn charge(&mut self, id: ContractId, target: &Target) -> Option<Denial> {
+        let streams = self.shared.with(|table| table.streams_for(target));
+        let Some(left) = self.streams_left.checked_sub(streams) else {
+            return Some(Denial::TooManyContracts);
+        };
+        self.streams_left = left;
+        self.streams.extend((streams > 0).then_some((id, streams)));
+        None
     }
 
     fn write(&mut self) -> Result<(), CloseReason> {

@@ -76,6 +76,13 @@ struct Large {
 }
 
 impl Inbound {
+    /// How many of these bytes belong to the next frame.
+    pub(super) fn frame_len(&self, bytes: &[u8]) -> usize {
+        let mut head = self.partial.iter().chain(bytes).copied();
+        let Some((low, high)) = head.next().zip(head.next()) else { return bytes.len() };
+        bytes.len().min(2 + usize::from(u16::from_le_bytes([low, high])) - self.partial.len())
+    }
+
     /// Passes each whole frame to `handle`, and each `Large` frame when all its data is there.
     pub(super) fn read(
         &mut self,

@@ -139,6 +139,14 @@ fn an_exposer_that_exits_knows_whether_its_state_has_arrived_through_two_routers
 }
 
 #[test]
+fn a_router_without_its_root_says_so_to_its_clients_and_in_its_metrics() {
+    let user = User::new();
+    let (_router, url) = router(&user, &format!("--upstream ws://127.0.0.1:{}", free_port()));
+    Process::start(&user, &format!("observe 1 -u {url}"), "").says("note: waiting for the root");
+    assert!(get(&url, "/metrics").contains("\nmainspring_listener_has_home 0\n"));
+}
+
+#[test]
 fn a_router_in_a_cluster_joins_its_clients_to_the_nodes() {
     let user = User::new();
     let (_router, url) = router(&user, "--node --name gate");

@@ -47,7 +47,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     if let Some(url) = &upstream.upstream {
         let snapshot = upstream.snapshot(url)?;
         let note = match snapshot.is_home {
-            true => format!("These are the objects of {url}."),
+            true => format!("These are the objects of {url} that this client may observe."),
             false => format!("These are the objects that pass {url}. It is not the root."),
         };
         return print(args, &snapshot, &note);

@@ -47,7 +47,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "HOST")]
     allow_host: Vec<String>,
 
-    /// Certificate chain for wss://
+    /// Certificate chain for wss://; SIGHUP reads it and its key again
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
 
@@ -59,9 +59,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N", default_value = "10000", value_parser = number(1_usize..))]
     clients_max: usize,
 
-    /// Most contracts of one client, with those of its own clients
-    #[arg(long, value_name = "N", default_value = "10000", value_parser = number(1_usize..))]
-    client_contracts_max: usize,
+    /// Most contracts of one client, with those of its own clients [default: 100000, and 10000 with --upstream]
+    #[arg(long, value_name = "N", value_parser = number(1_usize..))]
+    client_contracts_max: Option<usize>,
 
     /// How long the connection of a client may be silent or unread
     #[arg(long, value_name = "TIME", default_value = "15s")]
@@ -106,8 +106,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     raise_file_limit(args.clients_max as u64);
 
     let started = Arc::new(OnceLock::new());
-    let file = args.tokens.as_deref().filter(|path| path.is_file());
-    let reloads = file.map(|path| reload(path, started.clone())).into_iter().collect();
+    let reloads = args.reloads(&started);
     let is_node = args.node || args.exchange.names_cluster();
     let offer = is_node.then_some(HomeOffer::Always);
     let (exchange, place) = args.exchange.start(offer, OnEarlyEnd::Close, reloads)?;
@@ -126,13 +125,34 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     served.and(ended)
 }
 
+/// The listener, once it has started.
+type Started = Arc<OnceLock<Weak<WebsocketListener>>>;
+
 impl Args {
+    /// A pipe cannot be read again.
+    fn reloads(&self, listener: &Started) -> Vec<Reload> {
+        let file = |path: &Option<PathBuf>| path.clone().filter(|path| path.is_file());
+        let tokens = file(&self.tokens).map(|path| {
+            reload("tokens", listener, move |listener| {
+                read_tokens(&path).map(|it| listener.set_tokens(it))
+            })
+        });
+        let identity = file(&self.tls_cert).zip(file(&self.tls_key)).map(|(chain, key)| {
+            reload("certificates of wss://", listener, move |listener| {
+                let (chain, key) = (read_text(&chain)?, read_text(&key)?);
+                listener.set_identity(chain.as_bytes(), key.as_bytes()).map_err(Error::Websocket)
+            })
+        });
+        tokens.into_iter().chain(identity).collect()
+    }
+
     fn builder(&self) -> Result<ListenerBuilder, Error> {
         let mut builder = WebsocketListener::builder()
             .page()
             .clients_max(self.clients_max)
-            .contracts_max(self.client_contracts_max)
             .idle_timeout(self.client_timeout);
+        builder =
+            self.client_contracts_max.into_iter().fold(builder, ListenerBuilder::contracts_max);
         builder = self.allow_origin.iter().fold(builder, |it, origin| it.allow_origin(origin));
         builder = self.allow_host.iter().fold(builder, |it, host| it.allow_host(host));
         if let Some(path) = &self.tokens {
@@ -150,7 +170,13 @@ impl Args {
 }
 
 fn read_tokens(path: &Path) -> Result<Tokens, Error> {
-    read_text(path)?.parse().map_err(|error| Error::Usage(format!("{}: {error}", path.display())))
+    let name = path.display();
+    let tokens: Tokens =
+        read_text(path)?.parse().map_err(|error| Error::Usage(format!("{name}: {error}")))?;
+    if tokens.is_empty() {
+        say(format_args!("warning: {name} has no token"));
+    }
+    Ok(tokens)
 }
 
 fn announce(args: &Args, listener: &WebsocketListener) {
@@ -172,15 +198,16 @@ fn explain(error: WebsocketError) -> Error {
     }
 }
 
-fn reload(path: &Path, listener: Arc<OnceLock<Weak<WebsocketListener>>>) -> Reload {
-    let path = path.to_owned();
-    Box::new(move || match (read_tokens(&path), listener.wait().upgrade()) {
-        (Ok(tokens), Some(listener)) => {
-            listener.set_tokens(tokens);
-            say(format_args!("note: the tokens are reloaded"));
-        }
-        (Err(error), _) => say(format_args!("warning: the tokens stay as they were: {error}")),
-        (Ok(_), None) => {}
+fn reload(
+    what: &'static str,
+    listener: &Started,
+    load: impl Fn(&WebsocketListener) -> Result<(), Error> + Send + 'static,
+) -> Reload {
+    let listener = listener.clone();
+    Box::new(move || match listener.wait().upgrade().map(|listener| load(&listener)) {
+        Some(Ok(())) => say(format_args!("note: the {what} are reloaded")),
+        Some(Err(error)) => say(format_args!("warning: the {what} stay as they were: {error}")),
+        None => {}
     })
 }
 

@@ -1,6 +1,7 @@
 //! The options by which a command connects to a router, and the notes about that connection.
 
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,6 +17,9 @@ use crate::command::node::keys::read_text;
 use crate::command::terminal::say;
 
 const TOKEN_VARIABLE: &str = "MAINSPRING_TOKEN";
+
+/// After this time without an answer of the root, the user is told.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The options that make no sense without a node.
 const OF_NODES: [&str; 13] = [
@@ -53,6 +57,7 @@ pub(super) struct UpstreamArgs {
 /// The connection of a command to its upstream.
 pub(super) struct Upstream {
     connector: WebsocketConnector,
+    exchange: Exchange,
     url: String,
     /// The end of the connection is no news then.
     is_leaving: OnceLock<()>,
@@ -68,8 +73,12 @@ impl UpstreamArgs {
     ) -> Result<Arc<Upstream>, Error> {
         let builder = self.builder()?.name(name.unwrap_or_default());
         let connector = builder.connect(exchange.clone(), url).map_err(Error::Websocket)?;
-        let upstream =
-            Arc::new(Upstream { connector, url: url.to_owned(), is_leaving: OnceLock::new() });
+        let upstream = Arc::new(Upstream {
+            connector,
+            exchange: exchange.clone(),
+            url: url.to_owned(),
+            is_leaving: OnceLock::new(),
+        });
 
         let leaving = upstream.clone();
         early_end.set_leave(move || _ = leaving.leave(FAREWELL));
@@ -95,7 +104,10 @@ impl UpstreamArgs {
     }
 
     fn token(&self) -> Result<Option<Token>, Error> {
-        let (name, text) = match (&self.token_file, std::env::var_os(TOKEN_VARIABLE)) {
+        let (name, text) = match (
+            &self.token_file,
+            std::env::var_os(TOKEN_VARIABLE).filter(|text| !text.is_empty()),
+        ) {
             (Some(path), _) => (path.display().to_string(), read_text(path)?),
             (None, Some(text)) => (TOKEN_VARIABLE.to_owned(), text.to_string_lossy().into_owned()),
             (None, None) => return Ok(None),
@@ -114,7 +126,7 @@ impl Upstream {
     /// Prints what the user should know. Returns an error if the command cannot go on.
     async fn watch(&self) -> Option<Error> {
         let url = &self.url;
-        let mut statuses = self.connector.statuses();
+        let mut statuses = self.connector.statuses().peekable();
         let mut was_admitted = false;
         let mut told = None;
         while let Some(status) = statuses.next().await.filter(|_| self.is_leaving.get().is_none()) {
@@ -123,6 +135,13 @@ impl Upstream {
                     was_admitted = true;
                     if told.take().is_some() {
                         say(format_args!("note: connected to {url}"));
+                    }
+                    let change = Pin::new(&mut statuses).peek();
+                    tokio::select! {
+                        _ = change => {}
+                        Err(_) = tokio::time::timeout(PATIENCE, self.exchange.settled()) => {
+                            say(format_args!("note: waiting for the root, which {url} does not reach"));
+                        }
                     }
                 }
                 UpstreamStatus::Down(source) if source.is_refusal() && !was_admitted => {

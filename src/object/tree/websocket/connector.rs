@@ -198,8 +198,8 @@ impl WebsocketConnector {
 
     /// Ends the sinks of the exchange, sends their last states, and then ends the exchange for good.
     ///
-    /// The result is true if the root has accepted each of these states `within` the time. The connector goes on
-    /// connecting for them.
+    /// The connector goes on connecting for them, `within` the time. The result is true if the root has accepted the
+    /// last state of each object, also of a sink that has ended before the call.
     pub fn leave(&self, within: Duration) -> Waiting<bool> {
         let upstream = self.upstream.clone();
         upstream.with(ClientLink::leave);
@@ -279,6 +279,10 @@ impl Link for &Upstream {
     /// A client always reads, so the two sides never wait for each other.
     fn wants_input(&self) -> bool {
         true
+    }
+
+    fn frame_len(&self, _: &[u8]) -> Option<usize> {
+        None
     }
 
     fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason> {

@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::client_async_with_config;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
 
 use super::error::{UpstreamError, WebsocketError};
@@ -84,6 +85,9 @@ impl Dialer {
             Ok((socket, _)) => Ok(socket),
             Err(Error::Http(response)) => Err(UpstreamError::Http(response.status().as_u16())),
             Err(Error::Io(error)) => Err(error.into()),
+            Err(Error::Protocol(ProtocolError::HttparseError(_))) => {
+                Err(io::Error::other("the answer is no HTTP: the server may need wss://").into())
+            }
             Err(error) => Err(io::Error::other(error).into()),
         }
     }
@@ -110,6 +114,9 @@ impl Dialer {
 
 fn tls_error(error: io::Error) -> UpstreamError {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            UpstreamError::Tls("the answer is no TLS: the server may need ws://")
+        }
         Some(cause) => UpstreamError::Tls(explain_failure(cause)),
         None => error.into(),
     }

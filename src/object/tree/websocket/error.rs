@@ -112,6 +112,15 @@ impl fmt::Display for UpstreamError {
             Self::Io(error) => error.fmt(f),
             Self::Tls(reason) => write!(f, "TLS: {reason}"),
             Self::Http(403) => f.write_str("HTTP status 403: the server may not allow this host"),
+            Self::Http(status @ (200 | 426)) => {
+                write!(
+                    f,
+                    "HTTP status {status}: a proxy has to pass the headers Upgrade and Connection on"
+                )
+            }
+            Self::Http(status @ 300..400) => {
+                write!(f, "HTTP status {status}: check the path, and the slash at its end")
+            }
             Self::Http(status) => write!(f, "HTTP status {status}, and no WebSocket"),
             Self::Closed(reason) => reason.fmt(f),
         }

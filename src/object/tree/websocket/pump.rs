@@ -18,13 +18,16 @@ use crate::object::tree::reason::CloseReason;
 
 /// Each side sends so many pings in the idle timeout.
 const BEATS: u32 = 4;
-/// A few bytes can mean much work, such as a contract for a large tag. So a turn reads in slices, for a limited time.
-const SLICE: usize = 512;
+/// A few bytes can mean much work, such as a contract for a large tag. So a turn handles frames for a limited time.
 const TURN: Duration = Duration::from_millis(1);
+/// After a longer turn, the connection is not read for as long again. The runtime attends to the others meanwhile.
+const LONG_TURN: Duration = Duration::from_millis(5);
 
 /// The state machine at one end of a connection.
 pub(super) trait Link {
     fn wants_input(&self) -> bool;
+    /// How many of these bytes end one frame. None if the peer may take as long as it likes.
+    fn frame_len(&self, bytes: &[u8]) -> Option<usize>;
     fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason>;
     fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason>;
 }
@@ -39,6 +42,7 @@ pub(super) struct Pump<'a, L> {
     link: L,
     /// The rest of the last message.
     unhandled: Bytes,
+    pause: Option<Pin<Box<Sleep>>>,
     /// The socket has yet to take the last message.
     is_blocked: bool,
     is_beat_due: bool,
@@ -55,6 +59,7 @@ impl<'a, L: Link> Pump<'a, L> {
             socket,
             link,
             unhandled: Bytes::new(),
+            pause: None,
             is_blocked: false,
             is_beat_due: false,
             silent: 0,
@@ -96,7 +101,9 @@ impl<'a, L: Link> Pump<'a, L> {
         while beat.as_mut().poll(cx).is_ready() {
             beat.as_mut().reset(Instant::from_std(time::now()) + self.period);
             self.is_beat_due = true;
-            self.silent += u32::from(self.link.wants_input() && self.unhandled.is_empty());
+            self.silent += u32::from(
+                self.link.wants_input() && self.unhandled.is_empty() && self.pause.is_none(),
+            );
             self.unread += u32::from(self.is_blocked);
             if self.silent > BEATS {
                 return Err(CloseReason::Silent.into());
@@ -110,7 +117,8 @@ impl<'a, L: Link> Pump<'a, L> {
 
     /// Returns whether there may be more to read.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
-        if !self.link.wants_input() {
+        self.pause.take_if(|pause| pause.as_mut().poll(cx).is_ready());
+        if self.pause.is_some() || !self.link.wants_input() {
             return Ok(false);
         }
         if self.unhandled.is_empty() {
@@ -119,16 +127,20 @@ impl<'a, L: Link> Pump<'a, L> {
             self.silent = 0;
         }
 
-        let began = (self.unhandled.len() > SLICE).then(time::now);
-        let mut handled = 0;
-        for slice in self.unhandled.chunks(SLICE) {
-            self.link.handle(slice)?;
-            handled += slice.len();
-            if began.is_some_and(|began| time::now() - began > TURN) {
+        let (began, mut rest) = (time::now(), &self.unhandled[..]);
+        while !rest.is_empty() {
+            let frame_len = self.link.frame_len(rest);
+            let frame;
+            (frame, rest) = rest.split_at(frame_len.unwrap_or(rest.len()));
+            self.link.handle(frame)?;
+
+            let spent = time::now() - began;
+            if frame_len.is_some() && spent > TURN {
+                self.pause = (spent > LONG_TURN).then(|| Box::pin(sleep(spent)));
                 break;
             }
         }
-        self.unhandled = self.unhandled.slice(handled..);
+        self.unhandled = self.unhandled.slice_ref(rest);
         Ok(true)
     }
 

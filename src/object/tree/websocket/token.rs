@@ -82,6 +82,11 @@ impl Tokens {
         self.0.insert(digest_of(&token.0), pass).is_none()
     }
 
+    /// Returns whether there is no token.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn find(&self, token: &Digest) -> Option<&Pass> {
         self.0.get(token)
     }

@@ -9,14 +9,12 @@ use parking_lot::Mutex;
 use socket2::{Domain, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
-use tokio_rustls::TlsAcceptor;
 
 use super::access::{Access, Origin, Sites};
 use super::clients::Clients;
-use super::server::{Metrics, Server};
+use super::server::{Metrics, Server, acceptor};
 use super::snapshots::Snapshots;
 use super::{WebsocketListener, serve};
-use crate::base::tls::Certificates;
 use crate::object::exchange::Exchange;
 use crate::object::tree::handshake::Welcome;
 use crate::object::tree::rights::Rights;
@@ -38,7 +36,7 @@ pub struct ListenerBuilder {
     /// The chain and the key.
     identity: Option<[Vec<u8>; 2]>,
     clients_max: usize,
-    contracts_max: usize,
+    contracts_max: Option<usize>,
     idle_timeout: Duration,
     has_page: bool,
     metrics: Option<Metrics>,
@@ -53,7 +51,7 @@ impl ListenerBuilder {
             hosts: Vec::new(),
             identity: None,
             clients_max: 10_000,
-            contracts_max: 10_000,
+            contracts_max: None,
             idle_timeout: Duration::from_secs(15),
             has_page: false,
             metrics: None,
@@ -102,9 +100,12 @@ impl ListenerBuilder {
         self
     }
 
-    /// Sets the most contracts of one client, with those of its own clients: 10,000 by default.
+    /// Sets the most contracts of one client, with those of its own clients.
+    ///
+    /// The default is 100,000. It is 10,000 if the exchange has a connector already, so that one client cannot use up
+    /// what the upstream takes.
     pub fn contracts_max(mut self, contracts: usize) -> Self {
-        self.contracts_max = contracts;
+        self.contracts_max = Some(contracts);
         self
     }
 
@@ -150,7 +151,10 @@ impl ListenerBuilder {
         url: impl AsRef<str>,
     ) -> Result<WebsocketListener, WebsocketError> {
         let url = Url::parse(url.as_ref())?;
-        let tls = self.tls(&url)?;
+        let tls = acceptor(
+            url.has_tls,
+            self.identity.as_ref().map(|it| it.each_ref().map(Vec::as_slice)),
+        )?;
         let host = url.uri.host().unwrap_or_default();
         let unbound =
             |source| WebsocketError::Bind { address: format!("{host}:{}", url.port), source };
@@ -158,14 +162,19 @@ impl ListenerBuilder {
         let sites = self.sites(&url, address)?;
         socket.listen(BACKLOG).map_err(unbound)?;
 
+        let has_upstream = exchange.shared.with(|table| table.has_upstream());
         let server = Arc::new(Server {
             exchange,
             port: Mutex::new(None),
-            tls,
+            tls: Mutex::new(tls),
             sites,
             clients: Clients::new(self.access, self.clients_max),
-            snapshots: Snapshots::default(),
-            contracts_max: self.contracts_max,
+            snapshots: Snapshots::new(),
+            contracts_max: self.contracts_max.unwrap_or(if has_upstream {
+                10_000
+            } else {
+                100_000
+            }),
             idle_timeout: self.idle_timeout,
             has_page: self.has_page,
             metrics: self.metrics,
@@ -181,18 +190,6 @@ impl ListenerBuilder {
             address,
             url: format!("{scheme}://{host}:{}", address.port()),
         })
-    }
-
-    fn tls(&self, url: &Url) -> Result<Option<TlsAcceptor>, WebsocketError> {
-        if url.has_tls != self.identity.is_some() {
-            let reason = "a URL with wss:// goes together with a certificate and its key";
-            return Err(WebsocketError::Tls(reason.to_owned()));
-        }
-        let mut certificates = Certificates::default();
-        if let Some([chain, key]) = &self.identity {
-            certificates.set_identity(chain, key).map_err(WebsocketError::Tls)?;
-        }
-        Ok(certificates.server().map_err(WebsocketError::System)?.map(TlsAcceptor::from))
     }
 
     fn sites(&self, url: &Url, address: SocketAddr) -> Result<Sites, WebsocketError> {

@@ -98,6 +98,17 @@ impl WebsocketListener {
         self.server.set_tokens(tokens);
     }
 
+    /// Replaces the certificate chain and the private key of `wss://`, for new connections. Both are PEM.
+    ///
+    /// # Errors
+    ///
+    /// If one is bad, or the listener has no TLS. The listener keeps what it had.
+    pub fn set_identity(&self, chain: &[u8], key: &[u8]) -> Result<(), WebsocketError> {
+        let mut tls = self.server.tls.lock();
+        *tls = server::acceptor(tls.is_some(), Some([chain, key]))?;
+        Ok(())
+    }
+
     /// Returns the statistics of the listener and its engine in the OpenMetrics text format.
     pub fn open_metrics(&self) -> String {
         self.server.open_metrics()

@@ -45,6 +45,9 @@ const STRANGERS_MAX: usize = 1024;
 /// After the system has refused a connection, such as for the lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// For the client to read a whole snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
+
 pub(super) async fn accept(server: Arc<Server>, mut stop: Stop) {
     let mut connections = JoinSet::new();
     // Dropping a sender ends its stranger. The oldest one is first.
@@ -136,7 +139,8 @@ impl Connection {
     /// Returns a WebSocket, or answers a request that asks for none.
     async fn open(&self, tcp: TcpStream) -> Option<Socket> {
         socket::tune(&tcp).ok()?;
-        let mut stream: Box<dyn Stream> = match &self.server.tls {
+        let tls = self.server.tls.lock().clone();
+        let mut stream: Box<dyn Stream> = match tls {
             Some(tls) => {
                 let failed =
                     |error: &_| log!(WARN, address = self.address, cause = error; "TLS has failed");
@@ -247,17 +251,21 @@ impl Connection {
     }
 
     async fn send_snapshot(&self, socket: &mut Socket, client: &Client) -> Result<(), End> {
+        let _copy = self.server.snapshots.copies.acquire().await;
         let snapshot = self.server.snapshots.fresh(&self.server.exchange).await;
         let snapshot = snapshot.ok_or(CloseReason::GoingAway)?;
         let bytes = postcard::to_stdvec(&snapshots::visible(&snapshot, &client.pass.rights));
         let bytes = bytes.expect("a snapshot can be serialized");
         drop(snapshot);
 
-        self.send(socket, handshake::write(&bytes.len())).await?;
-        for piece in bytes.chunks(MESSAGE_MAX) {
-            self.send(socket, piece.to_vec()).await?;
-        }
-        Ok(())
+        let sending = async {
+            self.send(socket, handshake::write(&bytes.len())).await?;
+            for piece in bytes.chunks(MESSAGE_MAX) {
+                self.send(socket, piece.to_vec()).await?;
+            }
+            Ok(())
+        };
+        timeout(SNAPSHOT_TIMEOUT, sending).await.map_err(|_| CloseReason::Unread)?
     }
 
     async fn send(&self, socket: &mut Socket, message: Vec<u8>) -> Result<(), End> {
@@ -275,6 +283,10 @@ struct Counted<'a> {
 impl Link for Counted<'_> {
     fn wants_input(&self) -> bool {
         self.link.wants_input()
+    }
+
+    fn frame_len(&self, bytes: &[u8]) -> Option<usize> {
+        Some(self.link.frame_len(bytes))
     }
 
     fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason> {

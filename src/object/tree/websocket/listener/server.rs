@@ -10,7 +10,10 @@ use tokio_rustls::TlsAcceptor;
 use super::access::Sites;
 use super::clients::Clients;
 use super::snapshots::Snapshots;
+use crate::base::tls::Certificates;
+use crate::engine::open_metrics::gauge;
 use crate::object::exchange::Exchange;
+use crate::object::tree::websocket::error::WebsocketError;
 use crate::object::tree::websocket::token::Tokens;
 
 /// Returns a whole text in the OpenMetrics format.
@@ -20,7 +23,7 @@ pub(super) struct Server {
     pub(super) exchange: Exchange,
     /// None once the listener is dropped.
     pub(super) port: Mutex<Option<TcpListener>>,
-    pub(super) tls: Option<TlsAcceptor>,
+    pub(super) tls: Mutex<Option<TlsAcceptor>>,
     pub(super) sites: Sites,
     pub(super) clients: Clients,
     pub(super) snapshots: Snapshots,
@@ -42,7 +45,27 @@ impl Server {
             None => self.exchange.engine().stats().to_open_metrics(),
         };
         let mut text = text.strip_suffix(END).unwrap_or(&text).to_owned();
-        self.clients.write_open_metrics(&mut text).expect("a string takes everything");
+        let has_home = u64::from(self.exchange.shared.with(|table| table.has_home()));
+        gauge("listener_has_home", "0 while the exchange has no link to its upstream or its home.")
+            .write(&mut text, [("", has_home.into())])
+            .and_then(|()| self.clients.write_open_metrics(&mut text))
+            .expect("a string takes everything");
         text + END
     }
+}
+
+/// Returns none for a listener without TLS. The identity is the chain and the key.
+pub(super) fn acceptor(
+    has_tls: bool,
+    identity: Option<[&[u8]; 2]>,
+) -> Result<Option<TlsAcceptor>, WebsocketError> {
+    if has_tls != identity.is_some() {
+        let reason = "a URL with wss:// goes together with a certificate and its key";
+        return Err(WebsocketError::Tls(reason.to_owned()));
+    }
+    let mut certificates = Certificates::default();
+    if let Some([chain, key]) = identity {
+        certificates.set_identity(chain, key).map_err(WebsocketError::Tls)?;
+    }
+    Ok(certificates.server().map_err(WebsocketError::System)?.map(TlsAcceptor::from))
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep_until;
 
@@ -20,8 +20,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The pause is so many times as long as the snapshot took.
 const PAUSE_FACTOR: u32 = 4;
 
-#[derive(Default)]
-pub(super) struct Snapshots(Mutex<Option<Taken>>);
+/// So many clients get their copies at a time.
+const COPIES_MAX: usize = 4;
+
+pub(super) struct Snapshots {
+    last: Mutex<Option<Taken>>,
+    pub(super) copies: Semaphore,
+}
 
 struct Taken {
     snapshot: Arc<ExchangeSnapshot>,
@@ -30,10 +35,14 @@ struct Taken {
 }
 
 impl Snapshots {
+    pub(super) fn new() -> Self {
+        Self { last: Mutex::new(None), copies: Semaphore::new(COPIES_MAX) }
+    }
+
     /// Returns a snapshot that has begun after this call. None if the runtime ends.
     pub(super) async fn fresh(&self, exchange: &Exchange) -> Option<Arc<ExchangeSnapshot>> {
         let asked = time::now();
-        let mut last = self.0.lock().await;
+        let mut last = self.last.lock().await;
         match &*last {
             Some(last) if last.began >= asked => return Some(last.snapshot.clone()),
             Some(last) => sleep_until(last.pause_end.into()).await,

@@ -3,8 +3,11 @@
 //! The files of the page hold no data, so they need no token. Its script asks for `objects` again and again, with the
 //! token in a header. That observes nothing: a look at the page elects no exposer.
 
+use std::time::Duration;
+
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::handshake::server::Request;
 use tokio_tungstenite::tungstenite::http::{Method, StatusCode};
 
@@ -20,6 +23,9 @@ const ROWS_MAX: usize = 500;
 /// It shows so many bytes of a value, and so many names in a cell.
 const VALUE_MAX: usize = 300;
 const NAMES_MAX: usize = 3;
+
+/// A root that takes longer to answer counts as not reached.
+const ROOT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn answer(server: &Server, request: &Request) -> Answer {
     if !server.has_page {
@@ -64,6 +70,7 @@ async fn objects(server: &Server, request: &Request) -> Result<Answer, Answer> {
         filter.is_empty() || name.to_string().to_lowercase().contains(&filter)
     };
 
+    let reaches_root = timeout(ROOT_TIMEOUT, server.exchange.settled()).await.is_ok();
     let snapshot = server.snapshots.fresh(&server.exchange).await;
     let ending = || Answer::refusal(StatusCode::SERVICE_UNAVAILABLE, "the listener ends");
     let snapshot = snapshot.ok_or_else(ending)?;
@@ -72,7 +79,12 @@ async fn objects(server: &Server, request: &Request) -> Result<Answer, Answer> {
         table(objects.filter(|it| is_wanted(&it.descriptor)), |it| object_row(server, it));
     let clients =
         (rights.observe == Scope::All).then(|| table(server.clients.snapshot().iter(), client_row));
-    let view = json!({"is_root": snapshot.is_home, "objects": objects, "clients": clients});
+    let view = json!({
+        "is_root": snapshot.is_home,
+        "reaches_root": reaches_root,
+        "objects": objects,
+        "clients": clients,
+    });
     Ok(Answer::ok("application/json", view.to_string()))
 }
 

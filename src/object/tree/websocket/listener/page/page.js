@@ -1,5 +1,7 @@
 // The live page of a router. Names and values come from clients, so they reach the page only as `textContent`.
 
+"use strict";
+
 /**
  * @template T
  * @typedef {{total: number, rows: T[]}} Some the first few of many
@@ -9,7 +11,7 @@
  * @typedef {{name: string, tags: string[], state: State | null, exposer: string | null,
  *            standbys: Some<string>, observers: Some<string>}} SharedObject
  * @typedef {{name: string, address: string, token: string | null, contracts: number, age: number}} Client
- * @typedef {{is_root: boolean, objects: Some<SharedObject>, clients: Some<Client> | null}} View
+ * @typedef {{is_root: boolean, reaches_root: boolean, objects: Some<SharedObject>, clients: Some<Client> | null}} View
  * @typedef {[text: string, classes?: string]} Cell
  */
 
@@ -117,7 +119,8 @@ async function refresh() {
 
   /** @type {View} */
   const view = await response.json();
-  showStatus(view.is_root ? "live" : "live: the objects that pass this router", true);
+  const live = view.is_root ? "live" : "live: the objects that pass this router";
+  showStatus(view.reaches_root ? live : "this router does not reach its root", view.reaches_root);
   showView(view);
   element("login").hidden = Boolean(view.clients);
   return true;
@@ -136,10 +139,14 @@ element("login").addEventListener("submit", (event) => {
   element("token").value = "";
 });
 
-for (;;) {
-  const goesOn = await refresh().catch(() => {
-    showStatus("the router does not answer", false);
-    return true;
-  });
-  await (goesOn ? new Promise((resolve) => setTimeout(resolve, PAUSE_MS)) : nextToken());
+async function keepRefreshing() {
+  for (;;) {
+    const goesOn = await refresh().catch(() => {
+      showStatus("the router does not answer", false);
+      return true;
+    });
+    await (goesOn ? new Promise((resolve) => setTimeout(resolve, PAUSE_MS)) : nextToken());
+  }
 }
+
+void keepRefreshing();
