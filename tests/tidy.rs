@@ -32,6 +32,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/wait/stack.rs",
     "src/engine/wait/waker_cell.rs",
     "src/ffi/arguments.rs",
+    "src/ffi/payload.rs",
     "src/ffi/sender.rs",
     "src/ffi/waiter.rs",
     "src/object/registry.rs",

@@ -108,6 +108,15 @@ impl Setting<'_> {
 }
 
 impl mainspring_bytes {
+    /// Returns the length of all these messages, if they have one and none is null. Has no branch for a message.
+    #[inline]
+    pub(super) fn common_len(all: &[Self]) -> Option<usize> {
+        let len = all.first()?.len;
+        all.iter()
+            .fold(true, |is_so, it| is_so & (it.len == len) & !it.data.is_null())
+            .then_some(len)
+    }
+
     #[inline]
     pub(super) fn get(&self) -> Outcome<&[u8]> {
         // SAFETY: the caller promises `len` bytes, for the time of the call that has `self`.

@@ -5,9 +5,10 @@ use std::ptr;
 use std::time::Duration;
 
 use super::arguments::{create, invalid, required};
+use super::payload::Payload;
 use super::pending::mainspring_pending;
 use super::receiver::mainspring_receiver;
-use super::sender::{Payload, mainspring_sender};
+use super::sender::mainspring_sender;
 use super::status::mainspring_status::*;
 use super::status::{call, free, mainspring_status};
 use crate::{Clock, Engine, Seq};

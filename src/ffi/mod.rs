@@ -10,7 +10,7 @@
 //! | `arguments` | texts, bytes, settings and buffers of the caller |
 //! | `alarm`, `waiter` | waits: their limits, their ends, and event loops |
 //! | `pending` | a result that takes time |
-//! | `sender`, `receiver` | the two ends of channels and topics |
+//! | `payload`, `sender`, `receiver` | a message; the two ends of channels and topics |
 //! | `engine`, `node` | channels and the clock; topics |
 //! | `descriptor`, `state` | the values of objects |
 //! | `contract`, `exchange` | contracts, streams and sinks; where they come from |
@@ -28,6 +28,7 @@ mod descriptor;
 mod engine;
 mod exchange;
 mod node;
+mod payload;
 mod pending;
 mod receiver;
 mod sender;

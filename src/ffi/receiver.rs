@@ -6,9 +6,10 @@ use std::mem::MaybeUninit;
 use std::ptr;
 
 use bytes::Bytes;
+use crossbeam_utils::CachePadded;
 
 use super::arguments::{invalid, required};
-use super::sender::Payload;
+use super::payload::Payload;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, c_string, call, free, mainspring_status};
 use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
@@ -32,6 +33,7 @@ pub(super) enum mainspring_event_kind {
 
 /// What a receiver has got. The receiver owns `data` and `note`, until the next call with it.
 #[repr(C)]
+#[derive(Clone, Copy)]
 pub(super) struct mainspring_event {
     kind: mainspring_event_kind,
     /// The sequence number in the receiver's engine.
@@ -98,7 +100,7 @@ impl Shown for node::Event {
 type Handler = extern "C" fn(*mut c_void, *const mainspring_event);
 
 /// Receives the messages of a channel or a topic, in the order of their sequence numbers.
-pub(super) struct mainspring_receiver(RefCell<Box<dyn Source>>);
+pub(super) struct mainspring_receiver(CachePadded<RefCell<Box<dyn Source>>>);
 
 trait Source {
     fn recv(&mut self, wait: Wait<'_>) -> Outcome<mainspring_event>;
@@ -112,6 +114,7 @@ trait Source {
     fn missed(&mut self) -> u64;
 }
 
+#[repr(align(128))]
 struct Typed<T: Shown> {
     receiver: Waitable<Receiver<T>>,
     /// What the last event points to.
@@ -121,11 +124,8 @@ struct Typed<T: Shown> {
 
 impl<T: Shown> From<Receiver<T>> for mainspring_receiver {
     fn from(receiver: Receiver<T>) -> Self {
-        Self(RefCell::new(Box::new(Typed {
-            receiver: Waitable::new(receiver),
-            message: None,
-            note: None,
-        })))
+        let typed = Typed { receiver: Waitable::new(receiver), message: None, note: None };
+        Self(CachePadded::new(RefCell::new(Box::new(typed))))
     }
 }
 
@@ -206,9 +206,16 @@ impl<T: Shown> Source for Typed<T> {
         (handler, context): (Handler, *mut c_void),
         wait: Wait<'_>,
     ) -> Outcome<usize> {
-        let show = move |seq, message: &T| {
-            let (kind, note) = (mainspring_event_kind::MAINSPRING_MESSAGE, message.note());
-            handler(context, &mainspring_event::new(kind, seq, message.data(), note.as_ref()));
+        // One event serves all messages, so each writes only the fields that differ.
+        let mut event =
+            mainspring_event::new(mainspring_event_kind::MAINSPRING_MESSAGE, Seq::ZERO, &[], None);
+        let show = move |seq: Seq, message: &T| {
+            let (data, note) = (message.data(), message.note());
+            (event.seq, event.data, event.len) = (seq.get(), data.as_ptr().cast(), data.len());
+            if let Some(note) = &note {
+                event.note = note.as_ptr();
+            }
+            handler(context, &event);
         };
         if wait.is_plain() {
             self.receiver.get().recv_batch_ref(max, show).map_err(closed)

@@ -5,49 +5,18 @@ use std::ffi::c_void;
 use std::mem::MaybeUninit;
 
 use bytes::Bytes;
+use crossbeam_utils::CachePadded;
 
 use super::arguments::{create, invalid, items, mainspring_bytes, required};
+use super::payload::Payload;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
 use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
 use crate::node::Publisher;
 use crate::{Sender, StampedError, TrySendError};
 
-/// A message of a channel with so many bytes needs no allocation.
-const INLINE_MAX: usize = 64;
-
-/// A message of a channel.
-pub(super) enum Payload {
-    Inline { len: u8, bytes: [u8; INLINE_MAX] },
-    Boxed(Box<[u8]>),
-}
-
-impl Payload {
-    #[inline]
-    fn new(data: &[u8]) -> Self {
-        // A copy of a constant length is a few instructions, and any other one a call.
-        if let Ok(bytes) = data.try_into() {
-            return Self::Inline { len: INLINE_MAX as u8, bytes };
-        }
-        let mut bytes = [0; INLINE_MAX];
-        match bytes.get_mut(..data.len()) {
-            Some(used) => used.copy_from_slice(data),
-            None => return Self::Boxed(data.into()),
-        }
-        Self::Inline { len: data.len() as u8, bytes }
-    }
-
-    #[inline]
-    pub(super) fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Inline { len, bytes } => &bytes[..usize::from(*len)],
-            Self::Boxed(bytes) => bytes,
-        }
-    }
-}
-
 /// Sends bytes into a channel, or to all subscribers of a topic. Each sender has a lane of its own.
-pub(super) struct mainspring_sender(RefCell<End>);
+pub(super) struct mainspring_sender(CachePadded<RefCell<End>>);
 
 enum End {
     Channel(Waitable<Sender<Payload>>),
@@ -56,13 +25,13 @@ enum End {
 
 impl From<Sender<Payload>> for mainspring_sender {
     fn from(sender: Sender<Payload>) -> Self {
-        Self(RefCell::new(End::Channel(Waitable::new(sender))))
+        Self(RefCell::new(End::Channel(Waitable::new(sender))).into())
     }
 }
 
 impl From<Publisher<Bytes>> for mainspring_sender {
     fn from(publisher: Publisher<Bytes>) -> Self {
-        Self(RefCell::new(End::Topic(Waitable::new(publisher))))
+        Self(RefCell::new(End::Topic(Waitable::new(publisher))).into())
     }
 }
 
@@ -108,25 +77,51 @@ impl End {
         wait: Wait<'_>,
         sent: &mut usize,
     ) -> Outcome {
-        messages.iter().try_for_each(|message| message.get().map(drop))?;
-        let messages = messages.iter().map(|message| message.get().unwrap_or_default());
         if let Self::Channel(sender) = self
             && wait.is_plain()
         {
-            let done = sender.get().send_batch(messages.map(Payload::new));
-            *sent = done.as_ref().map_or_else(|error| error.sent, |sent| *sent);
-            return done.map(drop).map_err(closed);
+            // The usual batch is an array of one struct.
+            return match mainspring_bytes::common_len(messages) {
+                Some(16) => send_together(sender.get(), arrays::<16>(messages), sent),
+                Some(32) => send_together(sender.get(), arrays::<32>(messages), sent),
+                Some(64) => send_together(sender.get(), arrays::<64>(messages), sent),
+                _ => send_together(sender.get(), checked(messages)?.map(Payload::new), sent),
+            };
         }
 
         // Only a message that has to wait reads the clock.
         let rest = wait.countdown();
         wait.check()?;
-        for message in messages {
+        for message in checked(messages)? {
             self.send(message, Wait::new(0, None)).or_else(|_| self.send(message, rest()))?;
             *sent += 1;
         }
         Ok(())
     }
+}
+
+/// Fails before the first message if any is invalid.
+fn checked(messages: &[mainspring_bytes]) -> Outcome<impl Iterator<Item = &[u8]>> {
+    messages.iter().try_for_each(|message| message.get().map(drop))?;
+    Ok(messages.iter().map(|message| message.get().unwrap_or_default()))
+}
+
+/// The messages have the common length `LEN`.
+fn arrays<const LEN: usize>(messages: &[mainspring_bytes]) -> impl Iterator<Item = Payload> {
+    messages.iter().map(|message| {
+        let array = message.get().ok().and_then(|bytes| bytes.try_into().ok());
+        Payload::of_array::<LEN>(array.expect("the messages have this length"))
+    })
+}
+
+fn send_together(
+    sender: &mut Sender<Payload>,
+    messages: impl Iterator<Item = Payload>,
+    sent: &mut usize,
+) -> Outcome {
+    let done = sender.send_batch(messages);
+    *sent = done.as_ref().map_or_else(|error| error.sent, |sent| *sent);
+    done.map(drop).map_err(closed)
 }
 
 /// Sends a copy of the bytes, which stay the caller's. Blocks while the lane is full, and for a topic while there is no

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
+use crossbeam_utils::CachePadded;
 use crossbeam_utils::atomic::AtomicCell;
 use parking_lot::{Condvar, Mutex};
 
@@ -160,7 +161,9 @@ pub(super) struct Waitable<T> {
     /// Borrows `value`, so it is dropped before any other use of that.
     kept: Option<Pin<Box<dyn Erased>>>,
     /// From a `Box`. A `Box` itself would claim the only access whenever this struct is moved or borrowed.
-    value: NonNull<T>,
+    ///
+    /// Padded, as are the handles of senders and receivers: one thread allocates both ends, and two write to them.
+    value: NonNull<CachePadded<T>>,
 }
 
 trait Erased {}
@@ -169,7 +172,7 @@ impl<T> Erased for T {}
 
 impl<T: 'static> Waitable<T> {
     pub(super) fn new(value: T) -> Self {
-        Self { kept: None, value: NonNull::from(Box::leak(Box::new(value))) }
+        Self { kept: None, value: NonNull::from(Box::leak(Box::new(CachePadded::new(value)))) }
     }
 
     #[inline]
