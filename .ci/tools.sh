@@ -16,12 +16,12 @@ skip() {
 conda_tool() {
     local folder=$1 program=$2
     shift 2
-    if [ ! -e "$folder/installed" ]; then
+    if [ "$(cat "$folder/installed" 2>/dev/null)" != "$*" ]; then
         may_install && command -v micromamba >/dev/null || return 1
         rm -rf "$folder"
         timeout --foreground 600 \
             micromamba create --quiet --yes --no-deps --prefix "$folder" --channel conda-forge "$@" || return 1
-        touch "$folder/installed"
+        echo "$*" >"$folder/installed"
     fi
     "$folder/bin/$program" --version >/dev/null
 }
@@ -42,7 +42,7 @@ apt_tools() {
     type $programs >/dev/null 2>&1 && return
     may_install || return 1
     apt-get "${options[@]}" update || true # the lists that are there may do
-    DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" install -y --no-install-recommends "$@" || true
+    DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" install -y "$@" || true
     # shellcheck disable=SC2086
     type $programs >/dev/null && return
     echo "error: CI=true needs $programs, and apt-get cannot install $*" >&2

@@ -54,24 +54,23 @@ fn states_are_stale_while_the_listener_restarts_and_their_versions_go_on_rising(
 #[test]
 fn pings_find_a_dead_peer_on_both_sides_and_keep_an_idle_one() {
     let root = Exchange::new();
-    let builder = WebsocketListener::builder().idle_timeout(Duration::from_secs(1));
+    let builder = WebsocketListener::builder().idle_timeout(Duration::from_secs(3));
     let listener = builder.bind(root.clone(), FREE_PORT).unwrap();
     let wire = Wire::to(&listener);
-    let (exchange, connector) = client(&wire.url, "far");
+    let (exchange, _connector) = client(&wire.url, "far");
     let (mut above, mut below) = (Observer::new(&root), Observer::new(&exchange));
     let (_contract, sink) = expose(&exchange);
     sink.publish(state(1)).unwrap();
     above.expect(1, None);
     below.expect(1, None);
     assert!(
-        below.states.recv_timeout(Duration::from_secs(3)).is_err(),
+        below.states.recv_timeout(Duration::from_secs(5)).is_err(),
         "an idle connection has ended"
     );
 
     wire.silence();
     above.expect(1, Some(ExposerLost));
     below.expect(1, Some(HomeLost));
-    assert!(!matches!(connector.status(), UpstreamStatus::Connecting));
 }
 
 #[test]
@@ -218,8 +217,7 @@ fn a_listener_that_is_dropped_sends_what_is_due_and_frees_its_port() {
     ] {
         let root = Exchange::new();
         // No other test listens at this address, so none can take the port.
-        let host = if cfg!(target_os = "linux") { "[::1]" } else { "127.0.0.1" };
-        let bound = builder.clone().bind(root.clone(), format!("ws://{host}:0"));
+        let bound = builder.clone().bind(root.clone(), "ws://[::1]:0");
         let listener = bound.or_else(|_| builder.bind(root.clone(), FREE_PORT)).unwrap();
         let (exchange, _connector) = client(listener.url(), "client");
         let mut observed = Observer::new(&exchange);

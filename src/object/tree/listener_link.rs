@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -66,7 +67,7 @@ impl ListenerLink {
         let on_move = moves.watch(());
         let party = shared.with(|table| table.add_client(name, on_move));
         let client = Client {
-            session: Session::of_party(&shared, crate::sync::unique_id(), party, waker),
+            session: Session::of_party(&shared, RandomState::new().hash_one(()), party, waker),
             shared,
             rights,
             contracts_max,

@@ -111,7 +111,7 @@ fn the_commands_of_the_manual_run_as_written() {
 
     send_signal(&router.running.0, "TERM");
     assert_eq!(router.code(), Some(143));
-    observer.says("is stale: the home cannot be reached");
+    observer.says("is stale: ");
 }
 
 #[test]

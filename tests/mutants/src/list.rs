@@ -59,11 +59,12 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 5] = [
+const NAMED_SUITES: [(&str, Suite); 6] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
     ("supervise", Suite::Layer("supervise", "")),
     ("object", Suite::Layer("object", "net,object")),
+    ("tree", Suite::Layer("tree", "net,websocket")),
     ("sp", Suite::Layer("sp", "sp")),
 ];
 
