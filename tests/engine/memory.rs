@@ -3,8 +3,9 @@
 //! These tests are small enough for Miri, which finds what no other test can see: a pointer that may not be used as it
 //! is, a reference to what another one may change, memory read before it was written. `.ci/run` runs them there.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread;
+use std::{ptr, thread};
 
 use mainspring::parts::{CombiningLock, Ring};
 use mainspring::{Engine, Group};
@@ -35,6 +36,25 @@ fn a_lane_passes_messages_to_another_thread() {
         assert_eq!(*rx.recv().unwrap().1, 2 * value + 1);
     }
     sender.join().unwrap().unwrap();
+}
+
+/// Goal: a batch lends each message in its slot, and drops it once. Method: a closure that panics at the second one.
+#[test]
+fn a_batch_lends_messages_in_their_slots() {
+    let (mut tx, mut rx) = Engine::new().options().capacity(16).channel().unwrap();
+    let message = Arc::new(());
+    (0..4).for_each(|_| tx.send(message.clone()).unwrap());
+
+    let mut places = Vec::new();
+    let mut note = |_, lent: &Arc<()>| {
+        places.push(ptr::from_ref(lent).addr());
+        assert_ne!(places.len(), 2, "the closure panics");
+    };
+    assert!(catch_unwind(AssertUnwindSafe(|| rx.recv_batch_ref(4, &mut note))).is_err());
+    assert_eq!(Arc::strong_count(&message), 3);
+    assert_eq!(rx.recv_batch_ref(4, &mut note), Ok(2));
+    assert_eq!(Arc::strong_count(&message), 1);
+    assert!(places.is_sorted_by(|a, b| b - a == size_of::<Arc<()>>()), "{places:?}");
 }
 
 /// Goal: members read a message in its slot at the same time, and the broadcaster drops it. Method: one reads on

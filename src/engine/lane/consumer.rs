@@ -17,7 +17,7 @@
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use super::ring::{Lane, LaneRef, borrow_slot, read_slot};
+use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
 use crate::sync::{Arc, Local};
@@ -269,7 +269,7 @@ impl<T> Consumer<T> {
         mut f: impl FnMut(&T),
     ) -> usize {
         if self.cursor.is_none() {
-            return self.pop_chunk(max, || (), |(), value| f(&value));
+            return self.lend_and_drop_chunk(max, f);
         }
         let len = if self.begin_lending() { self.begin_chunk(max) } else { return 0 };
         let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
@@ -282,6 +282,21 @@ impl<T> Consumer<T> {
             if stops_early && cursor.is_removed() {
                 return count;
             }
+        }
+        slots.len()
+    }
+
+    /// [Lends a chunk](Self::lend_chunk) for a single receiver, which drops each message afterwards.
+    #[inline(always)]
+    fn lend_and_drop_chunk(&mut self, max: u64, mut f: impl FnMut(&T)) -> usize {
+        let len = self.begin_chunk(max);
+        let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
+        for slot in slots {
+            head.value += 1;
+            let _lent = DropGuard(slot);
+            // SAFETY: the span ends at `granted` or before, so the message was published (I2). It belongs to the
+            // consumer until that publishes its head, and the guard drops it only after `f`.
+            f(unsafe { borrow_slot(slot) });
         }
         slots.len()
     }
@@ -352,6 +367,17 @@ impl Drop for ReadGuard<'_> {
     fn drop(&mut self) {
         self.cursor.advance(self.head);
         self.lane.wake_sender();
+    }
+}
+
+/// Drops a message that counts as read and is still in its slot, also if its borrower panics.
+struct DropGuard<'a, T>(&'a Slot<T>);
+
+impl<T> Drop for DropGuard<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        // SAFETY: as in `pop_moved`: the message counts as read, and this guard is the only one for its slot.
+        drop(unsafe { read_slot(self.0) });
     }
 }
 

@@ -25,7 +25,7 @@ use crate::sync::{Arc, Mutex, Ordering::Relaxed, UnsafeCell, drop_catching, resu
 /// The largest capacity of a lane: the longest run that an inbox entry can express.
 pub(crate) const CAPACITY_MAX: usize = 1 << 31;
 
-type Slot<T> = UnsafeCell<MaybeUninit<T>>;
+pub(super) type Slot<T> = UnsafeCell<MaybeUninit<T>>;
 
 /// What the two ends of a lane share.
 pub(crate) struct Lane<T> {
