@@ -108,13 +108,11 @@ impl Setting<'_> {
 }
 
 impl mainspring_bytes {
-    /// Returns the length of all these messages, if they have one and none is null. Has no branch for a message.
+    /// Returns the bytes, if there are `LEN` of them.
     #[inline]
-    pub(super) fn common_len(all: &[Self]) -> Option<usize> {
-        let len = all.first()?.len;
-        all.iter()
-            .fold(true, |is_so, it| is_so & (it.len == len) & !it.data.is_null())
-            .then_some(len)
+    pub(super) fn array<const LEN: usize>(&self) -> Option<&[u8; LEN]> {
+        // SAFETY: the caller promises `len` bytes unless `data` is null, for the time of the call that has `self`.
+        if self.len == LEN { unsafe { self.data.cast::<[u8; LEN]>().as_ref() } } else { None }
     }
 
     #[inline]

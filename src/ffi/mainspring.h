@@ -679,7 +679,8 @@ enum mainspring_status mainspring_sender_send(const struct mainspring_sender *se
 
 /**
  * Sends copies of `count` messages in their order, which stay the caller's. `sent` gets how many were sent, also after
- * a failure, and may be NULL. Blocks as a single send does; the timeout is for all. One thread.
+ * a failure, and may be NULL. The batch stops at an invalid message. Blocks as a single send does; the timeout is for
+ * all. One thread.
  *
  * Into a channel, with MAINSPRING_FOREVER and without a waiter, the messages are published together, which is faster.
  */

@@ -80,19 +80,14 @@ impl End {
         if let Self::Channel(sender) = self
             && wait.is_plain()
         {
-            // The usual batch is an array of one struct.
-            return match mainspring_bytes::common_len(messages) {
-                Some(16) => send_together(sender.get(), arrays::<16>(messages), sent),
-                Some(32) => send_together(sender.get(), arrays::<32>(messages), sent),
-                Some(64) => send_together(sender.get(), arrays::<64>(messages), sent),
-                _ => send_together(sender.get(), checked(messages)?.map(Payload::new), sent),
-            };
+            return send_together(sender.get(), messages, sent);
         }
 
         // Only a message that has to wait reads the clock.
         let rest = wait.countdown();
         wait.check()?;
-        for message in checked(messages)? {
+        for message in messages {
+            let message = message.get()?;
             self.send(message, Wait::new(0, None)).or_else(|_| self.send(message, rest()))?;
             *sent += 1;
         }
@@ -100,27 +95,38 @@ impl End {
     }
 }
 
-/// Fails before the first message if any is invalid.
-fn checked(messages: &[mainspring_bytes]) -> Outcome<impl Iterator<Item = &[u8]>> {
-    messages.iter().try_for_each(|message| message.get().map(drop))?;
-    Ok(messages.iter().map(|message| message.get().unwrap_or_default()))
-}
-
-/// The messages have the common length `LEN`.
-fn arrays<const LEN: usize>(messages: &[mainspring_bytes]) -> impl Iterator<Item = Payload> {
-    messages.iter().map(|message| {
-        let array = message.get().ok().and_then(|bytes| bytes.try_into().ok());
-        Payload::of_array::<LEN>(array.expect("the messages have this length"))
-    })
-}
-
+/// Stops at the first invalid message.
 fn send_together(
     sender: &mut Sender<Payload>,
-    messages: impl Iterator<Item = Payload>,
+    messages: &[mainspring_bytes],
     sent: &mut usize,
 ) -> Outcome {
-    let done = sender.send_batch(messages);
-    *sent = done.as_ref().map_or_else(|error| error.sent, |sent| *sent);
+    // The usual batch is an array of one struct.
+    match messages.first().map(|first| first.len) {
+        Some(16) => send_payloads(sender, arrays::<16>(messages), sent)?,
+        Some(32) => send_payloads(sender, arrays::<32>(messages), sent)?,
+        Some(64) => send_payloads(sender, arrays::<64>(messages), sent)?,
+        _ => {}
+    }
+    if *sent < messages.len() {
+        let valid = messages[*sent..].iter().map_while(|message| message.get().ok());
+        send_payloads(sender, valid.map(Payload::new), sent)?;
+    }
+    messages.get(*sent).map_or(Ok(()), |invalid| invalid.get().map(drop))
+}
+
+/// Returns the first messages, as far as they have `LEN` bytes.
+fn arrays<const LEN: usize>(messages: &[mainspring_bytes]) -> impl Iterator<Item = Payload> {
+    messages.iter().map_while(mainspring_bytes::array::<LEN>).map(Payload::of_array)
+}
+
+fn send_payloads(
+    sender: &mut Sender<Payload>,
+    payloads: impl Iterator<Item = Payload>,
+    sent: &mut usize,
+) -> Outcome {
+    let done = sender.send_batch(payloads.fuse());
+    *sent += done.as_ref().map_or_else(|error| error.sent, |sent| *sent);
     done.map(drop).map_err(closed)
 }
 
@@ -141,7 +147,8 @@ extern "C" fn mainspring_sender_send(
 }
 
 /// Sends copies of `count` messages in their order, which stay the caller's. `sent` gets how many were sent, also after
-/// a failure, and may be NULL. Blocks as a single send does; the timeout is for all. One thread.
+/// a failure, and may be NULL. The batch stops at an invalid message. Blocks as a single send does; the timeout is for
+/// all. One thread.
 ///
 /// Into a channel, with MAINSPRING_FOREVER and without a waiter, the messages are published together, which is faster.
 #[unsafe(no_mangle)]

@@ -102,18 +102,26 @@ static void channels(void) {
     ASSERT(seq == 201);
     expect_message(receiver, "second");
 
-    /* Batches of one length have ways of their own. */
+    /* Batches of one length have ways of their own. Each batch stops at an invalid message. */
     for (size_t len = 0; len <= 128; len += 16) {
-        mainspring_bytes pair[] = {{text, len}, {text + 1, len}};
-        OK(mainspring_sender_send_batch(sender, pair, 2, MAINSPRING_FOREVER, NULL, NULL));
+        mainspring_bytes pair[] = {{text, len}, {text + 1, len}, {NULL, len + !len}, {text, len}};
+        IS(NULL_POINTER, mainspring_sender_send_batch(sender, pair, 4, MAINSPRING_FOREVER, NULL, &count));
+        ASSERT(count == 2);
         for (int at = 0; at < 2; at++) {
             OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
             ASSERT(event.len == len && memcmp(event.data, text + at, len) == 0);
         }
     }
 
+    mainspring_bytes mixed[] = {{text, 16}, {text, 3}, {text, 16}};
+    OK(mainspring_sender_send_batch(sender, mixed, 3, MAINSPRING_FOREVER, NULL, NULL));
+    for (int at = 0; at < 3; at++) {
+        OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
+        ASSERT(event.len == mixed[at].len);
+    }
+
     mainspring_bytes messages[] = {{"a", 1}, {NULL, 0}, {text, 100}, {"b", 1}, {"c", 1}, {NULL, 1}};
-    IS(NULL_POINTER, mainspring_sender_send_batch(second, messages, 6, 0, NULL, &count));
+    IS(NULL_POINTER, mainspring_sender_send_batch(second, messages + 5, 1, 0, NULL, &count));
     ASSERT(count == 0);
     OK(mainspring_sender_send_batch(second, messages, 3, MAINSPRING_FOREVER, NULL, &count));
     ASSERT(count == 3);

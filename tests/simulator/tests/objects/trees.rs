@@ -162,7 +162,7 @@ impl Tree {
             4..11 => self.expose(place, object),
             11 => drop(self.processes[place].writers.remove(&object)),
             12..14 => {
-                self.processes[place].writers.values_mut().for_each(|writer| writer.1.clear())
+                self.processes[place].writers.values_mut().for_each(|writer| writer.1.clear());
             }
             14..17 => self.processes[place].is_cut ^= true,
             17..19 => self.disconnect(place),
