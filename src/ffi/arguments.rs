@@ -111,8 +111,11 @@ impl mainspring_bytes {
     /// Returns the bytes, if there are `LEN` of them.
     #[inline]
     pub(super) fn array<const LEN: usize>(&self) -> Option<&[u8; LEN]> {
+        if self.len != LEN {
+            return None;
+        }
         // SAFETY: the caller promises `len` bytes unless `data` is null, for the time of the call that has `self`.
-        if self.len == LEN { unsafe { self.data.cast::<[u8; LEN]>().as_ref() } } else { None }
+        unsafe { self.data.cast::<[u8; LEN]>().as_ref() }
     }
 
     #[inline]
