@@ -21,7 +21,7 @@ fn the_programs_of_the_manual_and_their_router_start_in_any_order() {
             match part {
                 0 => {
                     _router =
-                        Some(WebsocketListener::builder().bind(Exchange::new(), &url).unwrap())
+                        Some(WebsocketListener::builder().bind(Exchange::new(), &url).unwrap());
                 }
                 1 => programs.push(start("tree_observe")),
                 _ => programs.push(start("tree_expose")),
