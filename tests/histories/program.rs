@@ -140,6 +140,7 @@ impl Program {
             for _ in 0..ms {
                 sender.send_async(()).await.unwrap();
                 receiver.recv_async().await.unwrap();
+                // Simulated time: this is the pace of the load, not a wait for an event.
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });

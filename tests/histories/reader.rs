@@ -172,6 +172,7 @@ impl Reader {
 
     async fn work(&self, job: &Job) {
         if self.habits.work_ms > 0 {
+            // Simulated time: this is the reader's work, not a wait for an event.
             sleep(Duration::from_millis(fastrand::u64(..=self.habits.work_ms))).await;
         }
         self.is_stalled.subscribe().wait_for(|is_stalled| !is_stalled).await.unwrap();

@@ -195,6 +195,7 @@ impl World {
                 if !behind.is_zero() {
                     tokio::time::advance(std::mem::take(behind)).await;
                 }
+                // The clock is paused: this sleep lets the tasks run, and moves the clock by one tick.
                 tokio::time::sleep(tick).await;
             });
         }
