@@ -13,7 +13,7 @@
 //! | `registry`, `core` | the topics by name; what all parts share |
 //! | `connect` | opening, accepting and serving connections |
 //! | `link` | the messages of one publisher for one subscriber, as bytes of a stream |
-//! | `topic` | groups that span nodes |
+//! | `topic` | groups that span nodes; pools, feeds and services |
 //! | `builder` | settings, and the start |
 //!
 #![doc = include_str!(concat!(env!("OUT_DIR"), "/node.md"))]
@@ -47,8 +47,8 @@ pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};
 pub use stats::{NodeStats, PeerStats, SubscriberStats, TopicStats};
 pub use topic::{
-    Gap, Publisher, ReachedError, Received, Subscriber, Topic, TopicError, TopicOptions,
-    Undeliverable, Undelivered,
+    Ask, AskError, Delivery, Gap, Publisher, ReachedError, Received, ServeOptions, Service, Slow,
+    SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions, Undeliverable, Undelivered,
 };
 
 pub use crate::sync::Waiting;
@@ -153,7 +153,17 @@ impl Node {
         self.topic_options().open(name)
     }
 
-    /// Returns the settings of a new topic.
+    /// Returns the service of this name, with the default settings if it is new. Its requests have the type `Q`, and
+    /// its answers the type `A`.
+    ///
+    /// # Errors
+    ///
+    /// If the name is not valid, it has other types or is a topic on this node, or the node has left.
+    pub fn service<Q: Message, A: Message>(&self, name: &str) -> Result<Service<Q, A>, TopicError> {
+        self.topic_options().open_service(name)
+    }
+
+    /// Returns the settings of a new topic or service.
     pub fn topic_options(&self) -> TopicOptions<'_> {
         TopicOptions::new(&self.core)
     }

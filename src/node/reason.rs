@@ -79,6 +79,17 @@ pub enum Refusal {
         /// The subscriber's codec.
         found: String,
     },
+    /// The subscription has a pool, an id or a starting number, and the other node is of a release without these.
+    /// Only the subscriber's node is told.
+    EarlierRelease {
+        /// The topic, or the service.
+        topic: String,
+    },
+    /// One of the nodes has a [service](super::Service) of this name, and the other one a topic.
+    Service {
+        /// The name.
+        topic: String,
+    },
 }
 
 impl fmt::Display for Refusal {
@@ -102,6 +113,13 @@ impl fmt::Display for Refusal {
                 f,
                 "the topic {topic:?} has the codec {expected:?}, the subscriber expects {found:?}"
             ),
+            Self::EarlierRelease { topic } => write!(
+                f,
+                "the node is of an earlier release, without the pool, id or starting number that {topic:?} needs"
+            ),
+            Self::Service { topic } => {
+                write!(f, "{topic:?} is a service on one node, and a topic on the other one")
+            }
             Self::TooManySubscriptions { max } => {
                 write!(f, "a node may have {max} subscriptions at another one")
             }

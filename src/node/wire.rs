@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use quinn::{Connection, ReadError, ReadExactError, RecvStream, SendStream, VarInt, WriteError};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use tokio::time::timeout;
 
 use super::codec::Offer;
@@ -43,11 +43,17 @@ pub(super) struct Abilities(u64);
 
 impl Abilities {
     const ACCOUNTS: u64 = 1;
-    pub(super) const OWN: Self = Self(Self::ACCOUNTS);
+    const SERVICES: u64 = 2;
+    pub(super) const OWN: Self = Self(Self::ACCOUNTS | Self::SERVICES);
 
     /// Whether the node knows terms, [`Subscribed::Waiting`], sized records and requests, and counted ends of links.
     pub(super) fn has_accounts(self) -> bool {
         self.0 & Self::ACCOUNTS != 0
+    }
+
+    /// Whether the node knows [`Wishes`], the links of workers, and gaps of several skipped messages.
+    pub(super) fn has_services(self) -> bool {
+        self.0 & Self::SERVICES != 0
     }
 }
 
@@ -130,6 +136,43 @@ pub(super) enum Subscribed {
 pub(super) struct SubscriberTerms {
     pub(super) message_max: u64,
     pub(super) offer: Offer,
+    #[serde(deserialize_with = "appended")]
+    pub(super) wishes: Wishes,
+}
+
+/// How a subscription differs from a plain one. Extends [`SubscriberTerms`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Wishes {
+    /// Decides over the subscriber's share of the keys.
+    pub(super) id: Option<String>,
+    pub(super) pool: Option<PoolTerms>,
+    /// The link begins with the retained messages above this number.
+    pub(super) after: Option<Seq>,
+    /// Of a server.
+    pub(super) answers: Option<AnswerTerms>,
+}
+
+/// The subscriber is a worker of a pool, or a server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct PoolTerms {
+    pub(super) name: String,
+    /// How many unfinished jobs of one publisher the worker may hold.
+    pub(super) prefetch: usize,
+}
+
+/// What one end of a service says of its answers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct AnswerTerms {
+    pub(super) message_max: u64,
+    pub(super) offer: Offer,
+}
+
+/// Reads the last field of a frame. Earlier versions end the frame before it.
+fn appended<'de, D: Deserializer<'de>, T>(rest: D) -> Result<T, D::Error>
+where
+    T: Deserialize<'de> + Default,
+{
+    Ok(T::deserialize(rest).unwrap_or_default())
 }
 
 /// Extends [`Subscribed::Accepted`], and with an empty offer [`Subscribed::Waiting`].
@@ -138,13 +181,16 @@ pub(super) struct PublisherTerms {
     /// Before this link, the node had no message above this number that could concern the subscriber.
     pub(super) sent_before: Seq,
     pub(super) offer: Offer,
+    /// Of a service.
+    #[serde(deserialize_with = "appended")]
+    pub(super) answers: Option<AnswerTerms>,
 }
 
 /// How a publisher has ended a link: the code with which it resets the stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LinkEnd {
     pub(super) reason: Ended,
-    /// How many messages there were for the link, sent or not.
+    /// How many messages there were for the link, sent or not. For a worker: how many jobs it has not finished.
     pub(super) messages: Option<u64>,
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use super::wait::Sleep;
+use crate::sync::Sleep;
 use crate::sync::block_on;
 
 /// A future for a [`Spawner`].

@@ -29,7 +29,7 @@ pub(crate) struct TimerThread {
 
 struct Queue {
     state: Mutex<State>,
-    /// The first deadline is earlier than before, or the queue is closed.
+    /// A deadline is earlier than the end of the thread's wait, or the queue is closed.
     has_changed: Condvar,
 }
 
@@ -37,6 +37,8 @@ struct State {
     deadlines: Deadlines<Instant, u64>,
     /// The same keys as in `deadlines`. A waker is woken or dropped outside the lock: that runs user code.
     wakers: BTreeMap<u64, Waker>,
+    /// When the thread looks again. A timer that is set and cleared before then does not wake it.
+    looks_at: Option<Instant>,
     has_thread: bool,
     is_closed: bool,
 }
@@ -46,6 +48,7 @@ impl TimerThread {
         let state = Mutex::new(State {
             deadlines: Deadlines::new(),
             wakers: BTreeMap::new(),
+            looks_at: None,
             has_thread: false,
             is_closed: false,
         });
@@ -57,7 +60,7 @@ impl TimerThread {
     #[must_use]
     pub(crate) fn set(&self, key: u64, at: Instant, waker: Waker) -> bool {
         let mut state = self.queue.state.lock();
-        if state.deadlines.first().is_none_or(|first| at < first) {
+        if state.looks_at.is_some_and(|looks_at| at < looks_at) {
             self.queue.has_changed.notify_one();
         }
         state.deadlines.set(key, at);
@@ -111,6 +114,7 @@ impl Queue {
             if until <= now {
                 break;
             }
+            state.looks_at = Some(until);
             self.has_changed.wait_until(&mut state, until);
         }
         state.has_thread = false;

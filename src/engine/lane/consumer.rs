@@ -392,6 +392,14 @@ pub(crate) struct MessageRef<'a, T> {
     message: PhantomData<&'a T>,
 }
 
+#[cfg(feature = "net")]
+impl<T> MessageRef<'_, T> {
+    /// Returns the hash of the message's key, if the sender has set one.
+    pub(crate) fn key(&self) -> Option<u64> {
+        self.consumer.lane.state().keys.get()?.get(self.consumer.head - 1)
+    }
+}
+
 impl<T> Deref for MessageRef<'_, T> {
     type Target = T;
 

@@ -11,6 +11,7 @@
 use std::mem::{MaybeUninit, needs_drop};
 
 use super::drain::UnreadMessages;
+use super::keys::Keys;
 use super::ring::{Lane, LaneRef};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
@@ -57,6 +58,11 @@ impl<T> Producer<T> {
     /// Returns how many messages were pushed since the lane began.
     pub(crate) fn tail(&self) -> u64 {
         self.tail
+    }
+
+    /// Sets the hash of the next message's key.
+    pub(crate) fn set_key(&self, key: Option<u64>) {
+        self.state().keys.get_or_init(|| Keys::new(self.lane.capacity)).set(self.tail, key);
     }
 
     /// Writes a message, which stays invisible until [`publish`](Self::publish). Returns it if the lane is full.

@@ -19,6 +19,7 @@ use crossbeam_utils::CachePadded;
 use super::flags::{
     CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, POISONED, RECEIVER_GONE, REVOKED, WAKE_RECEIVER,
 };
+use super::keys::Keys;
 use super::stall_count::StallCount;
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
@@ -59,6 +60,8 @@ pub(crate) struct LaneState {
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
     pub(crate) tally: OnceLock<Arc<Tally>>,
+    /// Made with the first message that has a key for a pool.
+    pub(super) keys: OnceLock<Keys>,
 }
 
 /// The words that a sender writes and reads for each message.
@@ -117,6 +120,7 @@ impl LaneState {
             stalls: StallCount::default(),
             receiver_label: LabelCell::default(),
             tally: OnceLock::new(),
+            keys: OnceLock::new(),
         }
     }
 

@@ -41,6 +41,12 @@ impl<T> Ref<'_, T> {
     pub fn seq(&self) -> Seq {
         self.seq
     }
+
+    /// Returns the hash of the message's key, if it was sent with one for a pool.
+    #[cfg(feature = "net")]
+    pub(crate) fn key_hash(&self) -> Option<u64> {
+        self.lent.key()
+    }
 }
 
 impl<T> Deref for Ref<'_, T> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::members::GroupState;
+use super::members::{GroupState, Role};
 use crate::engine::driver::Shared;
 use crate::engine::error::AddressError;
 use crate::engine::receive::{Address, Receiver};
@@ -65,7 +65,7 @@ impl<T: Send + 'static> Group<T> {
     /// So [`Receiver::joined_at`] also tells when the receiver joined the group. To choose the receiver's name or its
     /// capacities, create it with [`Options`](crate::Options), and let it [`join`](Self::join).
     pub fn subscribe(&self) -> Receiver<T> {
-        self.add_receiver(self.state.name.clone(), None)
+        self.add_receiver(self.state.name.clone(), None, Role::Subscriber)
     }
 
     /// Creates a receiver that is a member from the beginning, with a name and an id of the caller's choice.
@@ -92,13 +92,18 @@ impl<T: Send + 'static> Group<T> {
     /// # Ok(()) }
     /// ```
     pub fn subscribe_as(&self, name: impl Into<String>, id: u64) -> Receiver<T> {
-        self.add_receiver(Some(name.into().into_boxed_str()), Some(id))
+        self.add_receiver(Some(name.into().into_boxed_str()), Some(id), Role::Subscriber)
     }
 
-    fn add_receiver(&self, name: Option<Box<str>>, id: Option<u64>) -> Receiver<T> {
+    pub(super) fn add_receiver(
+        &self,
+        name: Option<Box<str>>,
+        id: Option<u64>,
+        role: Role,
+    ) -> Receiver<T> {
         let GroupState { shared, capacity, inbox, .. } = &*self.state;
         let (endpoint, receiver) = Receiver::create(shared.clone(), name, *capacity, *inbox);
-        self.state.add_receiver(endpoint, id);
+        self.state.add_receiver(endpoint, id, role);
         receiver
     }
 
@@ -150,14 +155,14 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns the members, in the order in which they joined.
     pub fn members(&self) -> Vec<Address<T>> {
-        let addresses = self.state.members_in_order().into_iter().map(|(_, address)| address);
+        let addresses = self.state.members_in_order().into_iter().map(|(.., address)| address);
         // The box gives back the memory that the ids took.
         addresses.collect::<Box<[_]>>().into_vec()
     }
 
     /// Returns how many members there are.
     pub fn len(&self) -> usize {
-        self.state.len()
+        self.state.count(|role| role != Role::Recorder)
     }
 
     /// Returns whether there is no member.

@@ -57,6 +57,19 @@ impl Owner {
     }
 }
 
+/// What a member is to the group's owner. A group without an owner has only subscribers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only topics own groups"))]
+pub(crate) enum Role {
+    Subscriber,
+    /// A subscriber that goes on from the recorder's messages. It gets all that have no sequence numbers yet.
+    Latecomer,
+    /// Stands for several workers. An outbox passes its keys on.
+    Pool,
+    /// Gets the broadcasts, and counts as a member for nothing else.
+    Recorder,
+}
+
 struct MemberLists<T> {
     members: Vec<Member<T>>,
     /// Receivers that have left the group, and still have messages of the group to read.
@@ -80,6 +93,7 @@ struct Member<T> {
     ordinal: u64,
     /// Names the member when a key selects one.
     id: u64,
+    role: Role,
     removal: Arc<RemovalFlag>,
     /// One for each lane.
     memberships: Vec<Membership>,
@@ -120,9 +134,9 @@ impl<T: Send + 'static> GroupState<T> {
     }
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
-    pub(super) fn add_receiver(&self, endpoint: Arc<Endpoint<T>>, id: Option<u64>) {
+    pub(super) fn add_receiver(&self, endpoint: Arc<Endpoint<T>>, id: Option<u64>, role: Role) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
-        self.add_member(self.lists.lock(), endpoint, id, |memberships| Change::AddReceiver {
+        self.add_member(self.lists.lock(), endpoint, id, role, |memberships| Change::AddReceiver {
             inbox,
             memberships,
         });
@@ -138,8 +152,8 @@ impl<T: Send + 'static> GroupState<T> {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {
-            self.add_member(lists, endpoint.clone(), None, |memberships| Change::AddMembers {
-                memberships,
+            self.add_member(lists, endpoint.clone(), None, Role::Subscriber, |memberships| {
+                Change::AddMembers { memberships }
             });
             trace::joined(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
@@ -152,9 +166,10 @@ impl<T: Send + 'static> GroupState<T> {
         mut lists: Guard<'_, MemberLists<T>>,
         endpoint: Arc<Endpoint<T>>,
         id: Option<u64>,
+        role: Role,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) {
-        let memberships = lists.add_member(endpoint, id, self.shared.clock().now());
+        let memberships = lists.add_member(endpoint, id, role, self.shared.clock().now());
         self.increment_generation();
         let listed = self.push_change(&mut lists, memberships, make_change);
         lists.wake_outboxes();
@@ -281,19 +296,20 @@ impl<T: Send + 'static> GroupState<T> {
         }
     }
 
-    /// Returns the members in the order in which they joined, each with its id.
-    pub(crate) fn members_in_order(&self) -> Vec<(u64, Address<T>)> {
+    /// Returns the members in the order in which they joined, each with its id and its role.
+    pub(crate) fn members_in_order(&self) -> Vec<(u64, Role, Address<T>)> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         // The lists have no other order to keep.
         lists.members.sort_unstable_by_key(|member| member.ordinal);
-        lists.members.iter().map(|member| (member.id, self.address(&member.endpoint))).collect()
+        let members = lists.members.iter().filter(|member| member.role != Role::Recorder);
+        members.map(|member| (member.id, member.role, self.address(&member.endpoint))).collect()
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(super) fn count(&self, counts: impl Fn(Role) -> bool) -> usize {
         let mut lists = self.lists.lock();
         lists.remove_closed();
-        lists.members.len()
+        lists.members.iter().filter(|member| counts(member.role)).count()
     }
 
     /// How often the members have changed.
@@ -372,6 +388,7 @@ impl<T: Send + 'static> MemberLists<T> {
         &mut self,
         endpoint: Arc<Endpoint<T>>,
         id: Option<u64>,
+        role: Role,
         now: u64,
     ) -> Vec<Membership> {
         if self.members.len() == self.members.capacity() {
@@ -382,6 +399,7 @@ impl<T: Send + 'static> MemberLists<T> {
             endpoint,
             ordinal: self.joined,
             id: id.unwrap_or(self.joined + 1),
+            role,
             removal: Arc::default(),
             memberships: Vec::new(),
         };
@@ -438,12 +456,13 @@ impl<T: Send + 'static> Member<T> {
             self.endpoint.forwarded.add(seqs, from, now);
             (seqs.clone(), from)
         });
+        let begins_at_tail = lane.state().tally.get().is_some() && self.role != Role::Latecomer;
         let membership = Membership {
             lane: lane.state().clone(),
             target_log: lane.target_log().cloned(),
             cursor,
             explicit_seqs,
-            not_before: lane.state().tally.get().map_or(0, |_| lane.state().published().0),
+            not_before: if begins_at_tail { lane.state().published().0 } else { 0 },
             inbox: self.endpoint.inbox.clone(),
             key,
         };

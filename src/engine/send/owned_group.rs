@@ -10,7 +10,7 @@
 //! - An outbox stops being a source of a former member without having to send again.
 
 use super::group::Group;
-use super::members::Owner;
+use super::members::{Owner, Role};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::Lane;
@@ -65,13 +65,24 @@ impl<T: Send + 'static> Group<T> {
     }
 
     /// Creates a member. Also returns a sequence number: the member gets the later broadcasts, and no earlier one.
-    pub(crate) fn admit(&self, name: String, id: u64) -> (Receiver<T>, Seq) {
+    pub(crate) fn admit(&self, name: String, id: u64, role: Role) -> (Receiver<T>, Seq) {
         self.assign_sent();
         let before = Seq::new(self.shared().clock().now());
-        let receiver = self.subscribe_as(name, id);
+        let receiver = self.add_receiver(Some(name.into()), Some(id), role);
         self.shared().pass_for_try(|| true);
         let joined_at = receiver.joined_at().unwrap_or(before);
         (receiver, joined_at)
+    }
+
+    /// Counts the members that stand for one subscriber each.
+    pub(crate) fn count_subscribers(&self) -> usize {
+        self.state.count(|role| matches!(role, Role::Subscriber | Role::Latecomer))
+    }
+
+    /// Returns the members that stand for one subscriber each.
+    pub(crate) fn subscribers(&self) -> impl Iterator<Item = Address<T>> + use<T> {
+        let members = self.state.members_in_order().into_iter();
+        members.filter_map(|(_, role, address)| (role != Role::Pool).then_some(address))
     }
 
     /// Ends a membership, and calls `then`. The receiver still gets what was sent before the call.

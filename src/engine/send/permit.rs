@@ -42,6 +42,12 @@ impl<T: Send + 'static> Permit<'_, T> {
         self.writer.send(value)
     }
 
+    /// Sets the hash of the value's key, for the pools of a topic.
+    #[cfg(feature = "net")]
+    pub(crate) fn set_key(&self, hash: u64) {
+        self.writer.producer.set_key(Some(hash));
+    }
+
     /// Sends as many values as fit into the lane and into one run. Returns how many; none if the lane has closed.
     ///
     /// They get adjacent sequence numbers if all earlier messages of the lane have theirs.

@@ -158,3 +158,31 @@ impl<T: Message> Encoding<T> {
         (ours.follows(theirs) || theirs.follows(ours)).then(own_codec)
     }
 }
+
+/// The encoding of a service's answers, whatever their type.
+pub(in crate::node) trait AnyEncoding: Any + Send + Sync {
+    fn offer(&self) -> Offer;
+
+    /// Returns the format for a link whose other end has made this offer, and allows answers of this size.
+    fn agree(&self, theirs: &Offer, message_max: usize) -> Result<Agreed, Mismatch>;
+}
+
+/// The format of a link's answers.
+pub(in crate::node) struct Agreed {
+    /// A [`Format`].
+    pub(in crate::node) format: Arc<dyn Any + Send + Sync>,
+    pub(in crate::node) message_max: usize,
+    /// The most bytes of an encoded answer.
+    pub(in crate::node) wire_max: usize,
+}
+
+impl<T: Message> AnyEncoding for Encoding<T> {
+    fn offer(&self) -> Offer {
+        self.offer()
+    }
+
+    fn agree(&self, theirs: &Offer, message_max: usize) -> Result<Agreed, Mismatch> {
+        let format = self.sending(Some(theirs))?;
+        Ok(Agreed { wire_max: format.wire_max(message_max), message_max, format: Arc::new(format) })
+    }
+}

@@ -21,7 +21,7 @@ mod message;
 mod named;
 mod tokens;
 
-pub(super) use agreement::{Encoding, Mismatch, Offer};
+pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Mismatch, Offer};
 pub use depth::DEPTH_MAX;
 pub(super) use error::EncodeError;
 pub(super) use format::Format;

@@ -136,8 +136,8 @@ async fn subscribe(
     if let Some(topic) = topic {
         topic.serve(arrived);
     } else if let Some(_waiting) = streams.add_waiting() {
-        let terms =
-            PublisherTerms { sent_before: core.topics.last_freed(), offer: Offer::default() };
+        let sent_before = core.topics.last_freed();
+        let terms = PublisherTerms { sent_before, offer: Offer::default(), answers: None };
         let answer = encode_frame(&(Subscribed::Waiting, terms));
         let answer = answer.filter(|_| peer.abilities.has_accounts());
         core.topics.park(arrived, &answer.unwrap_or_default()).await;

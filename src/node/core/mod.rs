@@ -102,6 +102,10 @@ impl Core {
             Refusal::OtherCodec { topic, expected, found } if !peer.abilities.has_accounts() => {
                 Refusal::OtherSchema { topic, expected, found }
             }
+            Refusal::Service { topic } if !peer.abilities.has_services() => {
+                let (expected, found) = ("a service".to_owned(), "a topic".to_owned());
+                Refusal::OtherSchema { topic, expected, found }
+            }
             reason => reason,
         };
         self.answer(stream, Subscribed::Refused(reason));

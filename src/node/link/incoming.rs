@@ -1,8 +1,9 @@
 //! The subscriber's half of a link.
 
 use super::{
-    ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, REJECTED, SIZED, SKIPPED, STOP,
-    UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, PART, PART_MAX,
+    REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
+    take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -38,8 +39,11 @@ pub enum Record<'a> {
 pub enum Note<'a> {
     /// The message with this number could not be sent, for this cause. It counts as a message of the link.
     Skipped(Seq, &'a [u8]),
-    /// The publisher has the acknowledgement of so many messages, and all rejections among them.
+    /// The publisher has the acknowledgement of so many messages, and all rejections among them. For a server: the
+    /// publisher has the response with this index, and those that were written before it.
     Confirmed(u64),
+    /// Nothing waits for the answer to the message with this index any more.
+    Abandoned(u64),
     /// A kind that asks nothing of this version.
     Other,
 }
@@ -149,6 +153,7 @@ impl Incoming {
                 Note::Skipped(self.count_message(step)?, &self.buffer[cause])
             }
             CONFIRMED => Note::Confirmed(take_number(&mut body)?),
+            ABANDONED => Note::Abandoned(take_number(&mut body)?),
             _ => Note::Other,
         }))
     }
@@ -214,6 +219,16 @@ impl Incoming {
     /// The bytes that say that the message with this index will not be handled.
     pub fn rejected(index: u64, cause: &[u8]) -> Vec<u8> {
         sized_request(REJECTED, index, cause)
+    }
+
+    /// Appends the bytes that carry the response to the message with this index.
+    pub fn put_response(index: u64, mut response: &[u8], out: &mut Vec<u8>) {
+        while response.len() > PART_MAX {
+            let (part, rest) = response.split_at(PART_MAX);
+            put_sized(out, PART, index, part);
+            response = rest;
+        }
+        put_sized(out, RESPONSE, index, response);
     }
 
     /// The bytes that [stop](Self::stop) the link of a subscriber whose node stays.

@@ -18,6 +18,7 @@ mod outgoing;
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
 
+use crate::Seq;
 use crate::base::varint;
 
 /// What has arrived is not of this format, or contradicts what came before.
@@ -29,6 +30,7 @@ const CLOCK: u8 = 1;
 const SKIPPED: u8 = 16;
 const CONFIRMED: u8 = 17;
 const NOT_UNDERSTOOD: u8 = 18;
+const ABANDONED: u8 = 19;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
@@ -38,20 +40,50 @@ const UNDECODABLE: u8 = 4;
 const FINISHED: u8 = 16;
 const REJECTED: u8 = 17;
 const DRAIN: u8 = 18;
+const PART: u8 = 19;
+const RESPONSE: u8 = 20;
 
 /// From this kind on, a record or a request states its length. So a node can pass over one that it does not know.
 const SIZED: u8 = 16;
 /// The most that it may state.
 const SIZED_MAX: u64 = 4096;
+/// How many bytes of a response one request carries.
+const PART_MAX: usize = 4000;
+
+/// What precedes each message on the link of a worker. The numbers of such a link only count its messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Label {
+    /// The message's number at the publisher's node.
+    pub seq: Seq,
+    /// How many workers have had the message before.
+    pub repeats: u32,
+}
+
+impl Label {
+    /// The most bytes of a label.
+    pub const BYTES_MAX: usize = 15;
+
+    /// Appends the label.
+    pub fn put(self, out: &mut Vec<u8>) {
+        varint::put(out, self.seq.get());
+        varint::put(out, self.repeats.into());
+    }
+
+    /// Takes the label from the beginning of a message.
+    pub fn take(message: &mut &[u8]) -> Result<Self, Malformed> {
+        let seq = Seq::new(take_number(message)?);
+        let repeats = take_number(message)?.try_into().map_err(|_| Malformed)?;
+        Ok(Self { seq, repeats })
+    }
+}
 
 /// Appends a kind, a length, and a body that consists of a number and further bytes.
 fn put_sized(out: &mut Vec<u8>, kind: u8, number: u64, rest: &[u8]) {
-    let mut body = Vec::new();
-    varint::put(&mut body, number);
-    body.extend_from_slice(rest);
+    let digits = (number | 1).ilog2() as usize / 7 + 1;
     out.push(kind);
-    varint::put(out, body.len() as u64);
-    out.extend(body);
+    varint::put(out, (digits + rest.len()) as u64);
+    varint::put(out, number);
+    out.extend_from_slice(rest);
 }
 
 /// Takes a length and so many bytes. None if they are not there as a whole.

@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::{
-    ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, REJECTED, SIZED,
-    SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, PART,
+    REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
+    take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -91,8 +92,19 @@ pub enum Request {
     Rejected(u64, Vec<u8>),
     /// It wants no more messages than those that were sent to it by now, and its node stays.
     Drain,
+    /// These bytes begin or continue the next response.
+    Part(Vec<u8>),
+    /// These bytes end the response to the message with this index.
+    Response(u64, Vec<u8>),
     /// A request of a later version, of this kind. The link refuses it.
     Unknown(u8),
+}
+
+impl Request {
+    /// Takes the requests that are there as a whole from the beginning of `bytes`.
+    pub fn take_all(bytes: &mut &[u8]) -> Result<Vec<Self>, Malformed> {
+        std::iter::from_fn(|| take_request(bytes).transpose()).collect()
+    }
 }
 
 impl Outgoing {
@@ -196,6 +208,16 @@ impl Outgoing {
         self.to_write.push_back(record.into());
     }
 
+    /// Tells a server that nothing waits for an answer any more. Another stream does not repeat that.
+    pub fn push_abandoned(&mut self, index: u64) {
+        self.to_write.push_back(note(ABANDONED, index));
+    }
+
+    /// Tells a server that it can forget its responses up to the one with this index.
+    pub fn push_confirmed(&mut self, index: u64) {
+        self.to_write.push_back(note(CONFIRMED, index));
+    }
+
     /// Returns what the stream has to take next, in whole records.
     pub fn next_write(&mut self) -> Option<Bytes> {
         // Answers are made when the stream takes them, so a subscriber that does not read piles none up.
@@ -207,9 +229,7 @@ impl Outgoing {
         } else {
             return self.to_write.pop_front();
         };
-        let mut note = vec![0];
-        put_sized(&mut note, kind, number, &[]);
-        Some(note.into())
+        Some(note(kind, number))
     }
 
     /// Whether the stream has yet to take something.
@@ -277,10 +297,8 @@ impl Outgoing {
     pub fn read_requests(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
         self.partial.extend_from_slice(data);
         let received = std::mem::take(&mut self.partial);
-        let (mut rest, mut requests) = (&received[..], Vec::new());
-        while let Some(request) = take_request(&mut rest)? {
-            requests.push(request);
-        }
+        let mut rest = &received[..];
+        let requests = Request::take_all(&mut rest)?;
         self.partial = rest.to_vec();
         Ok(requests)
     }
@@ -289,7 +307,11 @@ impl Outgoing {
     pub fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
         match *request {
             Request::Acknowledged(messages) => self.acknowledge(messages)?,
-            Request::Finished(index) | Request::Rejected(index, _) if index >= self.sent => {
+            Request::Finished(index)
+            | Request::Rejected(index, _)
+            | Request::Response(index, _)
+                if index >= self.sent =>
+            {
                 return Err(Malformed);
             }
             Request::Rejected(index, _) => self.to_confirm = self.to_confirm.max(index + 1),
@@ -328,6 +350,12 @@ impl Outgoing {
     }
 }
 
+fn note(kind: u8, number: u64) -> Bytes {
+    let mut note = vec![0];
+    put_sized(&mut note, kind, number, &[]);
+    note.into()
+}
+
 /// Takes a message from the beginning of a chunk, which has only whole ones. Returns the step of its number, too.
 fn take_message<'a>(chunk: &mut &'a [u8]) -> (u64, &'a [u8]) {
     if let [0, SKIPPED, rest @ ..] = *chunk {
@@ -345,6 +373,8 @@ fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
         FINISHED => Request::Finished(take_number(&mut body)?),
         REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
         DRAIN => Request::Drain,
+        PART => take_number(&mut body).map(|_| Request::Part(body.to_vec()))?,
+        RESPONSE => Request::Response(take_number(&mut body)?, body.to_vec()),
         _ => Request::Unknown(kind),
     })
 }

@@ -1,6 +1,11 @@
-//! Whether a topic has a subscriber, in a form that a sender can rely on for the time of one send.
+//! Whether a topic has a subscriber, in a form that a sender can rely on for the time of one send, and how many.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 
 use tokio::sync::watch;
+
+use crate::Group;
 
 /// Counts the subscribers that have joined the topic's group, and have not begun to leave it.
 #[derive(Debug, Default)]
@@ -35,5 +40,32 @@ impl Audience {
 impl Drop for Listener {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
+    }
+}
+
+/// Counts the subscribers that take new messages: the members of the group, and the active workers of its pools.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Census {
+    count: watch::Sender<usize>,
+    workers: Arc<AtomicIsize>,
+}
+
+impl Census {
+    /// [`recount`](Self::recount) has to follow.
+    pub(super) fn add_workers(&self, workers: isize) {
+        // Relaxed, here and below: the lock of the count orders them.
+        self.workers.fetch_add(workers, Relaxed);
+    }
+
+    pub(super) fn recount<T: Send + 'static>(&self, group: &Group<T>) {
+        // Counted under the lock, so that the last change wins.
+        self.count.send_modify(|count| {
+            *count = group.count_subscribers().saturating_add_signed(self.workers.load(Relaxed));
+        });
+    }
+
+    /// Waits until there are so many subscribers.
+    pub(super) async fn reached(&self, count: usize) {
+        drop(self.count.subscribe().wait_for(|&now| now >= count).await);
     }
 }

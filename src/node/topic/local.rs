@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::audience::Listener;
+use super::pool::Post;
 use super::subscription::{Phase, Subscription};
 use crate::node::peers::Peer;
 use crate::{Address, Progress, Receiver, Seq};
@@ -14,15 +16,24 @@ pub(super) type Follow = Arc<dyn Fn(&Arc<Peer>) + Send + Sync>;
 
 pub(super) struct Local<T> {
     pub(super) subscription: Arc<Subscription>,
-    /// Where the messages of this node go: a member of the topic's group.
+    /// Where the messages of this node go: a member of the topic's group. For a worker, it is only a name.
     pub(super) member: Address<T>,
-    /// That member, if a task forwards its messages to the subscriber.
-    pub(super) forwarder: Option<Reader>,
+    pub(super) route: Route<T>,
     pub(super) receiver: Reader,
     /// None when the subscription takes nothing new from other nodes.
     pub(super) follow: Mutex<Option<Follow>>,
     /// None when the member leaves the group.
     pub(super) listener: Mutex<Option<Listener>>,
+}
+
+/// How the messages of this node reach the subscriber.
+pub(super) enum Route<T> {
+    /// Its receiver is the member.
+    Member,
+    /// A task reads the member.
+    Forwarder(Reader),
+    /// A task takes jobs from a pool. `ended` closes with that task.
+    Worker { post: Post<T>, ended: watch::Receiver<()> },
 }
 
 /// A receiver of any type, as other threads see it.
@@ -34,6 +45,7 @@ pub(super) struct Reader {
 trait AnyAddress: Send + Sync {
     fn id(&self) -> u64;
     fn has_left(&self) -> bool;
+    fn unread(&self) -> u64;
     fn assign_sent(&self) -> Seq;
 }
 
@@ -44,6 +56,10 @@ impl<T: Send + 'static> AnyAddress for Address<T> {
 
     fn has_left(&self) -> bool {
         self.has_left()
+    }
+
+    fn unread(&self) -> u64 {
+        self.unread()
     }
 
     fn assign_sent(&self) -> Seq {
@@ -58,6 +74,10 @@ impl Reader {
 
     pub(super) fn has_left(&self) -> bool {
         self.address.has_left()
+    }
+
+    pub(super) fn unread(&self) -> u64 {
+        self.address.unread()
     }
 
     /// The number of the last event that the receiver was given, of those that were sent by now.
@@ -84,12 +104,20 @@ impl Reader {
 impl<T: Send + 'static> Local<T> {
     /// Whether this is the id of the subscriber's receiver, or of the member.
     pub(super) fn has_id(&self, id: u64) -> bool {
-        self.readers().any(|reader| reader.address.id() == id)
+        self.member.id() == id || self.receiver.address.id() == id
+    }
+
+    pub(super) fn forwarder(&self) -> Option<&Reader> {
+        if let Route::Forwarder(member) = &self.route { Some(member) } else { None }
+    }
+
+    pub(super) fn post(&self) -> Option<&Post<T>> {
+        if let Route::Worker { post, .. } = &self.route { Some(post) } else { None }
     }
 
     /// The receivers that a message of this node passes, in order.
     pub(super) fn readers(&self) -> impl Iterator<Item = &Reader> {
-        self.forwarder.iter().chain([&self.receiver])
+        self.forwarder().into_iter().chain([&self.receiver])
     }
 
     /// Subscribes at another node, once.
@@ -108,6 +136,9 @@ impl<T: Send + 'static> Local<T> {
     /// Waits for the end of a drain. Returns whether the subscriber has handled everything.
     pub(super) async fn drained(&self) -> bool {
         let mut is_whole = self.subscription.links_ended().await;
+        if let Route::Worker { ended, .. } = &self.route {
+            ended.clone().changed().await.ok();
+        }
         for reader in self.readers() {
             is_whole &= reader.finished().await;
         }

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::Seq;
+use crate::node::codec::EncodeError;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
 
@@ -61,6 +62,20 @@ pub enum Undeliverable {
     NotDecodable(String),
     /// The subscriber's [`Kept`](crate::supervise::Kept) has set the message aside, because its handlers have failed.
     SetAside,
+    /// The subscriber was too [slow](super::Slow::Skip).
+    Skipped,
+    /// Only of a [`Gap`]: the publisher does not [retain](super::TopicOptions::retain) the messages right after the
+    /// subscriber's starting number.
+    TooOld,
+}
+
+impl Undeliverable {
+    pub(super) fn not_encoded(error: EncodeError) -> Self {
+        match error {
+            EncodeError::TooLarge { len } => Self::TooLarge { len },
+            EncodeError::Failed(error) => Self::NotEncodable(error),
+        }
+    }
 }
 
 impl fmt::Display for Undeliverable {
@@ -71,6 +86,8 @@ impl fmt::Display for Undeliverable {
             Self::NotEncodable(error) => write!(f, "the message cannot be serialized: {error}"),
             Self::NotDecodable(error) => write!(f, "the message cannot be deserialized: {error}"),
             Self::SetAside => f.write_str("the subscriber has set the message aside"),
+            Self::Skipped => f.write_str("the subscriber was too slow"),
+            Self::TooOld => f.write_str("the starting number is too old"),
         }
     }
 }
@@ -83,10 +100,18 @@ enum Cause<'a> {
     NotEncodable(&'a str),
     NotDecodable(&'a str),
     SetAside,
+    /// So many messages in a row.
+    Skipped(u64),
+    TooOld,
 }
 
 impl Undeliverable {
     pub(super) fn to_wire(&self) -> Vec<u8> {
+        self.to_wire_for(1)
+    }
+
+    /// Only skipped messages can be more than one.
+    pub(super) fn to_wire_for(&self, messages: u64) -> Vec<u8> {
         fn shorten(text: &str) -> &str {
             &text[..text.floor_char_boundary(TEXT_MAX)]
         }
@@ -96,8 +121,15 @@ impl Undeliverable {
             Self::NotEncodable(error) => Cause::NotEncodable(shorten(error)),
             Self::NotDecodable(error) => Cause::NotDecodable(shorten(error)),
             Self::SetAside => Cause::SetAside,
+            Self::Skipped => Cause::Skipped(messages),
+            Self::TooOld => Cause::TooOld,
         };
         postcard::to_stdvec(&cause).expect("postcard encodes numbers and texts")
+    }
+
+    /// Returns for how many messages a cause stands.
+    pub(super) fn count_on_wire(bytes: &[u8]) -> u64 {
+        if let Ok(Cause::Skipped(messages)) = postcard::from_bytes(bytes) { messages } else { 1 }
     }
 
     pub(super) fn from_wire(bytes: &[u8]) -> Self {
@@ -107,6 +139,8 @@ impl Undeliverable {
             Ok(Cause::NotEncodable(error)) => Self::NotEncodable(error.to_owned()),
             Ok(Cause::NotDecodable(error)) => Self::NotDecodable(error.to_owned()),
             Ok(Cause::SetAside) => Self::SetAside,
+            Ok(Cause::Skipped(_)) => Self::Skipped,
+            Ok(Cause::TooOld) => Self::TooOld,
             Err(_) => Self::NotDecodable("the other node names an unknown cause".to_owned()),
         }
     }

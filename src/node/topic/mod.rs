@@ -12,34 +12,41 @@
 //! | file | content |
 //! |---|---|
 //! | `loss`, `reports` | what the two ends are told of a message that does not arrive |
+//! | `feed`, `pool` | slow and late subscribers; workers that share the messages |
 //! | `audience`, `remote` | whether there is a subscriber; one on another node |
-//! | `frontier`, `receipts` | what a subscriber has got from one node, and has handled |
 //! | `subscription`, `local` | a subscriber on this node |
 //! | `state` | what the handles and the tasks share |
 //! | `publish`, `subscribe` | the two sides of a link |
 //! | `subscribers` | subscribers come and go, on this node and on others |
-//! | `options`, `publisher` | the settings of a topic; a sender that needs a subscriber |
+//! | `options`, `subscribe_options` | the settings of a topic, and of a subscription |
+//! | `publisher`, `service` | a sender that needs a subscriber; request and reply |
 
 mod audience;
-mod frontier;
+mod feed;
 mod local;
 mod loss;
 mod options;
+mod pool;
 mod publish;
 mod publisher;
-mod receipts;
 mod remote;
 mod reports;
+mod service;
 mod state;
 mod subscribe;
+mod subscribe_options;
 mod subscribers;
 mod subscription;
 
-pub use frontier::ReachedError;
+pub use feed::Slow;
 pub use loss::{Gap, Undeliverable, Undelivered};
 pub use options::{TopicError, TopicOptions};
+pub use pool::AskError;
 pub use publisher::Publisher;
-pub use subscribe::Received;
+pub use service::{Ask, ServeOptions, Service};
+pub use subscribe_options::SubscribeOptions;
+pub use subscribers::Subscriber;
+pub use subscription::{Delivery, ReachedError, Received};
 
 use std::fmt;
 use std::sync::Arc;
@@ -49,18 +56,16 @@ use tokio::sync::oneshot;
 
 use crate::node::codec::Message;
 use crate::node::connect::{Unreached, wait_for_all};
-use crate::node::identity::{NodeId, random};
+use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
 use crate::node::registry::AnyTopic;
 use crate::node::stats::TopicStats;
 use crate::sync::Waiting;
 use crate::{Address, Broadcaster, Group, Receiver, Seq};
-use frontier::Standing;
 use local::Reader;
 use remote::{Command, Remote};
 use state::TopicState;
-use subscribers::share;
-use subscription::Phase;
+use subscription::{Phase, Plan, Standing};
 
 /// A [`Group`] whose members may be on other nodes.
 ///
@@ -92,18 +97,6 @@ use subscription::Phase;
 /// ```
 pub struct Topic<T: Message> {
     state: Arc<TopicState<T>>,
-}
-
-/// A subscriber of a topic. [`Topic::subscribers`] returns them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Subscriber<T> {
-    /// Its node.
-    pub node: NodeId,
-    /// Names it in the topic's group. A subscriber on another node has a receiver there that stands for it.
-    pub address: Address<T>,
-    /// How many messages of this node it has not handled.
-    pub behind: u64,
 }
 
 impl<T: Message> Topic<T> {
@@ -166,11 +159,12 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe(&self) -> Result<Receiver<T>, TopicError> {
-        let (state, id) = (&self.state, random());
-        let (mut receiver, _) = state.group.admit(state.name.clone(), share(&state.core.id, id));
-        let member = (receiver.address(), None);
-        let is_added = state.add_local(id, &mut receiver, member);
-        is_added.then_some(receiver).ok_or(TopicError::Left)
+        self.subscribe_options().open()
+    }
+
+    /// Returns the settings of a new subscription: a pool, an id, or a starting number.
+    pub fn subscribe_options(&self) -> SubscribeOptions<'_, T> {
+        SubscribeOptions::new(self)
     }
 
     /// Creates a receiver of the topic's messages, each with its node, and its number there.
@@ -193,44 +187,12 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe_with_origin(&self) -> Result<Receiver<Received<T>>, TopicError> {
-        let (state, id) = (&self.state, random());
-        let mut receiver = state.new_receiver();
-        let address = receiver.address();
-        let name = format!("{}, with origin", state.name);
-        let (mut local, _) = state.group.admit(name, share(&state.core.id, id));
-        let mut sender = state.core.engine.sender(&address).map_err(|_| TopicError::Left)?;
-        let node = state.core.id.clone();
-        let member = (local.address(), Some(Reader::of(&mut local)));
-        if !state.add_local(id, &mut receiver, member) {
-            return Err(TopicError::Left);
-        }
-        // Ends with the subscription, which removes `local` from the group, or with the receiver.
-        state.core.tasks.spawn_detached(async move {
-            while let Ok((seq, message)) = local.recv_async().await {
-                let received = Received { node: node.clone(), seq, message };
-                // The message has its new number before it counts as handled: `reached` relies on that.
-                if sender.send_async(received).await.is_err()
-                    || sender.stamped_async().await.is_err()
-                {
-                    break;
-                }
-            }
-            address.add_missed(local.missed());
-        });
-        Ok(receiver)
+        self.state.subscribe(Plan::default()).ok_or(TopicError::Left)
     }
 
-    /// Returns the subscribers that this node knows, on all nodes.
+    /// Returns the subscribers that this node knows, on all nodes. Each worker of a pool is one.
     pub fn subscribers(&self) -> Vec<Subscriber<T>> {
-        let remotes = self.state.remotes.lock().clone();
-        let members = self.state.group.members().into_iter().map(|address| {
-            let remote = remotes.iter().find(|remote| remote.address == address);
-            let node = remote.map_or(&self.state.core.id, |remote| &remote.peer.id).clone();
-            let (sent, handled) = remote.map_or((0, 0), |remote| remote.counts());
-            let behind = address.unread() + (sent - handled);
-            Subscriber { node, address, behind }
-        });
-        members.collect()
+        self.state.subscribers()
     }
 
     /// Returns the subscriber that is furthest behind the messages of this node, or none if there is no subscriber.
@@ -366,16 +328,15 @@ impl<T: Message> Topic<T> {
         // The wait keeps the topic in use.
         let state = self.state.clone();
         Waiting::new(async move {
-            let mut subscribers = state.subscribers.subscribe();
             tokio::select! {
-                Ok(_) = subscribers.wait_for(|&now| now >= count) => Ok(()),
+                () = state.census.reached(count) => Ok(()),
                 () = state.core.tasks.ended() => Err(TopicError::Left),
             }
         })
     }
 
     /// Waits until everything that was sent on this node before the call is handled by all subscribers on other nodes,
-    /// or undelivered.
+    /// and by all pools, or undelivered.
     ///
     /// [`stats`](Self::stats) and the receivers of [`undelivered`](Self::undelivered) then tell which of the two.
     ///
@@ -402,7 +363,12 @@ impl<T: Message> Topic<T> {
             wait
         };
         let waits: Vec<_> = remotes.iter().map(wait_for).collect();
+        let pools = self.state.all_pools().into_iter();
+        let pools: Vec<_> = pools.map(|pool| pool.flush(self.state.core.engine.clock())).collect();
         Waiting::new(async move {
+            for pool in pools {
+                pool.await;
+            }
             for wait in waits {
                 // A link that has ended has reported what is undelivered.
                 drop(wait.await);
@@ -438,7 +404,8 @@ impl<T: Message> Topic<T> {
     ///
     /// # Errors
     ///
-    /// If the receiver does not subscribe to this topic, the run of the node is over, or messages may be missing.
+    /// If the receiver does not subscribe to this topic or is a worker, the run of the node is over, or messages
+    /// may be missing.
     pub fn reached<U>(
         &self,
         subscriber: impl Into<Address<U>>,
@@ -447,12 +414,16 @@ impl<T: Message> Topic<T> {
     ) -> Waiting<Result<Seq, ReachedError>> {
         let (address, node, state) = (subscriber.into().id(), node.clone(), self.state.clone());
         Waiting::new(async move {
-            let local = state.local(address).ok_or(ReachedError::NoSubscription)?;
+            let local = state.local(address).filter(|local| local.post().is_none());
+            let local = local.ok_or(ReachedError::NoSubscription)?;
             if node == state.core.id {
                 let clock = state.core.engine.clock();
                 clock.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
-                if let Some(Reader { progress, .. }) = &local.forwarder {
+                if let Some(Reader { progress, .. }) = local.forwarder() {
                     progress.reached(seq).await.map_err(|_| ReachedError::NoSubscription)?;
+                }
+                if local.subscription.own.is_in_gap(seq) {
+                    return Err(ReachedError::Interrupted);
                 }
                 let is_member = state.group.members().contains(&local.member);
                 return is_member.then(|| clock.now()).ok_or(ReachedError::NoSubscription);

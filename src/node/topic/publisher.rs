@@ -1,10 +1,12 @@
 //! `Publisher`: broadcasts only while there is a subscriber.
 
 use std::fmt;
+use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::state::TopicState;
+use crate::engine::key_hash::hash;
 use crate::node::codec::Message;
 use crate::sync::{block_on, block_on_timeout};
 use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySendError};
@@ -47,9 +49,65 @@ impl<T: Message> Publisher<T> {
     /// # Errors
     ///
     /// If the node has left, or the engine is closed. The error returns the value.
-    pub fn send(&mut self, mut value: T) -> Result<(), SendError<T>> {
+    pub fn send(&mut self, value: T) -> Result<(), SendError<T>> {
+        self.send_with(None, value)
+    }
+
+    /// Sends a value to all subscribers, and in each [pool](super::SubscribeOptions::pool) to the worker that the key
+    /// selects; waits until there is a subscriber, and while the lane is full.
+    ///
+    /// Equal keys select the same worker on all nodes that know the same workers. When a key moves, the new worker
+    /// begins after the old one has finished this node's jobs of that key.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then. In a task, use [`send_keyed_async`](Self::send_keyed_async).
+    ///
+    /// # Errors
+    ///
+    /// If the node has left, or the engine is closed. The error returns the value.
+    pub fn send_keyed(&mut self, key: &(impl Hash + ?Sized), value: T) -> Result<(), SendError<T>> {
+        self.send_with(Some(hash(key)), value)
+    }
+
+    /// Sends a value to all subscribers, and in each pool to the worker that the key selects; the task waits until
+    /// there is a subscriber, and while the lane is full.
+    ///
+    /// # Cancel safety
+    ///
+    /// A future that is dropped before it is ready has not sent the value, and drops it.
+    ///
+    /// # Errors
+    ///
+    /// If the node has left, or the engine is closed. The error returns the value.
+    pub fn send_keyed_async<'a, K: Hash + ?Sized>(
+        &'a mut self,
+        key: &K,
+        value: T,
+    ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T, K> {
+        let key = hash(key);
+        async move { self.send_from(Some(key), &mut Some(value)).await }
+    }
+
+    /// Sends a value to all subscribers, and in each pool to the worker that the key selects, if there is a subscriber
+    /// and the lane has a free slot now.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMember`](TrySendError::NoMember) if there is no subscriber, and [`Full`](TrySendError::Full) if the lane is
+    /// full. Another variant if the node has left, or the engine is closed. The error returns the value.
+    pub fn try_send_keyed(
+        &mut self,
+        key: &(impl Hash + ?Sized),
+        value: T,
+    ) -> Result<(), TrySendError<T>> {
+        self.try_send_with(Some(hash(key)), value)
+    }
+
+    #[inline]
+    fn send_with(&mut self, key: Option<u64>, mut value: T) -> Result<(), SendError<T>> {
         loop {
-            match self.send_or_return(value) {
+            match send(&self.topic, self.broadcaster.reserve(), key, value) {
                 Err(error) if error.reason == Reason::NoMember => value = error.value,
                 sent => return sent,
             }
@@ -78,7 +136,7 @@ impl<T: Message> Publisher<T> {
     ///
     /// If the node has left, or the engine is closed. The error returns the value.
     pub async fn send_async(&mut self, value: T) -> Result<(), SendError<T>> {
-        self.send_from(&mut Some(value)).await
+        self.send_from(None, &mut Some(value)).await
     }
 
     /// Sends a value to all subscribers; waits for a subscriber and a free slot, but no longer than `timeout`.
@@ -104,7 +162,7 @@ impl<T: Message> Publisher<T> {
             Ok(()) => return Ok(()),
             Err(error) => Some(error.into_inner()),
         };
-        let sent = block_on_timeout(timeout, self.send_from(&mut value));
+        let sent = block_on_timeout(timeout, self.send_from(None, &mut value));
         match sent {
             Some(sent) => Ok(sent?),
             None => Err(SendTimeoutError::Timeout(value.expect("a wait leaves the value"))),
@@ -122,7 +180,7 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub fn send_or_return(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic, self.broadcaster.reserve(), value)
+        send(&self.topic, self.broadcaster.reserve(), None, value)
     }
 
     /// Sends a value to all subscribers if there is one; the task waits while the lane is full.
@@ -136,7 +194,7 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
     /// closed. The error returns the value.
     pub async fn send_or_return_async(&mut self, value: T) -> Result<(), SendError<T>> {
-        send(&self.topic, self.broadcaster.reserve_async().await, value)
+        send(&self.topic, self.broadcaster.reserve_async().await, None, value)
     }
 
     /// Sends a value to all subscribers, if there is one and the lane has a free slot now.
@@ -159,8 +217,12 @@ impl<T: Message> Publisher<T> {
     /// [`NoMember`](TrySendError::NoMember) if there is no subscriber, and [`Full`](TrySendError::Full) if the lane is
     /// full. Another variant if the node has left, or the engine is closed. The error returns the value.
     pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
+        self.try_send_with(None, value)
+    }
+
+    fn try_send_with(&mut self, key: Option<u64>, value: T) -> Result<(), TrySendError<T>> {
         match self.broadcaster.try_reserve() {
-            Ok(permit) => Ok(send(&self.topic, Ok(permit), value)?),
+            Ok(permit) => Ok(send(&self.topic, Ok(permit), key, value)?),
             Err(TrySendError::Full(())) => Err(TrySendError::Full(value)),
             Err(TrySendError::Fenced(())) => Err(TrySendError::Fenced(value)),
             Err(_) => Err(TrySendError::Closed(value)),
@@ -168,10 +230,14 @@ impl<T: Message> Publisher<T> {
     }
 
     /// Sends the value in `slot`. It stays there while the future waits.
-    async fn send_from(&mut self, slot: &mut Option<T>) -> Result<(), SendError<T>> {
+    async fn send_from(
+        &mut self,
+        key: Option<u64>,
+        slot: &mut Option<T>,
+    ) -> Result<(), SendError<T>> {
         loop {
             let permit = self.broadcaster.reserve_async().await;
-            match send(&self.topic, permit, slot.take().expect("there is a value")) {
+            match send(&self.topic, permit, key, slot.take().expect("there is a value")) {
                 Err(error) if error.reason == Reason::NoMember => *slot = Some(error.value),
                 sent => return sent,
             }
@@ -193,11 +259,15 @@ impl<T: Message> Publisher<T> {
 fn send<T: Message>(
     topic: &TopicState<T>,
     permit: Result<Permit<'_, T>, SendError<()>>,
+    key: Option<u64>,
     value: T,
 ) -> Result<(), SendError<T>> {
     // The audience learns a moment later that a receiver of this node was dropped.
     match (permit, topic.audience.hold().filter(|_| !topic.group.is_empty())) {
-        (Ok(permit), Some(_guard)) => permit.send(value),
+        (Ok(permit), Some(_guard)) => {
+            key.inspect(|&key| permit.set_key(key));
+            permit.send(value)
+        }
         (Ok(_), None) => Err(SendError { value, reason: Reason::NoMember }),
         (Err(error), _) => Err(SendError { value, reason: error.reason }),
     }

@@ -8,6 +8,7 @@ use quinn::{RecvStream, SendStream};
 use tokio::sync::{mpsc, oneshot};
 
 use super::audience::Listener;
+use super::pool::Post;
 use crate::Address;
 use crate::engine::Backlog;
 use crate::node::peers::Peer;
@@ -18,8 +19,10 @@ pub(super) struct Remote<T> {
     pub(super) peer: Arc<Peer>,
     pub(super) subscription: u64,
     pub(super) link: u64,
-    /// The receiver that stands for it in the group.
+    /// The receiver that stands for it in the group. For a worker, it is only a name.
     pub(super) address: Address<T>,
+    /// Of a worker.
+    pub(super) post: Option<Post<T>>,
     /// How its link has ended.
     pub(super) end: OnceLock<LinkEnd>,
     /// None when it leaves the group.
@@ -47,6 +50,7 @@ impl<T> Remote<T> {
         peer: Arc<Peer>,
         request: &Subscribe,
         address: Address<T>,
+        post: Option<Post<T>>,
         listener: Listener,
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command<T>>) {
         let (commands, receiver) = mpsc::unbounded_channel();
@@ -55,6 +59,7 @@ impl<T> Remote<T> {
             subscription: request.subscription,
             link: request.link,
             address,
+            post,
             end: OnceLock::new(),
             listener: Mutex::new(Some(listener)),
             commands,

@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::line::{Line, LinkMode, Request, Runner, unlock_and_wake};
 use super::{Device, KILL_GRACE};
 use crate::supervise::report::{Reason, Report};
-use crate::supervise::wait::{Completion, Sleep, until, within};
+use crate::supervise::wait::{Completion, until, within};
+use crate::sync::Sleep;
 
 impl Line {
     /// Monitors the device, independently of all links and other monitors. The result is its report.

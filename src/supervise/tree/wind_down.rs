@@ -15,8 +15,9 @@ use super::shell::Shared;
 use crate::supervise::device::{KILL_GRACE, Line, LinkMode, Subtree};
 use crate::supervise::report::{ChildFailure, Reason, Report, Summary};
 use crate::supervise::rules::Key;
-use crate::supervise::wait::{Completion, Sleep, run_in_place, until};
+use crate::supervise::wait::{Completion, run_in_place, until};
 use crate::sync::Arc;
+use crate::sync::Sleep;
 
 impl Subtree for Shared {
     fn wind_down(self: Arc<Self>, reason: Reason) {

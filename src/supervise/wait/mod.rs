@@ -1,15 +1,13 @@
 //! Waiting without a runtime. Every wait is written once, as a future; a thread runs it with
 //! [`block_on`](crate::sync::block_on).
 //!
-//! `signal` wakes many waiters, `timer` wakes a waiter at a time, and `in_place` runs a future without any executor.
+//! `signal` wakes many waiters, and `in_place` runs a future without any executor.
 
 mod in_place;
 mod signal;
-mod timer;
 
 pub(super) use in_place::run_in_place;
 pub(super) use signal::{Listener, Signal};
-pub(super) use timer::Sleep;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -17,7 +15,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crate::sync::Awaitable;
+use crate::sync::{Awaitable, Sleep};
 
 /// The result of an operation that has begun. A task awaits it, and a thread calls [`wait`](Self::wait).
 ///

@@ -31,6 +31,7 @@ use crate::engine::receive::Endpoint;
 use crate::engine::send::backpressure::BackpressureTrace;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
+use crate::engine::send::members::Role;
 use crate::engine::shared::Change;
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
@@ -81,6 +82,8 @@ struct MemberRoute<T> {
     endpoint: Arc<Endpoint<T>>,
     /// The member's part in the hash that is its weight for a key.
     seed: u64,
+    /// The member selects a worker by the same key.
+    is_pool: bool,
     target: Target<T>,
 }
 
@@ -153,9 +156,21 @@ impl<T: Send + 'static> GroupRoutes<T> {
     }
 
     #[inline(always)]
-    fn select(&mut self, index: usize, selection: Selection) -> Target<T> {
+    fn select(
+        &mut self,
+        index: usize,
+        selection: Selection,
+        targets: &mut [TargetEntry],
+    ) -> Target<T> {
         self.end_turn(index, selection);
-        self.members[index].target
+        let MemberRoute { target, is_pool, .. } = self.members[index];
+        if is_pool && let Some(lane) = find_lane(targets, target) {
+            lane.producer.set_key(match selection {
+                Selection::Key(key) => Some(key),
+                Selection::Next => None,
+            });
+        }
+        target
     }
 
     /// Takes the targets of all lanes, so that the outbox can remove them.
@@ -174,7 +189,8 @@ impl Outbox {
         entry.and_then(|entry| entry.routes(group.id)).ok_or(Reason::UnknownTarget)
     }
 
-    /// Selects the first candidate, if the members are known and its lane is known to have a free slot.
+    /// Selects the first candidate, if the members are known and its lane is known to have a free slot. A pool
+    /// takes the long way.
     #[inline(always)]
     pub(super) fn select_at_once<T: Send + 'static>(
         &mut self,
@@ -187,7 +203,7 @@ impl Outbox {
             return None;
         }
         let first = routes.candidates(selection).start;
-        let target = routes.members[first].target;
+        let MemberRoute { target, is_pool: false, .. } = routes.members[first] else { return None };
         let lane = find_lane(targets, target).filter(|lane| lane.producer.free_slots() > 0)?;
         routes.end_turn(first, selection);
         Some(TargetWriter::new(shared, log, log_tail, log_limit, lane, target.index))
@@ -207,7 +223,7 @@ impl Outbox {
             && !routes.members.is_empty()
             && let Some(free) = routes.find_free(routes.candidates(selection), &mut self.targets)
         {
-            return Ok(routes.select(free, selection));
+            return Ok(routes.select(free, selection, &mut self.targets));
         }
         self.wait_for_member(group, selection, waits)
     }
@@ -302,7 +318,8 @@ impl Outbox {
                     None => {}
                 }
             }
-            return Poll::Ready(Ok(routes.select(selected.unwrap_or(candidates.start), selection)));
+            let selected = selected.unwrap_or(candidates.start);
+            return Poll::Ready(Ok(routes.select(selected, selection, targets)));
         }
     }
 
@@ -389,7 +406,7 @@ impl Outbox {
         let mut known = VecDeque::from(std::mem::take(&mut routes.members));
         let mut members = Vec::with_capacity(current.len());
         let mut result = Ok(());
-        for (id, address) in &current {
+        for (id, role, address) in &current {
             let endpoint = &address.endpoint;
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
             let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
@@ -412,7 +429,13 @@ impl Outbox {
                 },
             };
             // A receiver that has left and joined again can have another id, and so another seed.
-            members.push(MemberRoute { endpoint: endpoint.clone(), seed: mix(*id), target });
+            let is_pool = *role == Role::Pool;
+            members.push(MemberRoute {
+                endpoint: endpoint.clone(),
+                seed: mix(*id),
+                is_pool,
+                target,
+            });
         }
         for member in known {
             self.remove(member.target);

@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 
 use fnv::FnvHasher;
 
-pub(super) fn hash(key: &(impl Hash + ?Sized)) -> u64 {
+pub(crate) fn hash(key: &(impl Hash + ?Sized)) -> u64 {
     let mut hasher = KeyHasher(FnvHasher::default());
     key.hash(&mut hasher);
     hasher.finish()
@@ -51,7 +51,7 @@ impl Hasher for KeyHasher {
 
 /// Mixes the bits of a word, one to one. This is the finalizer of MurmurHash3.
 #[inline]
-pub(super) fn mix(mut word: u64) -> u64 {
+pub(crate) fn mix(mut word: u64) -> u64 {
     word = (word ^ (word >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     word = (word ^ (word >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     word ^ (word >> 33)

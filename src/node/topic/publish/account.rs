@@ -3,7 +3,7 @@
 //! ```text
 //!   in the group ──take──▶ open ──acknowledged, finished──▶ handled
 //!        │                  │
-//!        └──────────────────┴──not sendable, rejected, or the account is dropped──▶ undelivered
+//!        └──────────────────┴──not sendable, rejected, skipped, or the account is dropped──▶ undelivered
 //! ```
 //!
 //! Only the drop of an account ends a link. So a task that returns early, panics or is cancelled reports what is open.
@@ -14,28 +14,32 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use super::books::{Books, Halt};
 use super::copies::Copies;
+use crate::Seq;
 use crate::engine::Backlog;
 use crate::node::codec::{EncodeError, Format, Message};
 use crate::node::link::{Entry, Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
+use crate::node::topic::feed::{Input, Slow};
 use crate::node::topic::loss::{Undeliverable, Undelivered};
 use crate::node::topic::remote::Remote;
 use crate::node::topic::reports::{Reporter, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::wire::LinkEnd;
-use crate::{Receiver, RecvError, Seq, TryRecvError};
 
 /// A chunk has about so many bytes.
 const CHUNK: usize = 32 << 10;
-/// How many messages are taken before their size is looked at.
-const MESSAGES: usize = 64;
 /// The copies may take so many times the memory that their bytes may take. A type can be far larger than its bytes.
 const COPIES_FACTOR: usize = 8;
 
 pub(in crate::node::topic) struct Account<T: Message> {
-    /// Stands for the subscriber in the topic's group. None when nothing more can come.
-    receiver: Option<Receiver<T>>,
+    /// None when nothing more can come.
+    input: Option<Input<T>>,
+    /// Set while the subscriber counts as slow.
+    skipped: Option<Skipped>,
+    /// The index of the last note that stands for skipped messages.
+    last_note: Option<u64>,
     open: Open<T>,
     flushes: Vec<Flush<T>>,
     /// The subscriber waits for the clock, up to this number.
@@ -63,6 +67,13 @@ struct Open<T: Message> {
     settled_ahead: BTreeSet<u64>,
 }
 
+/// The messages that a slow subscriber has missed, and has yet to be told of.
+#[derive(Clone, Copy, Default)]
+struct Skipped {
+    count: u64,
+    last: Seq,
+}
+
 /// A flush waits until its messages are taken, and then until they are settled.
 struct Flush<T> {
     backlog: Backlog<T>,
@@ -75,9 +86,8 @@ impl<T: Message> Account<T> {
     pub(in crate::node::topic) fn new(
         topic: Arc<TopicState<T>>,
         remote: Arc<Remote<T>>,
-        (receiver, joined_at): (Receiver<T>, Seq),
-        format: Format<T>,
-        message_max: usize,
+        (input, joined_at): (Input<T>, Seq),
+        (format, message_max): (Format<T>, usize),
     ) -> Self {
         let open = Open {
             _reporter: topic.undelivered.reporter(),
@@ -91,7 +101,9 @@ impl<T: Message> Account<T> {
             settled_ahead: BTreeSet::new(),
         };
         Self {
-            receiver: Some(receiver),
+            input: Some(input),
+            skipped: None,
+            last_note: None,
             open,
             flushes: Vec::new(),
             wanted: None,
@@ -100,51 +112,89 @@ impl<T: Message> Account<T> {
         }
     }
 
-    /// Whether the next chunk may be taken. While one is on its way, the next gathers in the group.
-    pub(super) fn can_take(&self) -> bool {
-        self.receiver.is_some() && !self.open.outgoing.has_unwritten() && !self.open.is_full()
-    }
-
     /// Waits for messages, or for the clock if it is wanted, and makes a chunk of what is there.
-    ///
-    /// Cancel safe: it takes nothing before its last wait is over.
-    pub(super) async fn take(&mut self) -> Result<(), RecvError> {
-        let Self { receiver: Some(receiver), wanted, told, open, .. } = self else {
-            return Err(RecvError::Closed);
+    async fn take_chunk(&mut self) -> Result<(), Halt> {
+        let Self { input: Some(input), wanted, told, open, .. } = self else {
+            return Err(Halt::Closed);
         };
-        let clock = wanted.map(|_| open.topic.core.engine.clock());
-        let taking = receiver.recv_batch_ref_async(MESSAGES, |seq, it| open.push(seq, it));
+        let tells_clock = wanted.is_some() && !open.outgoing.has_unwritten();
+        let clock = tells_clock.then(|| open.topic.core.engine.clock());
+        let taking = input.lend(|seq, it| open.push(seq, it));
         let taken = match clock {
             None => taking.await,
             Some(clock) => tokio::select! {
                 biased;
                 taken = taking => taken,
-                Ok(_) = clock.reached(Seq::new(told.get() + 1)) => Ok(MESSAGES),
+                Ok(_) = clock.reached(Seq::new(told.get() + 1)) => Ok(true),
             },
         };
-        // Fewer messages than asked for are all that there are.
-        let mut has_more = match taken {
-            Ok(taken) => taken == MESSAGES,
-            Err(RecvError::Notice) => true,
-            Err(RecvError::Closed) => {
-                self.receiver = None;
-                return Err(RecvError::Closed);
-            }
-        };
+        let Ok(mut has_more) = taken else { return Err(self.close_input()) };
         while has_more && open.outgoing.buffered_bytes() < CHUNK && !open.is_full() {
-            has_more = take_more(receiver, |seq, message| open.push(seq, message));
+            has_more = input.try_lend(|seq, message| open.push(seq, message));
         }
         open.outgoing.flush();
-        self.push_wanted_clock();
+        if tells_clock {
+            self.push_wanted_clock();
+        }
         Ok(())
+    }
+
+    /// Waits for messages for a slow subscriber. Reports them, or ends the link.
+    async fn skip(&mut self) -> Result<(), Halt> {
+        let Self { input: Some(input), skipped: Some(skipped), open, .. } = self else {
+            return Err(Halt::Closed);
+        };
+        let end = match open.topic.settings.slow {
+            Slow::Remove => Some(Ended::Removed),
+            // Such a subscriber knows only the gap between two links.
+            _ if !open.remote.peer.abilities.has_services() => Some(Ended::Down),
+            _ => None,
+        };
+        if let Some(reason) = end {
+            let taken = input.lend(|seq, message| open.push(seq, message)).await;
+            return Err(if taken.is_ok() { Halt::End(reason) } else { self.close_input() });
+        }
+
+        let (mut messages, reports) = (Vec::new(), &open.topic.undelivered);
+        let mut has_reader = None;
+        let keep = |seq, message: &T| {
+            *skipped = Skipped { count: skipped.count + 1, last: seq };
+            let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver());
+            messages.push((Some(seq), has_reader.then(|| try_clone(message)).flatten()));
+        };
+        if input.lend(keep).await.is_err() {
+            return Err(self.close_input());
+        }
+        open.report(messages, &Undeliverable::Skipped);
+        Ok(())
+    }
+
+    fn close_input(&mut self) -> Halt {
+        self.input = None;
+        Halt::Closed
+    }
+
+    /// Tells a slow subscriber of its gap when it has caught up. From then on it gets messages again.
+    fn forgive(&mut self) {
+        let open = &mut self.open;
+        if open.is_full() {
+            return;
+        }
+        self.input.iter_mut().for_each(Input::relieve);
+        let is_over = |it: &mut Skipped| it.count == 0 || open.outgoing.is_settled();
+        if let Some(Skipped { count: count @ 1.., last }) = self.skipped.take_if(is_over) {
+            self.last_note = Some(open.push_note(last, &Undeliverable::Skipped.to_wire_for(count)));
+            open.outgoing.flush();
+        }
     }
 
     /// Tells the clock to a subscriber that waits for it. No second such record is added before the stream has taken
     /// this one.
     fn push_wanted_clock(&mut self) {
         if let Some(seq) = self.wanted
-            && let Some(receiver) = &mut self.receiver
-            && let clock = receiver.caught_up_to()
+            && self.skipped.is_none()
+            && let Some(input) = &mut self.input
+            && let clock = input.caught_up_to()
             && clock > self.told
         {
             self.told = clock;
@@ -158,23 +208,42 @@ impl<T: Message> Account<T> {
             }
         }
     }
+}
 
-    /// Returns what the stream has to take next.
-    pub(super) fn next_write(&mut self) -> Option<Bytes> {
+impl<T: Message> Books<T> for Account<T> {
+    const READ_BYTES: usize = 1 << 10;
+
+    /// While a chunk is on its way, the next one gathers in the group, unless no subscriber may block the group.
+    fn can_take(&self) -> bool {
+        let is_free = !self.open.outgoing.has_unwritten() && !self.open.is_full();
+        self.input.is_some() && (is_free || self.open.topic.settings.slow != Slow::Wait)
+    }
+
+    async fn take(&mut self) -> Result<(), Halt> {
+        match &mut self.input {
+            _ if self.skipped.is_some() => self.skip().await,
+            Some(input) if self.open.is_full() => {
+                input.overrun(self.open.topic.settings.patience).await;
+                self.skipped = Some(Skipped::default());
+                Ok(())
+            }
+            _ => self.take_chunk().await,
+        }
+    }
+
+    fn next_write(&mut self) -> Option<Bytes> {
         if !self.open.outgoing.has_unwritten() {
             self.push_wanted_clock();
         }
         self.open.outgoing.next_write()
     }
 
-    /// Another stream takes over, for a subscriber that has received so many messages.
-    pub(super) fn resume(&mut self, received: u64) -> Result<(), Malformed> {
+    fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.told = Seq::ZERO;
         self.open.outgoing.resume(received)
     }
 
-    /// Books what the subscriber says. Returns its requests.
-    pub(super) fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
+    fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed> {
         let requests = self.open.outgoing.read_requests(data)?;
         for request in &requests {
             self.open.handle_request(request)?;
@@ -185,16 +254,19 @@ impl<T: Message> Account<T> {
         Ok(requests)
     }
 
-    /// Tells `done` when these messages are handled or reported, and those before them.
-    pub(super) fn add_flush(&mut self, backlog: Backlog<T>, done: oneshot::Sender<()>) {
+    fn add_flush(&mut self, backlog: Backlog<T>, done: oneshot::Sender<()>) {
         self.flushes.push(Flush { backlog, messages: None, done });
     }
 
-    /// Publishes the counts, and ends the flushes whose messages are settled.
-    pub(super) fn update(&mut self) {
+    fn update(&mut self) {
+        self.forgive();
         let Open { remote, outgoing, settled, settled_ahead, .. } = &self.open;
         remote.count(outgoing.sent(), settled + settled_ahead.len() as u64);
-        let is_taken = |it: &Flush<T>| self.receiver.is_none() || it.backlog.is_received();
+        let is_taken = |it: &Flush<T>| {
+            self.input
+                .as_ref()
+                .is_none_or(|input| !input.is_replaying() && it.backlog.is_received())
+        };
         let is_done = |it: &mut Flush<T>| {
             it.messages = it.messages.or_else(|| is_taken(it).then(|| outgoing.sent()));
             it.done.is_closed() || it.messages.is_some_and(|messages| *settled >= messages)
@@ -204,13 +276,11 @@ impl<T: Message> Account<T> {
         }
     }
 
-    /// Whether the subscriber has acknowledged everything that was sent to it by now.
-    pub(super) fn is_empty(&self) -> bool {
-        self.open.outgoing.is_settled() && self.receiver.as_ref().is_none_or(Receiver::is_empty)
+    fn is_empty(&self) -> bool {
+        self.open.outgoing.is_settled() && self.input.as_ref().is_none_or(Input::is_empty)
     }
 
-    /// Drops the account, for this reason.
-    pub(super) fn close(mut self, reason: Ended) {
+    fn close(mut self, reason: Ended) {
         self.reason = reason;
     }
 }
@@ -222,18 +292,17 @@ impl<T: Message> Drop for Account<T> {
 
         let mut rest = self.open.take_unsettled();
         let unsettled = rest.len();
-        if let Some(mut receiver) = self.receiver.take() {
-            while take_more(&mut receiver, |seq, it| rest.push((Some(seq), try_clone(it)))) {}
-            // An engine that its program does not drive keeps these. They are only counted.
-            rest.extend((0..remote.address.unassigned_broadcasts()).map(|_| (None, None)));
-            rest.extend(receiver.into_unread().into_iter().map(|message| (None, Some(message))));
-        }
+        rest.extend(self.input.take().into_iter().flat_map(Input::into_rest));
         let undelivered = rest.len() as u64;
-        let messages = self.open.outgoing.sent() + undelivered - unsettled as u64;
+        let untold = self.skipped.map_or(0, |skipped| skipped.count);
+        let messages = self.open.outgoing.sent() + untold + undelivered - unsettled as u64;
+        // A note counts as one message. The subscriber cannot count what it lacks if it lacks a note.
+        let is_countable =
+            self.last_note.is_none_or(|index| index < self.open.outgoing.acknowledged());
 
         // First the report: a flush that does not find the link any more returns at once.
         self.open.report(rest, &Undeliverable::Ended(self.reason));
-        let end = LinkEnd { reason: self.reason, messages: Some(messages) };
+        let end = LinkEnd { reason: self.reason, messages: is_countable.then_some(messages) };
         topic.forget(&remote, end, undelivered);
     }
 }
@@ -258,18 +327,21 @@ impl<T: Message> Open<T> {
     /// Reports a message that cannot be sent, to both ends.
     #[cold]
     fn skip(&mut self, seq: Seq, message: &T, error: EncodeError) {
-        let reason = match error {
-            EncodeError::TooLarge { len } => Undeliverable::TooLarge { len },
-            EncodeError::Failed(error) => Undeliverable::NotEncodable(error),
-        };
+        let reason = Undeliverable::not_encoded(error);
         self.report(vec![(Some(seq), try_clone(message))], &reason);
         if self.remote.peer.abilities.has_accounts() {
-            let index = self.outgoing.push_skipped(seq, &reason.to_wire());
-            if !self.format.is_verbatim() {
-                self.copies.push_none();
-            }
-            self.settle(index);
+            self.push_note(seq, &reason.to_wire());
         }
+    }
+
+    /// Tells the subscriber of reported messages, of which the last has this number. Returns the index of the note.
+    fn push_note(&mut self, seq: Seq, cause: &[u8]) -> u64 {
+        let index = self.outgoing.push_skipped(seq, cause);
+        if !self.format.is_verbatim() {
+            self.copies.push_none();
+        }
+        self.settle(index);
+        index
     }
 
     fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
@@ -322,11 +394,7 @@ impl<T: Message> Open<T> {
     }
 
     fn report(&self, messages: Vec<Unsettled<T>>, reason: &Undeliverable) {
-        let node = &self.remote.peer.id;
-        let undelivered = messages.into_iter().map(|(seq, message)| {
-            Some(Undelivered { message: message?, node: node.clone(), reason: reason.clone(), seq })
-        });
-        self.topic.report(undelivered.collect());
+        self.topic.report(messages.into_iter(), &self.remote.peer.id, reason);
     }
 }
 
@@ -335,13 +403,4 @@ type Unsettled<T> = (Option<Seq>, Option<T>);
 
 fn restore<T: Message>(entry: Entry<'_>, copy: Option<T>, format: &Format<T>) -> Unsettled<T> {
     (Some(entry.seq), copy.or_else(|| format.decode(entry.bytes, drop)))
-}
-
-/// Lends messages that are there. Returns false if there are none.
-fn take_more<T: Message>(receiver: &mut Receiver<T>, take: impl FnMut(Seq, &T)) -> bool {
-    match receiver.try_recv_batch_ref(MESSAGES, take) {
-        Ok(_) => true,
-        Err(TryRecvError::Notice) => receiver.try_recv_event().is_ok(),
-        Err(_) => false,
-    }
 }

@@ -7,12 +7,31 @@
 //!
 //! The link ends in one of two ways. *In order*, if a node leaves or the subscription drains: the subscriber still gets
 //! what was sent to it. *At once*, if the subscriber or its node is gone, or it was removed: what it has not handled is
-//! undelivered. `account` owns the messages in both cases, and keeps their values in `copies`.
+//! undelivered.
+//!
+//! | file | content |
+//! |---|---|
+//! | `books` | what the task needs of an account |
+//! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
+//! | `feeder`, `seat` | how jobs get into a pool; the jobs of one worker |
+//! | `shift`, `local_shift` | the account of a worker on another node; the task for one on this node |
+//! | `forward` | the task for a plain subscriber on this node that needs one |
 
 mod account;
+mod books;
 mod copies;
+mod feeder;
+mod forward;
+mod local_shift;
+mod seat;
+mod shift;
 
 pub(super) use account::Account;
+pub(super) use books::Books;
+pub(super) use forward::Forwarder;
+pub(super) use local_shift::LocalShift;
+pub(super) use seat::Seat;
+pub(super) use shift::{Responses, Shift};
 
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
@@ -26,23 +45,31 @@ use tokio::time::timeout;
 
 use super::remote::{Command, Remote};
 use super::state::TopicState;
-use crate::RecvError;
 use crate::node::codec::Message;
 use crate::node::core::GOODBYE;
 use crate::node::link::Request;
 use crate::node::peers::Place;
 use crate::node::reason::Ended;
 use crate::node::wire::{Question, ask_for_subscription, skip_to_end};
+use books::Halt;
 
 /// How long a subscriber may be without a stream while its node is connected.
 const DETACHED_MAX: Duration = Duration::from_secs(10);
 
+/// What a link begins with, beside its account.
+pub(super) struct Beginning<T> {
+    pub(super) remote: Arc<Remote<T>>,
+    pub(super) commands: mpsc::UnboundedReceiver<Command<T>>,
+    pub(super) place: Place,
+    pub(super) answer: Bytes,
+}
+
 /// Serves one subscriber, until the link ends.
-pub(super) struct Publishing<T: Message> {
+pub(super) struct Publishing<T: Message, B> {
     topic: Arc<TopicState<T>>,
     remote: Arc<Remote<T>>,
     /// Dropped before `commands`, so that a flush in there ends after the report.
-    account: Account<T>,
+    account: B,
     /// What the subscriber is told on each new stream.
     answer: Bytes,
     commands: mpsc::UnboundedReceiver<Command<T>>,
@@ -67,22 +94,16 @@ struct Streams {
 enum Step<T> {
     Command(Option<Command<T>>),
     Over(Ended),
-    Taken(Result<(), RecvError>),
+    Taken(Result<(), Halt>),
     /// So many bytes have arrived; none if the stream has broken.
     Read(Option<usize>),
     /// False if the stream has broken.
     Written(bool),
 }
 
-impl<T: Message> Publishing<T> {
-    pub(super) fn new(
-        topic: Arc<TopicState<T>>,
-        remote: Arc<Remote<T>>,
-        account: Account<T>,
-        answer: Bytes,
-        commands: mpsc::UnboundedReceiver<Command<T>>,
-        place: Place,
-    ) -> Self {
+impl<T: Message, B: Books<T>> Publishing<T, B> {
+    pub(super) fn new(topic: Arc<TopicState<T>>, account: B, beginning: Beginning<T>) -> Self {
+        let Beginning { remote, commands, place, answer } = beginning;
         let subscribers_reason = Ended::Dropped;
         Self { topic, remote, account, answer, commands, stopping: None, subscribers_reason, place }
     }
@@ -90,13 +111,15 @@ impl<T: Message> Publishing<T> {
     pub(super) async fn run(mut self) {
         let peer = self.remote.peer.clone();
         let mut over = pin!(peer.over());
-        let (mut streams, mut requests) = (Streams::default(), [0; 1024]);
+        let (mut streams, mut requests) = (Streams::default(), vec![0; B::READ_BYTES]);
         let reason = loop {
             let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
                 Step::Command(Some(command)) => self.follow(command, &mut streams),
                 // The topic forgets the link only after its end.
                 Step::Command(None) => ControlFlow::Break(Ended::Left),
-                Step::Over(reason) => ControlFlow::Break(reason),
+                Step::Over(reason) | Step::Taken(Err(Halt::End(reason))) => {
+                    ControlFlow::Break(reason)
+                }
                 Step::Taken(taken) => {
                     // The last source has ended: the node has left, or the engine is closed.
                     if taken.is_err() && self.remote.is_member() {
@@ -196,8 +219,10 @@ impl<T: Message> Publishing<T> {
 
     async fn end(self, reason: Ended, streams: Streams) {
         // The account can take back only the broadcasts that have their numbers.
-        self.topic.dismiss(&self.remote);
-        timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
+        if self.remote.post.is_none() {
+            self.topic.dismiss(&self.remote);
+            timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
+        }
 
         let Self { remote, account, commands, place, .. } = self;
         account.close(reason);

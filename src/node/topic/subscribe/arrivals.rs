@@ -1,18 +1,19 @@
 //! `Arrivals`: hands the messages of a link to the subscriber, and a gap for each one that is missing.
 //!
 //! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places, and tells the
-//! [receipts](crate::node::topic::receipts) the number of each message. All waits are cancel safe.
+//! [ledger](Ledger) the number of each message. All waits are cancel safe.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::{Destination, Wrap};
-use crate::node::codec::{Format, Message};
+use super::Destination;
+use crate::node::codec::{Agreed, Format, Message};
 use crate::node::event::Event;
-use crate::node::link::{Incoming, Note, Record, Unreadable};
+use crate::node::link::{Incoming, Label, Note, Record, Unreadable};
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
-use crate::node::topic::subscription::{Followed, SharedReceipts};
+use crate::node::topic::subscription::{Followed, Ledger, Wrap};
 use crate::{Sender, Seq, Ticket};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
@@ -26,15 +27,15 @@ pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
     incoming: Incoming,
     format: Format<T>,
     sender: Sender<U>,
-    receipts: Arc<SharedReceipts>,
+    ledger: Ledger,
     /// The link has everything for it above this number.
     pub(super) joined_at: Seq,
     /// `incoming` may have a whole record.
     has_input: bool,
     /// How many messages the run has that waits for its numbers.
     run: Option<u64>,
-    /// The message behind that run that is missing: its number at the publisher, and why.
-    missing: Option<(Seq, Undeliverable)>,
+    /// The messages behind that run that are missing.
+    missing: Option<Missing>,
     /// The gap that waits for its number.
     ticket: Option<Ticket>,
     /// The numbers of the last gaps.
@@ -45,6 +46,14 @@ pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
     /// How many bytes have arrived since the link last looked what is handled.
     new_bytes: usize,
     has_rejected: bool,
+}
+
+#[derive(Clone)]
+struct Missing {
+    /// Their numbers at the publisher.
+    seqs: RangeInclusive<Seq>,
+    count: u64,
+    reason: Undeliverable,
 }
 
 /// Why a link cannot go on.
@@ -62,19 +71,21 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         to: Arc<Destination<T, U>>,
         from: Arc<Followed>,
         joined_at: Seq,
-        format: Format<T>,
+        (format, answers): (Format<T>, Option<Agreed>),
     ) -> Self {
-        let receipts = Arc::default();
-        if from.peer.abilities.has_accounts() {
-            to.subscription.add_observer(&receipts);
-        }
+        let ledger = match answers {
+            Some(_) => Ledger::of_server(&to.topic.core.engine, answers),
+            None => to.subscription.new_receipts(from.peer.abilities.has_accounts()),
+        };
+        let label_max = if to.subscription.is_worker() { Label::BYTES_MAX } else { 0 };
+        let wire_max = format.wire_max(to.topic.settings.message_max).saturating_add(label_max);
         Self {
-            incoming: Incoming::new(joined_at, format.wire_max(to.topic.settings.message_max)),
+            incoming: Incoming::new(joined_at, wire_max),
             sender: to.source.clone(),
             to,
             from,
             format,
-            receipts,
+            ledger,
             joined_at,
             has_input: false,
             run: None,
@@ -96,7 +107,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Goes on with another stream.
     pub(super) fn resume(&mut self) {
         self.incoming.resume();
-        self.receipts.receipts.lock().resume();
+        self.ledger.resume();
     }
 
     /// Where the next bytes of the stream go. None while there is something to [deliver](Self::deliver).
@@ -131,16 +142,25 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     }
 
     async fn send_run(&mut self) -> Result<(), Failure> {
-        let Self { to, from, incoming, format, sender, receipts, missing, .. } = self;
+        let Self { to, from, incoming, format, sender, ledger, missing, .. } = self;
         let permit = sender.reserve_async().await.map_err(|_| Failure::Closed)?;
-        let (node, mut unreadable) = (&from.peer.id, None);
+        let (node, is_worker, mut unreadable) = (&from.peer.id, to.subscription.is_worker(), None);
+        ledger.begin_run();
         let messages = std::iter::from_fn(|| {
             let record = incoming.next_record().map_err(|error| unreadable = Some(error));
-            let Record::Message(seq, bytes) = record.ok()?? else { return None };
-            let refuse = |error| *missing = Some((seq, Undeliverable::NotDecodable(error)));
-            format.decode(bytes, refuse).map(|message| U::wrap(node, seq, message))
+            let Record::Message(seq, mut bytes) = record.ok()?? else { return None };
+            let label =
+                if is_worker { Label::take(&mut bytes) } else { Ok(Label { seq, repeats: 0 }) };
+            let label = label.map_err(|error| unreadable = Some(error.into())).ok()?;
+            let refuse = |error| {
+                *missing = Some(Missing {
+                    seqs: seq..=seq,
+                    count: 1,
+                    reason: Undeliverable::NotDecodable(error),
+                });
+            };
+            format.decode(bytes, refuse).map(|message| U::wrap(node, label, ledger.desk(), message))
         });
-        receipts.receipts.lock().begin_run();
         let len = permit.send_run(messages).ok_or(Failure::Closed)?;
         to.topic.count_received(len);
         self.run = Some(len);
@@ -149,11 +169,21 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
 
     /// Reads a note, or the clock.
     fn read_other(&mut self) -> Result<(), Unreadable> {
+        let next = Seq::new(self.incoming.clock().get().saturating_add(1));
         match self.incoming.next_note()? {
             Some(Note::Skipped(seq, cause)) => {
-                self.missing = Some((seq, Undeliverable::from_wire(cause)));
+                let count = Undeliverable::count_on_wire(cause);
+                let first = if count > 1 { next } else { seq };
+                self.missing = Some(Missing {
+                    seqs: first..=seq,
+                    count,
+                    reason: Undeliverable::from_wire(cause),
+                });
             }
-            Some(Note::Confirmed(messages)) => self.receipts.receipts.lock().confirm(messages),
+            Some(Note::Confirmed(number)) => self.ledger.confirm(number),
+            Some(Note::Abandoned(index)) => {
+                self.ledger.desk().into_iter().for_each(|desk| desk.abandon(index, self.last));
+            }
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
         }
@@ -166,13 +196,13 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             if len > 0 {
                 self.last = self.sender.stamped_async().await.map_err(|_| Failure::Closed)?;
             }
-            self.receipts.receipts.lock().end_run(len, self.last);
+            self.ledger.end_run(len, self.last);
             self.run = None;
         }
-        if let Some((seq, reason)) = self.missing.clone() {
-            self.book_gap(seq, &reason)?;
+        if let Some(Missing { seqs, count, reason }) = self.missing.clone() {
+            self.book_gap(seqs, &reason)?;
             let node = self.from.peer.id.clone();
-            self.ticket = self.to.tell(Gap { node, count: Some(1), reason, was_silent: false });
+            self.ticket = self.to.tell(Gap { node, count: Some(count), reason, was_silent: false });
             self.missing = None;
         }
         if let Some(ticket) = &mut self.ticket {
@@ -184,17 +214,21 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         Ok(())
     }
 
-    fn book_gap(&mut self, seq: Seq, reason: &Undeliverable) -> Result<(), Failure> {
+    fn book_gap(
+        &mut self,
+        seqs: RangeInclusive<Seq>,
+        reason: &Undeliverable,
+    ) -> Result<(), Failure> {
         let Followed { peer, origin, .. } = &*self.from;
-        origin.frontier.add_gap(seq..=seq);
+        origin.frontier.add_gap(seqs);
         let Undeliverable::NotDecodable(error) = reason else {
-            self.receipts.receipts.lock().add_gap(None);
+            self.ledger.add_gap(None);
             return Ok(());
         };
         if !peer.abilities.has_accounts() {
             return Err(Failure::Undecodable(error.clone()));
         }
-        self.receipts.receipts.lock().add_gap(Some(reason));
+        self.ledger.add_gap(Some(reason));
         self.to.subscription.note_loss();
         if !std::mem::replace(&mut self.has_rejected, true) {
             let topic = &self.to.topic;
@@ -225,27 +259,22 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Looks what the subscriber has handled. Returns the requests that tell the publisher.
     pub(super) fn take_news(&mut self) -> Vec<u8> {
         self.new_bytes = 0;
-        let progress = self.to.subscription.progress.handled();
-        self.receipts.receipts.lock().take_news(progress)
+        self.ledger.take_news(&self.to.subscription.progress)
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now.
     pub(super) fn news(&self) -> impl Future<Output = ()> + Send + use<T, U> {
-        let shared = self.receipts.clone();
-        let first = shared.receipts.lock().first_unhandled().unwrap_or_default();
-        let reached = self.to.subscription.progress.reached(first);
-        async move {
-            tokio::select! {
-                biased;
-                _ = reached => {}
-                () = shared.changed.notified() => {}
-            }
-        }
+        self.ledger.news(&self.to.subscription.progress)
+    }
+
+    /// Whether the publisher waits for each outcome, because it limits what the subscriber holds.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.to.subscription.is_worker()
     }
 
     /// Whether the present stream has yet to acknowledge a message.
     pub(super) fn is_open(&self) -> bool {
-        self.receipts.receipts.lock().is_open()
+        self.ledger.is_open()
     }
 
     /// Whether much has arrived since the link last looked what is handled.

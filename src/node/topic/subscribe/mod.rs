@@ -7,15 +7,14 @@
 //! ```
 //!
 //! One task for each peer owns the link over all connections. If the publisher gives the link up, the task tells the
-//! subscriber of the gap, and begins another link. `received` has the forms of a message, `arrivals` hands the messages
+//! subscriber of the gap, and begins another link. `destination` is where the messages go, `arrivals` hands them
 //! over, and `stream` serves one stream.
 
 mod arrivals;
-mod received;
+mod destination;
 mod stream;
 
-pub use received::Received;
-pub(super) use received::Wrap;
+pub(super) use destination::Destination;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -25,10 +24,9 @@ use quinn::Connection;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::frontier::Standing;
-use super::loss::{Gap, Undeliverable};
-use super::state::TopicState;
-use super::subscription::{Followed, History, Phase, Subscription};
+use super::loss::Undeliverable;
+use super::subscription::{Followed, History, Phase, Standing, Wrap};
+use crate::Seq;
 use crate::node::codec::Message;
 use crate::node::core::GOODBYE;
 use crate::node::event::Event;
@@ -36,10 +34,9 @@ use crate::node::identity::random;
 use crate::node::peers::Peer;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::wire::{
-    FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribe, Subscribed, SubscriberTerms,
-    read_extended, write_frame,
+    FrameError, LinkEnd, PublisherTerms, SUBSCRIBE, Subscribe, Subscribed, read_extended,
+    write_frame,
 };
-use crate::{Address, Notice, Sender, Seq, Ticket};
 use arrivals::{Arrivals, Failure};
 use stream::{Stop, Stream, announce};
 
@@ -47,56 +44,6 @@ use stream::{Stop, Stream, announce};
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a publisher is asked again that has no place for the subscription.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
-
-/// Where the messages of other nodes go.
-pub(super) struct Destination<T: Message, U: Wrap<T>> {
-    pub(super) topic: Arc<TopicState<T>>,
-    pub(super) subscription: Arc<Subscription>,
-    pub(super) address: Address<U>,
-    /// Keeps the receiver open between two links, and for the gap after the last one.
-    pub(super) source: Sender<U>,
-}
-
-impl<T: Message, U: Wrap<T>> Destination<T, U> {
-    /// Sends a gap to the subscriber. None if its receiver has gone.
-    fn tell(&self, gap: Gap) -> Option<Ticket> {
-        let missed = gap.missed();
-        self.topic.core.engine.notify(&self.address, Notice::gap(gap, missed)).ok()
-    }
-
-    /// Sends a gap between two links, unless the subscriber knows of it.
-    fn send_gap(
-        &self,
-        from: &Followed,
-        history: &mut History,
-        count: Option<u64>,
-        reason: Ended,
-    ) -> Option<Ticket> {
-        let was_silent = !history.has_sent;
-        if !was_silent {
-            self.subscription.note_loss();
-        }
-        if history.is_in_gap {
-            return None;
-        }
-        history.is_in_gap = count.is_none() && !was_silent;
-        let (node, reason) = (from.peer.id.clone(), Undeliverable::Ended(reason));
-        self.tell(Gap { node, count, reason, was_silent })
-    }
-
-    /// Sends a gap between two links, and waits for its number. The receiver must not close before that.
-    async fn tell_gap(
-        &self,
-        from: &Followed,
-        history: &mut History,
-        count: Option<u64>,
-        reason: Ended,
-    ) {
-        if let Some(ticket) = self.send_gap(from, history, count, reason) {
-            ticket.await.ok();
-        }
-    }
-}
 
 /// Subscribes at another node, unless a task does so.
 pub(super) fn follow<T: Message, U: Wrap<T>>(to: &Arc<Destination<T, U>>, peer: &Arc<Peer>) {
@@ -242,6 +189,9 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
 
     /// Asks for the messages, and receives them until the stream or the link ends.
     async fn follow_stream(&mut self) -> Outcome {
+        if !self.to.subscription.plan.is_plain() && !self.from.peer.abilities.has_services() {
+            return Outcome::Refused(Refusal::EarlierRelease { topic: self.to.topic.name.clone() });
+        }
         let opened = async {
             let connection = self.connect().await?;
             self.open_stream(&connection).await
@@ -280,8 +230,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             link: self.link_id,
             received: self.link.as_ref().map_or(0, Arrivals::received),
         };
-        let message_max = topic.settings.message_max as u64;
-        let terms = SubscriberTerms { message_max, offer: topic.settings.encoding.offer() };
+        let terms = self.to.terms(self.history.start);
         send.write_all(&[SUBSCRIBE]).await.map_err(|_| BROKEN)?;
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
@@ -318,7 +267,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
                         if freed > from.origin.frontier.remote() {
                             from.origin.frontier.add_gap_up_to(freed);
                             if history.has_begun {
-                                to.tell_gap(from, history, None, Ended::Down).await;
+                                to.tell_gap(from, history, None, history.lack()).await;
                             }
                             from.origin.frontier.advance(freed, Seq::ZERO);
                         }
@@ -363,9 +312,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             self.end_link(LinkEnd::uncounted(Ended::Down)).await;
             self.link_id = link_id;
         }
-        let topic = &self.to.topic;
-        let format = topic.settings.encoding.receiving(terms.as_ref().map(|terms| &terms.offer));
-        let format = format.map_err(|mismatch| Outcome::Refused(topic.other_codec(mismatch)))?;
+        let formats = self.to.agree(terms.as_ref()).map_err(Outcome::Refused)?;
 
         // Whether the node has sent something that no link has brought.
         let origin = self.from.origin.clone();
@@ -375,14 +322,15 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             origin.frontier.add_gap_up_to(sent_before.max(unknown));
             if self.history.has_begun {
                 self.history.has_sent = true;
-                self.tell_gap(None, Ended::Down).await;
+                self.to.tell_gap(&self.from, self.history, None, self.history.lack()).await;
             }
         }
+        self.history.start = None;
         self.history.has_begun = true;
         self.history.is_in_gap = false;
         origin.frontier.advance(joined_at, Seq::ZERO);
         origin.frontier.set_standing(Standing::Attached);
-        self.link = Some(Arrivals::new(self.to.clone(), self.from.clone(), joined_at, format));
+        self.link = Some(Arrivals::new(self.to.clone(), self.from.clone(), joined_at, formats));
         Ok(())
     }
 
@@ -392,7 +340,8 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
         if let Some(link) = &mut self.link {
             link.seal().await;
             link.take_news();
-            if link.is_open() {
+            // A worker's link ends as soon as its jobs are finished.
+            if link.is_open() && !(link.is_urgent() && messages == Some(0)) {
                 self.to.subscription.note_loss();
             }
             received = link.received();
@@ -407,9 +356,14 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             _ if !self.history.has_begun => Some(0),
             // The publisher goes on without the subscriber, so the gap grows.
             (Ended::Down | Ended::Undecodable | Ended::Cut, _) => None,
+            // The count is that of the unfinished jobs. Other workers get those, unless the publisher has left.
+            (Ended::Left, Some(1..)) if self.to.subscription.is_worker() => None,
+            (_, Some(_)) if self.to.subscription.is_worker() => Some(0),
             (_, Some(messages)) => Some(messages.saturating_sub(received)),
             // The count was lost with the connection.
             (_, None) if is_counting => None,
+            // No link has brought the messages after the starting number.
+            (_, None) if self.history.start.is_some_and(|start| start.is_exact) => None,
             (_, None) => Some(0),
         };
         if count != Some(0) {
@@ -420,7 +374,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
     }
 
     async fn tell_gap(&mut self, count: Option<u64>, reason: Ended) {
-        self.to.tell_gap(&self.from, self.history, count, reason).await;
+        self.to.tell_gap(&self.from, self.history, count, Undeliverable::Ended(reason)).await;
     }
 }
 
@@ -429,7 +383,12 @@ impl<T: Message, U: Wrap<T>> Drop for Subscribing<'_, T, U> {
         // The task was cancelled with its runtime, or it has panicked.
         if let Some(link) = &self.link {
             self.history.has_sent |= link.received() > 0;
-            drop(self.to.send_gap(&self.from, self.history, None, Ended::Left));
+            drop(self.to.send_gap(
+                &self.from,
+                self.history,
+                None,
+                Undeliverable::Ended(Ended::Left),
+            ));
             self.to.address.assign_sent();
         }
         self.from.origin.frontier.set_standing(Standing::Over);

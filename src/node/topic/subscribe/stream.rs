@@ -6,7 +6,6 @@ use std::time::Duration;
 use quinn::{ReadError, RecvStream, SendStream};
 use tokio::sync::watch;
 
-use super::Wrap;
 use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
 use crate::node::codec::Message;
@@ -14,7 +13,7 @@ use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::time::now;
-use crate::node::topic::subscription::{Followed, Phase};
+use crate::node::topic::subscription::{Followed, Phase, Wrap};
 use crate::node::wire::{LinkEnd, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.
@@ -65,13 +64,18 @@ impl Stream {
         let mut is_wanted = false;
 
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
+        // For a worker it always does so.
         let mut timer = pin!(tokio::time::sleep(LOOK));
         let mut is_timed = false;
         let mut news: Option<Pin<Box<_>>> = None;
         loop {
             if !is_timed && news.is_none() && link.is_open() {
-                timer.as_mut().reset((now() + LOOK).into());
-                is_timed = true;
+                if link.is_urgent() {
+                    news = Some(Box::pin(link.news()));
+                } else {
+                    timer.as_mut().reset((now() + LOOK).into());
+                    is_timed = true;
+                }
             }
             let requests = tokio::select! {
                 biased;

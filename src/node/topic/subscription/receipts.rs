@@ -6,10 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::loss::Undeliverable;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
 use crate::Seq;
 use crate::engine::Outcome;
 use crate::node::link::Incoming;
+use crate::node::topic::loss::Undeliverable;
+
+/// The receipts of a link, to which the subscriber's workers add.
+#[derive(Default)]
+pub(in crate::node::topic) struct SharedReceipts {
+    pub(super) receipts: Mutex<Receipts>,
+    pub(super) changed: Notify,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Receipts {

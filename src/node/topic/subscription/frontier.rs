@@ -20,7 +20,7 @@ pub enum ReachedError {
     NoSubscription,
     /// This run of the node is over, or was never known.
     NoNode,
-    /// The number lies in a [`Gap`](super::Gap), or among broadcasts from before the subscription began at the node.
+    /// The number lies in a [`Gap`](crate::node::Gap), or among broadcasts from before the subscription began at the node.
     Interrupted,
 }
 
@@ -37,10 +37,10 @@ impl fmt::Display for ReachedError {
 impl std::error::Error for ReachedError {}
 
 #[derive(Debug, Default)]
-pub(super) struct Frontier {
+pub(in crate::node::topic) struct Frontier {
     reached: watch::Sender<Reached>,
     /// The highest number that is awaited, or 0.
-    pub(super) wanted: watch::Sender<Seq>,
+    pub(in crate::node::topic) wanted: watch::Sender<Seq>,
     /// All numbers that are awaited.
     waiters: Mutex<Vec<Seq>>,
 }
@@ -56,7 +56,7 @@ struct Reached {
 
 /// What the other node knows of the subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(in crate::node::topic) enum Standing {
     /// The node has yet to answer.
     #[default]
     Asking,
@@ -67,20 +67,20 @@ pub(super) enum Standing {
 }
 
 impl Frontier {
-    pub(super) fn standing(&self) -> Standing {
+    pub(in crate::node::topic) fn standing(&self) -> Standing {
         self.reached.borrow().standing
     }
 
-    pub(super) fn set_standing(&self, standing: Standing) {
+    pub(in crate::node::topic) fn set_standing(&self, standing: Standing) {
         self.reached.send_modify(|reached| reached.standing = standing);
     }
 
     /// The other node's number, as of the last [`advance`](Self::advance).
-    pub(super) fn remote(&self) -> Seq {
+    pub(in crate::node::topic) fn remote(&self) -> Seq {
         self.reached.borrow().remote
     }
 
-    pub(super) fn advance(&self, remote: Seq, local: Seq) {
+    pub(in crate::node::topic) fn advance(&self, remote: Seq, local: Seq) {
         self.reached.send_modify(|reached| {
             reached.remote = reached.remote.max(remote);
             reached.local = reached.local.max(local);
@@ -88,7 +88,7 @@ impl Frontier {
     }
 
     /// Messages with these numbers of the other node may be missing.
-    pub(super) fn add_gap(&self, gap: RangeInclusive<Seq>) {
+    pub(in crate::node::topic) fn add_gap(&self, gap: RangeInclusive<Seq>) {
         self.reached.send_modify(|Reached { gaps, .. }| {
             gaps.push_back(gap);
             if gaps.len() > GAPS_MAX
@@ -100,12 +100,16 @@ impl Frontier {
     }
 
     /// Messages above the [known](Self::remote) number may be missing, up to `seq`.
-    pub(super) fn add_gap_up_to(&self, seq: Seq) {
+    pub(in crate::node::topic) fn add_gap_up_to(&self, seq: Seq) {
         self.add_gap(Seq::new(self.remote().get() + 1)..=seq);
     }
 
+    pub(in crate::node::topic) fn is_in_gap(&self, seq: Seq) -> bool {
+        self.reached.borrow().gaps.iter().any(|gap| gap.contains(&seq))
+    }
+
     /// Waits until everything up to `seq` has come. Returns a number of this node that covers it.
-    pub(super) async fn reached(&self, seq: Seq) -> Result<Seq, ReachedError> {
+    pub(in crate::node::topic) async fn reached(&self, seq: Seq) -> Result<Seq, ReachedError> {
         let _waiter = Waiter::new(self, seq);
         let mut reached = self.reached.subscribe();
         let found = reached.wait_for(|it| it.remote >= seq || it.standing == Standing::Over).await;

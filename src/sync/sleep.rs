@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use crate::engine::now;
-use crate::sync::{TimerThread, unique_id};
+use super::timer::{TimerThread, now};
+use super::unique_id;
 
 static TIMERS: LazyLock<TimerThread> = LazyLock::new(|| TimerThread::new("mainspring-timer"));
 

@@ -1,4 +1,25 @@
 //! `Subscription`: what the links of one subscriber of this node share, whatever the type of its messages.
+//!
+//! | file | content |
+//! |---|---|
+//! | `plan` | what the subscriber has chosen |
+//! | `frontier` | how far it has come with the messages of one node |
+//! | `receipts`, `desk`, `ledger` | what it has handled; what a server has answered; either of the two |
+//! | `received` | the forms in which it gets a message |
+
+mod desk;
+mod frontier;
+mod ledger;
+mod plan;
+mod receipts;
+mod received;
+
+pub use frontier::ReachedError;
+pub(super) use frontier::Standing;
+pub(super) use ledger::Ledger;
+pub(super) use plan::{Plan, Start, share};
+pub(super) use received::Wrap;
+pub use received::{Delivery, Received};
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -7,21 +28,27 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::frontier::Frontier;
-use super::receipts::Receipts;
+use super::loss::Undeliverable;
 use crate::engine::Outcome;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
-use crate::{Progress, Seq};
+use crate::{Progress, Receiver, Seq};
+use frontier::Frontier;
+use receipts::SharedReceipts;
 
 pub(super) struct Subscription {
     /// Names it among those of this node.
     pub(super) id: u64,
+    pub(super) plan: Plan,
     pub(super) progress: Progress,
+    /// Has the gaps among the messages of this node.
+    pub(super) own: Frontier,
     /// Only the tasks of its links hold receivers of this.
     phase: watch::Sender<Phase>,
     origins: Mutex<HashMap<NodeId, Arc<Origin>>>,
+    /// The nodes with a starting number at which a task has subscribed.
+    met: Mutex<Vec<NodeId>>,
     /// The links whose publishers are told of single outcomes.
     observers: Mutex<Vec<Weak<SharedReceipts>>>,
     /// A message was not handled, since the subscription began to drain.
@@ -55,6 +82,18 @@ pub(super) struct History {
     pub(super) has_sent: bool,
     /// The subscriber was told of a gap of unknown size, and no link has begun since.
     pub(super) is_in_gap: bool,
+    /// Where the first link begins. None when it has begun.
+    pub(super) start: Option<Start>,
+}
+
+impl History {
+    /// Why the subscriber lacks messages from before a new link.
+    pub(super) fn lack(&self) -> Undeliverable {
+        match self.start {
+            Some(Start { is_exact: true, .. }) => Undeliverable::TooOld,
+            _ => Undeliverable::Ended(Ended::Down),
+        }
+    }
 }
 
 /// The right of one task to subscribe at a peer.
@@ -65,23 +104,30 @@ pub(super) struct Followed {
     pub(super) cut: Notify,
 }
 
-/// The receipts of a link, to which the subscriber's workers add.
-#[derive(Default)]
-pub(super) struct SharedReceipts {
-    pub(super) receipts: Mutex<Receipts>,
-    pub(super) changed: Notify,
-}
-
 impl Subscription {
-    pub(super) fn new(id: u64, progress: Progress) -> Self {
-        Self {
+    pub(super) fn of<U: Send + 'static>(
+        id: u64,
+        plan: Plan,
+        receiver: &mut Receiver<U>,
+    ) -> Arc<Self> {
+        let subscription = Arc::new(Self {
             id,
-            progress,
+            plan,
+            progress: receiver.progress(),
+            own: Frontier::default(),
             phase: watch::Sender::new(Phase::Open),
             origins: Mutex::default(),
+            met: Mutex::default(),
             observers: Mutex::default(),
             has_lost: AtomicBool::new(false),
-        }
+        });
+        let observer = subscription.clone();
+        receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome));
+        subscription
+    }
+
+    pub(super) fn is_worker(&self) -> bool {
+        self.plan.pool.is_some()
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -119,7 +165,8 @@ impl Subscription {
 
     /// Returns the right to subscribe at a peer, unless a task has it.
     pub(super) fn follow(&self, peer: &Arc<Peer>) -> Option<Arc<Followed>> {
-        let origin = self.origins.lock().entry(peer.id.clone()).or_default().clone();
+        let new = || self.new_origin(&peer.id);
+        let origin = self.origins.lock().entry(peer.id.clone()).or_insert_with(new).clone();
         let mut latest = origin.followed.lock();
         if latest.upgrade().is_some_and(|latest| Arc::ptr_eq(&latest.peer, peer)) {
             return None;
@@ -128,6 +175,26 @@ impl Subscription {
             Arc::new(Followed { peer: peer.clone(), origin: origin.clone(), cut: Notify::new() });
         *latest = Arc::downgrade(&followed);
         Some(followed)
+    }
+
+    fn new_origin(&self, node: &NodeId) -> Arc<Origin> {
+        let mut origin = Origin::default();
+        let history = origin.history.get_mut();
+        history.start = self.plan.start_at(node);
+        if let Some(Start { after, is_exact: true }) = history.start {
+            // The subscriber stands as if an earlier link had brought it so far.
+            (history.has_begun, history.has_sent) = (true, true);
+            origin.frontier.advance(after, Seq::ZERO);
+        }
+        if self.plan.starts.iter().any(|(named, _)| named == node) {
+            self.met.lock().push(node.clone());
+        }
+        Arc::new(origin)
+    }
+
+    /// Whether a task has subscribed at this node, which has a starting number.
+    pub(super) fn has_met(&self, node: &NodeId) -> bool {
+        self.met.lock().contains(node)
     }
 
     pub(super) fn origin(&self, node: &NodeId) -> Option<Arc<Origin>> {
@@ -146,14 +213,19 @@ impl Subscription {
         self.origins.lock().remove(node);
     }
 
-    pub(super) fn add_observer(&self, receipts: &Arc<SharedReceipts>) {
-        let mut observers = self.observers.lock();
-        observers.retain(|observer| observer.strong_count() > 0);
-        observers.push(Arc::downgrade(receipts));
+    /// Creates the receipts of a link. If its publisher `has_accounts`, they get the outcomes of single messages.
+    pub(super) fn new_receipts(&self, has_accounts: bool) -> Ledger {
+        let receipts = Arc::default();
+        if has_accounts {
+            let mut observers = self.observers.lock();
+            observers.retain(|observer| observer.strong_count() > 0);
+            observers.push(Arc::downgrade(&receipts));
+        }
+        Ledger::Receipts(receipts)
     }
 
     /// Passes the outcome of a message to the link over which it came.
-    pub(super) fn add_outcome(&self, seq: Seq, outcome: Outcome) {
+    fn add_outcome(&self, seq: Seq, outcome: Outcome) {
         if outcome == Outcome::GivenUp {
             self.note_loss();
         }

@@ -1,0 +1,111 @@
+//! `Input`: the messages for one subscriber on another node, before its link takes them.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use crate::node::codec::Message;
+use crate::node::topic::reports::try_clone;
+use crate::{Receiver, RecvError, Seq, TryRecvError};
+
+/// How many messages one call lends.
+const MESSAGES: usize = 64;
+
+pub(in crate::node::topic) struct Input<T: Message> {
+    /// Stands for the subscriber in the topic's group.
+    member: Receiver<T>,
+    /// Retained messages, which come first.
+    replay: VecDeque<(Seq, Arc<T>)>,
+    /// While the replay is shorter than this, it takes the member's messages, too.
+    replay_max: usize,
+    /// Since when the link has been full.
+    full_since: Option<Instant>,
+}
+
+impl<T: Message> Input<T> {
+    pub(in crate::node::topic) fn new(
+        member: Receiver<T>,
+        replay: VecDeque<(Seq, Arc<T>)>,
+        retain: usize,
+    ) -> Self {
+        Self { member, replay, replay_max: 2 * retain, full_since: None }
+    }
+
+    pub(in crate::node::topic) fn is_replaying(&self) -> bool {
+        !self.replay.is_empty()
+    }
+
+    pub(in crate::node::topic) fn is_empty(&self) -> bool {
+        self.replay.is_empty() && self.member.is_empty()
+    }
+
+    /// Returns a number up to which all messages were lent.
+    pub(in crate::node::topic) fn caught_up_to(&mut self) -> Seq {
+        if self.is_replaying() { Seq::ZERO } else { self.member.caught_up_to() }
+    }
+
+    /// Waits for messages, and lends some. Returns whether there may be more. Cancel safe.
+    pub(in crate::node::topic) async fn lend(
+        &mut self,
+        take: impl FnMut(Seq, &T) + Unpin,
+    ) -> Result<bool, RecvError> {
+        if self.is_replaying() {
+            return Ok(self.try_lend(take));
+        }
+        match self.member.recv_batch_ref_async(MESSAGES, take).await {
+            // Fewer messages than asked for are all that there are.
+            Ok(taken) => Ok(taken == MESSAGES),
+            Err(RecvError::Notice) => Ok(self.member.try_recv_event().is_ok()),
+            Err(closed) => Err(closed),
+        }
+    }
+
+    /// Lends some messages that are there. Returns false if there are none.
+    pub(in crate::node::topic) fn try_lend(&mut self, mut take: impl FnMut(Seq, &T)) -> bool {
+        if let Some((seq, message)) = self.replay.pop_front() {
+            take(seq, &message);
+            return true;
+        }
+        match self.member.try_recv_batch_ref(MESSAGES, take) {
+            Ok(_) => true,
+            Err(TryRecvError::Notice) => self.member.try_recv_event().is_ok(),
+            Err(_) => false,
+        }
+    }
+
+    /// The link is full. Waits until it has been so for too long. Cancel safe.
+    ///
+    /// A replay fills any link. So the replay first takes the new messages, and the publishers go on.
+    pub(in crate::node::topic) async fn overrun(&mut self, patience: Duration) {
+        while (1..self.replay_max).contains(&self.replay.len()) {
+            let keep = |seq, message: &T| self.replay.push_back((seq, Arc::new(message.clone())));
+            match self.member.recv_batch_ref_async(MESSAGES, keep).await {
+                Ok(_) => {}
+                Err(RecvError::Notice) => drop(self.member.try_recv_event()),
+                Err(RecvError::Closed) => pending().await,
+            }
+        }
+        match self.full_since.get_or_insert_with(Instant::now).checked_add(patience) {
+            Some(end) => sleep_until(end).await,
+            None => pending().await,
+        }
+    }
+
+    /// The link is not full.
+    pub(in crate::node::topic) fn relieve(&mut self) {
+        self.full_since = None;
+    }
+
+    /// Returns the messages that are left: the number of each, if it has one, and its value, if there is a copy.
+    pub(in crate::node::topic) fn into_rest(mut self) -> Vec<(Option<Seq>, Option<T>)> {
+        let mut rest = Vec::new();
+        while self.try_lend(|seq, message| rest.push((Some(seq), try_clone(message)))) {}
+        // An engine that its program does not drive keeps these. They are only counted.
+        rest.extend((0..self.member.address().unassigned_broadcasts()).map(|_| (None, None)));
+        rest.extend(self.member.into_unread().into_iter().map(|message| (None, Some(message))));
+        rest
+    }
+}

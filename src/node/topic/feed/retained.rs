@@ -1,0 +1,133 @@
+//! `Retained`: the last broadcasts of this node, for subscribers that begin after a given number.
+//!
+//! A member of the group records them. A late subscriber joins the group, and takes the recorded messages up to the
+//! number at which it has joined. So it gets each message once.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use parking_lot::Mutex;
+
+use crate::engine::Role;
+use crate::node::codec::Message;
+use crate::{Group, Receiver, RecvError, Seq};
+
+pub(in crate::node::topic) struct Retained<T: Message>(Mutex<Log<T>>);
+
+struct Log<T: Message> {
+    /// None if the topic retains nothing, or nothing any more.
+    recorder: Option<Receiver<T>>,
+    /// Of the task that records.
+    waker: Option<Waker>,
+    messages: VecDeque<(Seq, Arc<T>)>,
+    messages_max: usize,
+    /// The number of the last message that has made way.
+    dropped: Seq,
+}
+
+/// What a new member of the group gets before its first message there.
+pub(in crate::node::topic) struct Replay<T> {
+    /// The subscriber gets every broadcast above this number.
+    pub(in crate::node::topic) begins_after: Seq,
+    /// No broadcast that the subscriber lacks has a higher number.
+    pub(in crate::node::topic) lacks: Seq,
+    pub(in crate::node::topic) messages: VecDeque<(Seq, Arc<T>)>,
+}
+
+impl<T: Message> Retained<T> {
+    pub(in crate::node::topic) fn new(group: &Group<T>, name: &str, messages_max: usize) -> Self {
+        let admit = || group.admit(format!("{name}, retained"), 0, Role::Recorder).0;
+        Self(Mutex::new(Log {
+            recorder: (messages_max > 0).then(admit),
+            waker: None,
+            messages: VecDeque::new(),
+            messages_max,
+            dropped: Seq::ZERO,
+        }))
+    }
+
+    pub(in crate::node::topic) fn is_empty(&self) -> bool {
+        self.0.lock().messages.is_empty()
+    }
+
+    /// Records until the group has no source.
+    pub(in crate::node::topic) async fn record(self: Arc<Self>) {
+        poll_fn(|cx| self.0.lock().poll_end(cx)).await;
+    }
+
+    /// Adds a member to the group that begins `after` a number, as far as the retained messages allow.
+    pub(in crate::node::topic) fn admit(
+        &self,
+        group: &Group<T>,
+        (name, share): (String, u64),
+        after: Seq,
+    ) -> (Receiver<T>, Replay<T>) {
+        // Under the lock, so that the recorder does not get ahead.
+        let mut log = self.0.lock();
+        let (member, joined_at) = group.admit(name, share, Role::Latecomer);
+        let ahead = log.catch_up(joined_at);
+
+        let mut lacks = match log.recorder {
+            Some(_) => log.dropped,
+            None => group.last_broadcast().min(joined_at),
+        };
+        let begins_after = after.max(lacks).min(joined_at);
+        if member.joined_at().is_none() {
+            // Only the program drives the engine. Its next pass may number messages before the member joins.
+            lacks = lacks.max(Seq::new(after.get().saturating_add(1)));
+        }
+        let is_wanted = |(seq, _): &&(Seq, Arc<T>)| begins_after < *seq && *seq <= joined_at;
+        let messages = log.messages.iter().filter(is_wanted).cloned().collect();
+
+        ahead.into_iter().for_each(|(seq, message)| log.push(seq, message));
+        // The recorder has lost the task's waker.
+        log.waker.take().into_iter().for_each(Waker::wake);
+        (member, Replay { begins_after, lacks, messages })
+    }
+}
+
+impl<T: Message> Log<T> {
+    fn push(&mut self, seq: Seq, message: T) {
+        if self.messages.len() == self.messages_max
+            && let Some((oldest, _)) = self.messages.pop_front()
+        {
+            self.dropped = oldest;
+        }
+        self.messages.push_back((seq, Arc::new(message)));
+    }
+
+    /// Reads from the recorder, which clones the message. If that panics, the topic retains nothing any more.
+    fn read<R>(&mut self, read: impl FnOnce(&mut Receiver<T>) -> R) -> Option<R> {
+        let recorder = self.recorder.as_mut()?;
+        let found = catch_unwind(AssertUnwindSafe(|| read(recorder))).ok();
+        if found.is_none() {
+            self.recorder = None;
+            self.messages.clear();
+        }
+        found
+    }
+
+    fn poll_end(&mut self, cx: &Context<'_>) -> Poll<()> {
+        self.waker = Some(cx.waker().clone());
+        while let Some(found) = self.read(|recorder| recorder.poll_message(cx)) {
+            match ready!(found) {
+                Ok((seq, message)) => self.push(seq, message),
+                Err(RecvError::Closed | RecvError::Notice) => break,
+            }
+        }
+        Poll::Ready(())
+    }
+
+    /// Records the messages up to a number. Returns the one after it, if it had to read that.
+    fn catch_up(&mut self, up_to: Seq) -> Option<(Seq, T)> {
+        loop {
+            match self.read(Receiver::try_recv)?.ok()? {
+                (seq, message) if seq <= up_to => self.push(seq, message),
+                ahead => return Some(ahead),
+            }
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! `Schedule`: which worker gets which job, and when. A state machine without I/O.
+//!
+//! ```text
+//!   add ──▶ waiting ──a worker has credit──▶ assigned ──take──▶ with the worker's seat ──▶ finish
+//!              ▲                                                         │
+//!              └──────────────────── remove: the worker is lost ◀────────┘
+//! ```
+//!
+//! - A worker has *credit* while it holds fewer jobs than its prefetch.
+//! - A job without a key goes to the worker that holds the fewest.
+//! - A job with a key goes to the key's *owner*: the worker with the greatest weight for it, as in a group.
+//! - All unfinished jobs of a key are with one worker, its *holder*. If the owner is another one, the next jobs of the
+//!   key are parked until the holder has finished. So a key stays in order when its owner changes.
+
+use std::collections::hash_map::{Entry, HashMap};
+use std::collections::{VecDeque, vec_deque};
+use std::task::Waker;
+
+use super::job::{Job, Tag};
+use crate::engine::key_hash::mix;
+use crate::node::reason::Ended;
+use crate::sync::WakeUps;
+
+/// Decides over a worker's keys. Of two workers with one id, that of the later process gets them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::node::topic) struct Rank {
+    pub(in crate::node::topic) share: u64,
+    pub(in crate::node::topic) life: u64,
+    pub(in crate::node::topic) subscription: u64,
+}
+
+/// In the order of preference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Duty {
+    Active,
+    /// The worker gets further jobs only if no worker is active.
+    Draining,
+    /// The worker has to end at once.
+    Ended(Ended),
+}
+
+pub(super) struct Worker<T> {
+    pub(super) id: u64,
+    pub(super) duty: Duty,
+    rank: Rank,
+    prefetch: usize,
+    /// How many jobs are assigned or taken, and not finished.
+    pub(super) held: usize,
+    pub(super) assigned: VecDeque<Job<T>>,
+    /// The jobs whose keys it owns, until it has credit.
+    keyed: VecDeque<Job<T>>,
+    /// Something other than its assigned jobs has changed since its seat last looked.
+    pub(super) has_news: bool,
+    pub(super) waker: Option<Waker>,
+}
+
+struct Holder<T> {
+    worker: u64,
+    /// How many jobs of the key it holds.
+    jobs: usize,
+    parked: Vec<Job<T>>,
+}
+
+pub(super) struct Schedule<T> {
+    workers: Vec<Worker<T>>,
+    /// The jobs without a key. Without workers, all jobs.
+    unkeyed: VecDeque<Job<T>>,
+    holders: HashMap<u64, Holder<T>>,
+    /// How many jobs are not assigned.
+    waiting: usize,
+    added: u64,
+    /// The worker from which the search for a free one begins.
+    turn: usize,
+    /// The owner of the schedule takes these, and drops them outside its lock.
+    pub(super) wake_ups: WakeUps,
+}
+
+impl<T> Schedule<T> {
+    pub(super) fn new() -> Self {
+        Self {
+            workers: Vec::new(),
+            unkeyed: VecDeque::new(),
+            holders: HashMap::new(),
+            waiting: 0,
+            added: 0,
+            turn: 0,
+            wake_ups: WakeUps::default(),
+        }
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting
+    }
+
+    /// How many jobs there have been.
+    pub(super) fn added(&self) -> u64 {
+        self.added
+    }
+
+    pub(super) fn workers(&self) -> impl Iterator<Item = &Worker<T>> {
+        self.workers.iter()
+    }
+
+    pub(super) fn worker(&mut self, id: u64) -> Option<&mut Worker<T>> {
+        self.workers.iter_mut().find(|worker| worker.id == id)
+    }
+
+    pub(super) fn count_active(&self) -> usize {
+        self.workers.iter().filter(|worker| worker.duty == Duty::Active).count()
+    }
+
+    pub(super) fn join(&mut self, id: u64, rank: Rank, prefetch: usize, duty: Duty) {
+        self.workers.push(Worker {
+            id,
+            duty,
+            rank,
+            prefetch,
+            held: 0,
+            assigned: VecDeque::new(),
+            keyed: VecDeque::new(),
+            has_news: false,
+            waker: None,
+        });
+        self.reroute(Vec::new());
+    }
+
+    /// Moves the chosen workers on to a later duty, all at once.
+    pub(super) fn set_duty(&mut self, is_chosen: impl Fn(u64) -> bool, duty: Duty) {
+        let may_change = |worker: &&mut Worker<T>| !matches!(worker.duty, Duty::Ended(_));
+        for worker in self.workers.iter_mut().filter(may_change) {
+            if is_chosen(worker.id) {
+                worker.duty = duty;
+            }
+        }
+        self.reroute(Vec::new());
+    }
+
+    /// Removes a worker. Other workers get the jobs that it had not taken, and the `returned` ones.
+    pub(super) fn remove(&mut self, id: u64, mut returned: Vec<Job<T>>) {
+        for worker in self.workers.extract_if(.., |worker| worker.id == id) {
+            returned.extend(worker.assigned.into_iter().chain(worker.keyed));
+        }
+        let released = self.holders.extract_if(|_, holder| holder.worker == id);
+        returned.extend(released.flat_map(|(_, holder)| holder.parked));
+        self.reroute(returned);
+    }
+
+    /// Takes all jobs if there is no worker.
+    pub(super) fn take_orphans(&mut self) -> Vec<Job<T>> {
+        if !self.workers.is_empty() {
+            return Vec::new();
+        }
+        self.waiting = 0;
+        std::mem::take(&mut self.unkeyed).into()
+    }
+
+    /// Adds a job. [`assign`](Self::assign) has to follow.
+    pub(super) fn add(&mut self, mut job: Job<T>) -> Tag {
+        job.tag.order = self.added;
+        self.added += 1;
+        self.waiting += 1;
+        let tag = job.tag;
+        self.queue_for(tag).push_back(job);
+        tag
+    }
+
+    /// Takes assigned jobs, `max` at most.
+    pub(super) fn take(&mut self, id: u64, max: usize) -> Option<vec_deque::Drain<'_, Job<T>>> {
+        let assigned = &mut self.worker(id)?.assigned;
+        Some(assigned.drain(..max.min(assigned.len())))
+    }
+
+    /// A worker is through with a job. [`assign`](Self::assign) has to follow.
+    pub(super) fn finish(&mut self, id: u64, tag: Tag) {
+        if let Some(worker) = self.worker(id) {
+            worker.held -= 1;
+        }
+        let Some(Entry::Occupied(mut holder)) = tag.key.map(|key| self.holders.entry(key)) else {
+            return;
+        };
+        holder.get_mut().jobs -= 1;
+        if holder.get().jobs == 0 {
+            // The parked jobs are the oldest of their key.
+            for job in holder.remove().parked.into_iter().rev() {
+                self.queue_for(job.tag).push_front(job);
+            }
+        }
+    }
+
+    /// Takes a job back, unless a worker has taken it.
+    pub(super) fn withdraw(&mut self, tag: Tag) -> Option<Job<T>> {
+        let take = |queue: &mut VecDeque<Job<T>>| {
+            queue.remove(queue.iter().position(|job| job.tag == tag)?)
+        };
+        let holder = tag.key.and_then(|key| self.holders.get_mut(&key));
+        let parked = holder.and_then(|it| it.parked.extract_if(.., |job| job.tag == tag).next());
+        if let Some(job) = parked.or_else(|| take(self.queue_for(tag))) {
+            self.waiting -= 1;
+            return Some(job);
+        }
+        let mut workers = self.workers.iter_mut();
+        let (id, job) = workers.find_map(|it| Some((it.id, take(&mut it.assigned)?)))?;
+        self.finish(id, tag);
+        Some(job)
+    }
+
+    /// Assigns the waiting jobs for which there is credit, the older ones first.
+    pub(super) fn assign(&mut self) {
+        let duty = self.preferred_duty();
+        loop {
+            let before = self.unkeyed.front().map_or(u64::MAX, |job| job.tag.order);
+            (0..self.workers.len()).for_each(|index| self.assign_keyed(index, before));
+            if self.unkeyed.is_empty() {
+                break;
+            }
+            let Some(index) = self.find_free(duty) else { break };
+            self.turn = index + 1;
+            self.unkeyed.pop_front().into_iter().for_each(|job| self.give(index, job));
+        }
+        if duty == Duty::Draining && self.waiting == 0 {
+            self.tell_all();
+        }
+    }
+
+    /// Has the seat of each worker look again.
+    pub(super) fn tell_all(&mut self) {
+        for worker in &mut self.workers {
+            worker.has_news = true;
+            self.wake_ups.add(worker.waker.take());
+        }
+    }
+
+    /// Assigns the jobs of a worker's keys that are older than `before`.
+    fn assign_keyed(&mut self, index: usize, before: u64) {
+        while let worker = &mut self.workers[index]
+            && worker.held < worker.prefetch
+            && let Some(job) = worker.keyed.pop_front_if(|job| job.tag.order < before)
+        {
+            let key = job.tag.key.expect("the queue has only jobs with keys");
+            let new = || Holder { worker: worker.id, jobs: 0, parked: Vec::new() };
+            let holder = self.holders.entry(key).or_insert_with(new);
+            if holder.worker == worker.id {
+                holder.jobs += 1;
+                self.give(index, job);
+            } else {
+                holder.parked.push(job);
+            }
+        }
+    }
+
+    fn give(&mut self, index: usize, job: Job<T>) {
+        let worker = &mut self.workers[index];
+        worker.held += 1;
+        worker.assigned.push_back(job);
+        self.waiting -= 1;
+        self.wake_ups.add(worker.waker.take());
+    }
+
+    /// The duty of the workers that get new jobs.
+    fn preferred_duty(&self) -> Duty {
+        if self.count_active() > 0 { Duty::Active } else { Duty::Draining }
+    }
+
+    fn find_free(&self, duty: Duty) -> Option<usize> {
+        let count = self.workers.len();
+        let first = self.turn.min(count);
+        let free = (first..count).chain(0..first).filter(|&index| {
+            let worker = &self.workers[index];
+            worker.duty == duty && worker.held < worker.prefetch
+        });
+        free.min_by_key(|&index| self.workers[index].held)
+    }
+
+    /// Returns the queue in which a job waits.
+    fn queue_for(&mut self, tag: Tag) -> &mut VecDeque<Job<T>> {
+        let Some(key) = tag.key else { return &mut self.unkeyed };
+        let duty = self.preferred_duty();
+        let candidates = self.workers.iter_mut().filter(|worker| worker.duty == duty);
+        let owner = candidates.max_by_key(|it| (mix(key ^ mix(it.rank.share)), it.rank));
+        owner.map_or(&mut self.unkeyed, |owner| &mut owner.keyed)
+    }
+
+    /// The workers have changed: sorts all waiting jobs into their queues again, with `more` ones.
+    fn reroute(&mut self, mut more: Vec<Job<T>>) {
+        more.extend(self.unkeyed.drain(..));
+        more.extend(self.workers.iter_mut().flat_map(|worker| worker.keyed.drain(..)));
+        more.extend(self.holders.values_mut().flat_map(|holder| holder.parked.drain(..)));
+        more.sort_unstable_by_key(|job| job.tag.order);
+
+        self.waiting = more.len();
+        for job in more {
+            self.queue_for(job.tag).push_back(job);
+        }
+        self.assign();
+        self.tell_all();
+    }
+}

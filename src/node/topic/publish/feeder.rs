@@ -1,0 +1,156 @@
+//! `Feeder`: the task that moves messages from the topic's group into a pool.
+//!
+//! A pool is a member of the group while it has an active worker. A worker may join while the last one still drains.
+//! The pool then joins the group again, and the new feeder begins when the old one has ended.
+
+use std::sync::Arc;
+
+use tokio::time::timeout;
+
+use crate::engine::Role;
+use crate::node::codec::Message;
+use crate::node::topic::feed::Slow;
+use crate::node::topic::loss::{Undeliverable, Undelivered};
+use crate::node::topic::pool::{Inlets, Job, Pool};
+use crate::node::topic::reports::{Reporter, try_clone};
+use crate::node::topic::state::TopicState;
+use crate::node::topic::subscription::share;
+use crate::{Receiver, RecvError, Ref, TryRecvError};
+
+/// How many jobs a feeder adds at once.
+const JOBS: usize = 256;
+
+struct Feeder<T: Message> {
+    topic: Arc<TopicState<T>>,
+    /// Keeps the receivers of what is undelivered open until the last report.
+    _reporter: Reporter<Undelivered<T>>,
+    pool: Arc<Pool<T>>,
+    /// None only in the drop.
+    member: Option<Receiver<T>>,
+    jobs: Vec<Job<T>>,
+}
+
+/// Makes a pool a member of the group.
+pub(super) fn open_inlet<T: Message>(
+    topic: &Arc<TopicState<T>>,
+    pool: &Arc<Pool<T>>,
+    name: &str,
+    inlets: &mut Inlets<T>,
+) {
+    let share = share(Some(name), &topic.core.id, 0);
+    let (mut member, _) =
+        topic.group.admit(format!("{}, pool {name}", topic.name), share, Role::Pool);
+    inlets.member = Some(member.address());
+    inlets.receivers.retain(|(address, _)| !address.has_left());
+    inlets.receivers.push((member.address(), member.progress()));
+
+    pool.add_feeder();
+    let feeder = Feeder {
+        topic: topic.clone(),
+        _reporter: topic.undelivered.reporter(),
+        pool: pool.clone(),
+        member: Some(member),
+        jobs: Vec::new(),
+    };
+    let (running, ended) = tokio::sync::oneshot::channel();
+    let earlier = inlets.last_feeder.replace(ended);
+    topic.core.tasks.spawn_link(async move {
+        if let Some(earlier) = earlier {
+            earlier.await.ok();
+        }
+        feeder.run().await;
+        drop(running);
+    });
+}
+
+impl<T: Message> Feeder<T> {
+    async fn run(mut self) {
+        while self.feed().await.is_ok() {}
+        // The pool has not left the group: the engine is closed.
+        let is_member =
+            self.pool.inlets.lock().member == self.member.as_ref().map(Receiver::address);
+        if is_member {
+            self.topic.change_workers(&self.pool, || self.pool.close(None));
+        }
+    }
+
+    /// Adds some jobs, or waits for space.
+    async fn feed(&mut self) -> Result<(), RecvError> {
+        let (pool, settings) = (self.pool.clone(), &self.topic.settings);
+        match pool.free_space() {
+            0 if settings.slow == Slow::Wait => pool.half_free().await,
+            0 => {
+                if timeout(settings.patience, pool.half_free()).await.is_err() {
+                    self.skip().await?;
+                }
+            }
+            space => {
+                self.take(space.min(JOBS)).await?;
+                self.add_jobs();
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the messages that come until the pool has space again.
+    async fn skip(&mut self) -> Result<(), RecvError> {
+        let pool = self.pool.clone();
+        loop {
+            tokio::select! {
+                biased;
+                () = pool.half_free() => return Ok(()),
+                taken = self.take(JOBS) => taken?,
+            }
+            let skipped = self.jobs.drain(..).map(|job| (job.seq, Some(job.message)));
+            self.topic.report(skipped, &self.topic.core.id, &Undeliverable::Skipped);
+        }
+    }
+
+    /// Waits for messages, and makes jobs of `max` at most. Cancel safe.
+    async fn take(&mut self, max: usize) -> Result<(), RecvError> {
+        let member = self.member.as_mut().ok_or(RecvError::Closed)?;
+        match member.recv_ref_async().await {
+            Ok(message) => self.jobs.extend(to_job(&self.topic, &message)),
+            Err(RecvError::Notice) => {}
+            Err(closed) => return Err(closed),
+        }
+        self.take_present(max);
+        Ok(())
+    }
+
+    fn take_present(&mut self, max: usize) {
+        let Some(member) = &mut self.member else { return };
+        while self.jobs.len() < max {
+            let taken = member.try_recv_ref().map(|message| to_job(&self.topic, &message));
+            match taken {
+                Ok(job) => self.jobs.extend(job),
+                Err(TryRecvError::Notice) => drop(member.try_recv_event()),
+                Err(_) => break,
+            }
+        }
+    }
+
+    fn add_jobs(&mut self) {
+        self.topic.give_up_orphans(&self.pool, self.pool.add(self.jobs.drain(..)));
+    }
+}
+
+/// A message whose `clone` panics is only counted as undelivered.
+fn to_job<T: Message>(topic: &TopicState<T>, message: &Ref<'_, T>) -> Option<Job<T>> {
+    let copy = try_clone::<T>(message);
+    if copy.is_none() {
+        topic.report([(None, None)].into_iter(), &topic.core.id, &Undeliverable::Skipped);
+    }
+    Some(Job::new(copy?, Some(message.seq()), message.key_hash()))
+}
+
+impl<T: Message> Drop for Feeder<T> {
+    fn drop(&mut self) {
+        // The task may have been cancelled with its runtime.
+        self.take_present(usize::MAX);
+        let unread = self.member.take().into_iter().flat_map(Receiver::into_unread);
+        self.jobs.extend(unread.map(|message| Job::new(message, None, None)));
+        self.add_jobs();
+        self.pool.remove_feeder();
+    }
+}

@@ -1,0 +1,143 @@
+//! `Ask`: one open request.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::task::unconstrained;
+
+use crate::node::codec::{Format, Message};
+use crate::node::topic::loss::Undeliverable;
+use crate::node::topic::pool::{AskError, Job, Pool, Responded, Response, Tag};
+use crate::sync::{Sleep, block_on};
+
+/// An open request: a thread [waits](Self::wait) for its answer, a task awaits it.
+///
+/// [`Service::ask`](super::Service::ask) has sent the request already. It ends once, with the answer or an error.
+///
+/// # Cancel safety
+///
+/// Dropping it abandons the request. No server gets a request that still waits on this node. Otherwise the server's
+/// [`Reply`](crate::Reply) closes. A wait on `&mut ask` can be cancelled and begun again.
+#[must_use = "dropping an ask abandons its request"]
+pub struct Ask<A> {
+    outcome: oneshot::Receiver<Result<Responded, AskError>>,
+    /// None when the request has ended.
+    open: Option<(Arc<dyn AnyPool>, Tag)>,
+    limit: Option<Sleep>,
+    answer: PhantomData<fn() -> A>,
+}
+
+/// A pool for requests of any type.
+trait AnyPool: Send + Sync {
+    /// Returns whether the request was still on this node.
+    fn withdraw(&self, tag: Tag) -> bool;
+}
+
+impl<Q: Message> AnyPool for Pool<Q> {
+    fn withdraw(&self, tag: Tag) -> bool {
+        self.abandon(tag).is_some()
+    }
+}
+
+impl<A> Ask<A> {
+    pub(super) fn send<Q: Message>(pool: &Arc<Pool<Q>>, request: Q, key: Option<u64>) -> Self {
+        let (asker, outcome) = oneshot::channel();
+        let job = Job { asker: Some(asker), ..Job::new(request, None, key) };
+        let open = match pool.ask(job) {
+            Ok(tag) => Some((pool.clone() as Arc<dyn AnyPool>, tag)),
+            Err((error, job)) => {
+                job.asker.into_iter().for_each(|asker| drop(asker.send(Err(error.clone()))));
+                None
+            }
+        };
+        Self { outcome, open, limit: None, answer: PhantomData }
+    }
+
+    /// Ends the request with [`Timeout`](AskError::Timeout) if there is no answer so long after this call.
+    ///
+    /// Without a limit, a request waits for as long as its server holds it.
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.limit = Some(Sleep::after(limit));
+        self
+    }
+
+    /// Returns whether the request was still on this node.
+    fn abandon(&mut self) -> bool {
+        // First this: it is how a seat finds the request.
+        self.outcome.close();
+        self.open.take().is_some_and(|(pool, tag)| pool.withdraw(tag))
+    }
+}
+
+impl<A: Message> Ask<A> {
+    /// Waits for the answer.
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until the request has ended. In a task, await it instead.
+    ///
+    /// # Errors
+    ///
+    /// If there is no answer. The error says whether the request [may have run](AskError::may_have_run).
+    pub fn wait(self) -> Result<A, AskError> {
+        // A blocking wait inside a task would never renew the task's cooperative budget.
+        block_on(unconstrained(self))
+    }
+}
+
+impl<A: Message> Future for Ask<A> {
+    type Output = Result<A, AskError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let ask = self.get_mut();
+        let outcome = match Pin::new(&mut ask.outcome).poll(cx) {
+            // Only a panic drops a job without an outcome. Its request may have run.
+            Poll::Ready(outcome) => {
+                outcome.unwrap_or(Err(AskError::Timeout { may_have_run: true }))
+            }
+            Poll::Pending
+                if ask.limit.as_mut().is_some_and(|it| Pin::new(it).poll(cx).is_ready()) =>
+            {
+                let may_have_run = !ask.abandon();
+                // The outcome may have come just now.
+                ask.outcome.try_recv().unwrap_or(Err(AskError::Timeout { may_have_run }))
+            }
+            Poll::Pending => return Poll::Pending,
+        };
+        (ask.open, ask.limit) = (None, None);
+        Poll::Ready(outcome.and_then(read_answer))
+    }
+}
+
+fn read_answer<A: Message>(Responded { server: node, response }: Responded) -> Result<A, AskError> {
+    const ONE_TYPE: &str = "a service has one type of answers";
+    match response {
+        Response::Value(answer) => Ok(*answer.downcast().expect(ONE_TYPE)),
+        Response::Encoded(bytes, format) => {
+            let format: &Format<A> = format.downcast_ref().expect(ONE_TYPE);
+            let mut cause = String::new();
+            let answer = format.decode(&bytes, |error| cause = error);
+            answer.ok_or(AskError::BadAnswer { node, reason: Undeliverable::NotDecodable(cause) })
+        }
+        Response::Unanswered => Err(AskError::Unanswered { node }),
+        Response::BadRequest(reason) => Err(AskError::Undeliverable(reason)),
+        Response::BadAnswer(reason) => Err(AskError::BadAnswer { node, reason }),
+    }
+}
+
+impl<A> Drop for Ask<A> {
+    fn drop(&mut self) {
+        self.abandon();
+    }
+}
+
+impl<A> fmt::Debug for Ask<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ask").field("is_open", &self.open.is_some()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,91 @@
+//! `Destination`: a subscriber of this node, as the tasks of its links see it.
+
+use std::sync::Arc;
+
+use crate::node::codec::{Agreed, Format, Message};
+use crate::node::reason::Refusal;
+use crate::node::topic::loss::{Gap, Undeliverable};
+use crate::node::topic::state::TopicState;
+use crate::node::topic::subscription::{Followed, History, Start, Subscription, Wrap};
+use crate::node::wire::{PublisherTerms, SubscriberTerms, Wishes};
+use crate::{Address, Sender, Ticket};
+
+/// Where the messages of other nodes go.
+pub(in crate::node::topic) struct Destination<T: Message, U: Wrap<T>> {
+    pub(in crate::node::topic) topic: Arc<TopicState<T>>,
+    pub(in crate::node::topic) subscription: Arc<Subscription>,
+    pub(in crate::node::topic) address: Address<U>,
+    /// Keeps the receiver open between two links, and for the gap after the last one.
+    pub(in crate::node::topic) source: Sender<U>,
+}
+
+impl<T: Message, U: Wrap<T>> Destination<T, U> {
+    /// Returns what a publisher is told beyond the topic. Its link begins at `start`, or with the next message.
+    pub(super) fn terms(&self, start: Option<Start>) -> SubscriberTerms {
+        let (settings, plan) = (&self.topic.settings, &self.subscription.plan);
+        let wishes = Wishes {
+            id: plan.id.clone(),
+            pool: plan.pool.clone(),
+            after: start.map(|start| start.after),
+            answers: self.topic.answer_terms(),
+        };
+        SubscriberTerms {
+            message_max: settings.message_max as u64,
+            offer: settings.encoding.offer(),
+            wishes,
+        }
+    }
+
+    /// Finds the format of a publisher's messages, and that for the answers of a server.
+    pub(super) fn agree(
+        &self,
+        terms: Option<&PublisherTerms>,
+    ) -> Result<(Format<T>, Option<Agreed>), Refusal> {
+        let format = self.topic.settings.encoding.receiving(terms.map(|terms| &terms.offer));
+        let format = format.map_err(|mismatch| self.topic.other_codec(mismatch))?;
+        match terms.and_then(|terms| terms.answers.as_ref()) {
+            Some(answers) => Ok((format, Some(self.topic.agree_on_answers(answers)?))),
+            None if self.topic.is_service() => {
+                Err(Refusal::Service { topic: self.topic.name.clone() })
+            }
+            None => Ok((format, None)),
+        }
+    }
+
+    /// Sends a gap to the subscriber. None if its receiver has gone. A server is told nothing: the asker is.
+    pub(super) fn tell(&self, gap: Gap) -> Option<Ticket> {
+        if self.topic.is_service() { None } else { self.topic.tell_gap(&self.address, gap) }
+    }
+
+    /// Sends a gap between two links, unless the subscriber knows of it.
+    pub(super) fn send_gap(
+        &self,
+        from: &Followed,
+        history: &mut History,
+        count: Option<u64>,
+        reason: Undeliverable,
+    ) -> Option<Ticket> {
+        let was_silent = !history.has_sent;
+        if !was_silent {
+            self.subscription.note_loss();
+        }
+        if history.is_in_gap {
+            return None;
+        }
+        history.is_in_gap = count.is_none() && !was_silent;
+        self.tell(Gap { node: from.peer.id.clone(), count, reason, was_silent })
+    }
+
+    /// Sends a gap between two links, and waits for its number. The receiver must not close before that.
+    pub(super) async fn tell_gap(
+        &self,
+        from: &Followed,
+        history: &mut History,
+        count: Option<u64>,
+        reason: Undeliverable,
+    ) {
+        if let Some(ticket) = self.send_gap(from, history, count, reason) {
+            ticket.await.ok();
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The settings of a subscription.
+
+use std::fmt;
+
+use super::Topic;
+use super::options::TopicError;
+use super::pool::PREFETCH_MAX;
+use super::subscription::{Delivery, Plan};
+use crate::node::codec::Message;
+use crate::node::identity::{NodeId, is_name};
+use crate::node::wire::PoolTerms;
+use crate::{Receiver, Seq};
+
+/// The default of how many jobs a worker holds.
+const PREFETCH: usize = 64;
+
+/// The settings of a new subscription. [`Topic::subscribe_options`] returns them.
+///
+/// A publisher of an earlier release cannot follow any of them. The subscription then gets nothing from that node,
+/// and [`Refusal::EarlierRelease`](crate::node::Refusal::EarlierRelease) is an event. [Services](crate::services) is
+/// the guide.
+///
+/// ```
+/// # let folder = tempfile::tempdir()?;
+/// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
+/// # let (boss, worker) = (start()?, start()?);
+/// let jobs = worker.topic::<u32>("jobs")?;
+/// let mut inbox = jobs.subscribe_options().pool("workers").id("w1").prefetch(1).open()?;
+/// boss.topic::<u32>("jobs")?.publisher().send_keyed("ada", 7)?;
+/// assert_eq!(inbox.recv()?.1, 7);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone)]
+#[must_use]
+pub struct SubscribeOptions<'a, T: Message> {
+    pub(super) topic: &'a Topic<T>,
+    plan: Plan,
+    pool: Option<String>,
+    prefetch: Option<usize>,
+}
+
+impl<'a, T: Message> SubscribeOptions<'a, T> {
+    pub(super) fn new(topic: &'a Topic<T>) -> Self {
+        Self { topic, plan: Plan::default(), pool: None, prefetch: None }
+    }
+
+    /// Makes the subscriber a worker of the pool with this name. One worker of each pool gets a message.
+    pub fn pool(mut self, name: impl Into<String>) -> Self {
+        self.pool = Some(name.into());
+        self
+    }
+
+    /// Sets the id that decides which keys the subscriber gets. A subscriber that returns under its id gets the same
+    /// keys again.
+    ///
+    /// Of two workers of a pool with one id, that of the later process gets the keys.
+    pub fn id(mut self, id: impl Into<String>) -> Self {
+        self.plan.id = Some(id.into());
+        self
+    }
+
+    /// Sets how many unfinished jobs of each publisher's node a worker holds: 1 to 65,536, and 64 by default.
+    ///
+    /// Use 1 for long jobs, so that none waits behind a busy worker. A higher number gives a higher rate.
+    pub fn prefetch(mut self, jobs: usize) -> Self {
+        self.prefetch = Some(jobs);
+        self
+    }
+
+    /// Begins with the broadcasts of `node` that have a number above `seq`. Call it once for each publisher.
+    ///
+    /// If the node does not [retain](super::TopicOptions::retain) all of them, the subscriber first gets a
+    /// [`Gap`](super::Gap) that says [`TooOld`](super::Undeliverable::TooOld). It also gets a gap if this run of the
+    /// node is over. A later run of the node begins with its first message. A number that the node has not reached
+    /// counts as its present one.
+    pub fn after(mut self, node: &NodeId, seq: Seq) -> Self {
+        self.plan.starts.push((node.clone(), seq));
+        self
+    }
+
+    /// Begins with all that each publisher's node [retains](super::TopicOptions::retain).
+    pub fn retained(mut self) -> Self {
+        self.plan.wants_retained = true;
+        self
+    }
+
+    /// Creates the subscription, and returns its receiver.
+    ///
+    /// # Errors
+    ///
+    /// If a name or the prefetch is not valid, the [options](TopicError::Options) exclude each other, or the node has
+    /// left.
+    pub fn open(self) -> Result<Receiver<T>, TopicError> {
+        self.topic.state.subscribe_bare(self.into_plan()?).ok_or(TopicError::Left)
+    }
+
+    /// Creates the subscription. Its receiver has each message with its node, its number there, and its repeats.
+    ///
+    /// # Errors
+    ///
+    /// If a name or the prefetch is not valid, the [options](TopicError::Options) exclude each other, or the node has
+    /// left.
+    pub fn open_deliveries(self) -> Result<Receiver<Delivery<T>>, TopicError> {
+        self.topic.state.subscribe(self.into_plan()?).ok_or(TopicError::Left)
+    }
+
+    pub(super) fn into_plan(self) -> Result<Plan, TopicError> {
+        let Self { mut plan, pool, prefetch, .. } = self;
+        if !plan.id.iter().chain(&pool).all(|name| is_name(name)) {
+            return Err(TopicError::Name);
+        }
+        if prefetch.is_some_and(|jobs| !(1..=PREFETCH_MAX).contains(&jobs)) {
+            return Err(TopicError::Size);
+        }
+        let has_start = plan.wants_retained || !plan.starts.is_empty();
+        if (pool.is_some() && has_start) || (pool.is_none() && prefetch.is_some()) {
+            return Err(TopicError::Options);
+        }
+        plan.pool = pool.map(|name| PoolTerms { name, prefetch: prefetch.unwrap_or(PREFETCH) });
+        Ok(plan)
+    }
+}
+
+impl<T: Message> fmt::Debug for SubscribeOptions<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SubscribeOptions")
+            .field("topic", &self.topic.name())
+            .field("pool", &self.pool)
+            .field("id", &self.plan.id)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,207 @@
+//! A new subscriber of this node: how it gets the messages of this node, and of the others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::engine::Role;
+use crate::node::codec::Message;
+use crate::node::connect::wait_for_all;
+use crate::node::identity::random;
+use crate::node::link::Label;
+use crate::node::peers::Peer;
+use crate::node::reason::Ended;
+use crate::node::registry::Stage;
+use crate::node::topic::feed::{Replay, Slow};
+use crate::node::topic::local::{Follow, Local, Reader, Route};
+use crate::node::topic::loss::{Gap, Undeliverable};
+use crate::node::topic::pool::Rank;
+use crate::node::topic::publish::{Forwarder, LocalShift, Seat};
+use crate::node::topic::state::TopicState;
+use crate::node::topic::subscribe::{Destination, follow};
+use crate::node::topic::subscription::{Plan, Start, Subscription, Wrap, share};
+use crate::{Address, Receiver, Seq};
+
+/// The default limit of a subscriber that may be skipped or removed, in messages.
+const SLOW_CAPACITY: usize = 1 << 14;
+/// How long a subscriber waits at most to learn whether the node of a starting number still runs.
+const SEARCH: Duration = Duration::from_secs(30);
+
+impl<T: Message> TopicState<T> {
+    /// Creates a subscriber that gets the bare messages. None if the node leaves.
+    pub(in crate::node::topic) fn subscribe_bare(
+        self: &Arc<Self>,
+        plan: Plan,
+    ) -> Option<Receiver<T>> {
+        let has_start = plan.start_at(&self.core.id).is_some();
+        if plan.pool.is_some() || has_start || self.settings.slow != Slow::Wait {
+            return self.subscribe(plan);
+        }
+        let id = random();
+        let share = share(plan.id.as_deref(), &self.core.id, id);
+        let (mut receiver, _) = self.group.admit(self.name.clone(), share, Role::Subscriber);
+        let subscription = Subscription::of(id, plan, &mut receiver);
+        let member = receiver.address();
+        self.add_local(subscription, receiver, member, Route::Member)
+    }
+
+    /// Creates a subscriber to which a task passes the messages of this node. None if the node leaves.
+    pub(in crate::node::topic) fn subscribe<U: Wrap<T>>(
+        self: &Arc<Self>,
+        plan: Plan,
+    ) -> Option<Receiver<U>> {
+        let id = random();
+        let share = share(plan.id.as_deref(), &self.core.id, id);
+        let Some(terms) = plan.pool.clone() else { return self.add_forwarded(id, share, plan) };
+        if self.core.topics.stage() != Stage::Running {
+            return None;
+        }
+
+        let mut receiver = self.new_receiver(terms.prefetch, None);
+        let sender = self.core.engine.sender(&receiver.address()).ok()?;
+        let subscription = Subscription::of(id, plan, &mut receiver);
+        let rank = Rank { share, life: self.core.id.life, subscription: id };
+        let seat = Seat::new(self, &terms, &self.core.id, rank);
+        let (running, ended) = watch::channel(());
+        let (member, route) = (seat.address(), Route::Worker { post: seat.post.clone(), ended });
+
+        let receiver = self.add_local(subscription.clone(), receiver, member, route)?;
+        let shift = LocalShift::new(self.clone(), subscription, seat, sender);
+        self.core.tasks.spawn_link(async move {
+            shift.run().await;
+            drop(running);
+        });
+        Some(receiver)
+    }
+
+    fn add_forwarded<U: Wrap<T>>(
+        self: &Arc<Self>,
+        id: u64,
+        share: u64,
+        plan: Plan,
+    ) -> Option<Receiver<U>> {
+        let start = plan.start_at(&self.core.id);
+        let name = format!("{}, forwarded", self.name);
+        let (mut member, replay) = self.admit((name, share), start.map(|start| start.after));
+
+        // The lane takes the whole replay, so that the subscriber has it from the beginning.
+        let limit = self.settings.capacity.unwrap_or(SLOW_CAPACITY);
+        let limit = (self.settings.slow != Slow::Wait).then_some(limit);
+        let mut receiver = self.new_receiver(replay.messages.len() + limit.unwrap_or(0), limit);
+        let address = receiver.address();
+        let mut sender = self.core.engine.sender(&address).ok()?;
+        let subscription = Subscription::of(id, plan, &mut receiver);
+        if let Some(start) = start {
+            self.tell_too_old(&subscription, &address, start, &replay);
+        }
+        for (seq, message) in replay.messages {
+            let label = Label { seq, repeats: 0 };
+            sender.try_send(U::wrap(&self.core.id, label, None, T::clone(&message))).ok()?;
+        }
+        address.assign_sent();
+
+        let route = Route::Forwarder(Reader::of(&mut member));
+        let receiver = self.add_local(subscription.clone(), receiver, member.address(), route)?;
+        let forwarder = Forwarder { topic: self.clone(), subscription, member, sender, address };
+        self.core.tasks.spawn_detached(forwarder.run());
+        Some(receiver)
+    }
+
+    /// Tells a subscriber if it lacks messages of this node after its starting number.
+    fn tell_too_old<U: Wrap<T>>(
+        &self,
+        subscription: &Subscription,
+        address: &Address<U>,
+        start: Start,
+        replay: &Replay<T>,
+    ) {
+        let lacks = replay.lacks.max(self.sent_earlier);
+        if start.is_exact && lacks > start.after {
+            subscription.own.add_gap(Seq::new(start.after.get() + 1)..=lacks);
+            let node = self.core.id.clone();
+            drop(self.tell_gap(
+                address,
+                Gap { node, count: None, reason: Undeliverable::TooOld, was_silent: false },
+            ));
+            address.assign_sent();
+        }
+    }
+
+    /// Adds a subscription of this node, which gets this node's messages by a route. None if the node leaves.
+    fn add_local<U: Wrap<T>>(
+        self: &Arc<Self>,
+        subscription: Arc<Subscription>,
+        mut receiver: Receiver<U>,
+        member: Address<T>,
+        route: Route<T>,
+    ) -> Option<Receiver<U>> {
+        let (address, member_id) = (receiver.address(), member.id());
+        // A closed engine has no sender, and the receiver gets nothing.
+        let follow = self.core.engine.sender(&address).ok().map(|source| {
+            let (topic, subscription) = (self.clone(), subscription.clone());
+            let to = Arc::new(Destination { topic, subscription, address, source });
+            Arc::new(move |peer: &Arc<Peer>| follow(&to, peer)) as Follow
+        });
+        let dropped = subscription.progress.reached(Seq::MAX);
+
+        // Under the lock, so that the end of the node finds it.
+        let mut locals = self.locals.lock();
+        if self.core.topics.stage() != Stage::Running {
+            return None;
+        }
+        let local = Arc::new(Local {
+            subscription: subscription.clone(),
+            member,
+            route,
+            receiver: Reader::of(&mut receiver),
+            follow: Mutex::new(follow),
+            listener: Mutex::new(Some(self.audience.add())),
+        });
+        locals.push(local.clone());
+        drop(locals);
+        self.count_subscribers();
+
+        // A node that comes now finds the subscription, or is found here.
+        self.core.peers.all().iter().for_each(|peer| local.meet(peer));
+        let (topic, address) = (self.clone(), receiver.address());
+        self.core.tasks.spawn(async move {
+            let searching = async {
+                topic.tell_of_ended_runs(&subscription, &address).await;
+                std::future::pending().await
+            };
+            tokio::select! {
+                biased;
+                // A dropped receiver counts as infinitely far. An error says the same of a stage, and of a closed
+                // engine.
+                _ = dropped => {}
+                () = searching => {}
+            }
+            topic.end_subscription(member_id, Ended::Dropped);
+        });
+        Some(receiver)
+    }
+
+    /// Tells a subscriber of the starting numbers whose nodes are not in the cluster.
+    async fn tell_of_ended_runs<U: Wrap<T>>(
+        &self,
+        subscription: &Subscription,
+        address: &Address<U>,
+    ) {
+        let starts = subscription.plan.starts.iter().map(|(node, _)| node);
+        let mut nodes: Vec<_> = starts.filter(|node| **node != self.core.id).collect();
+        if nodes
+            .iter()
+            .any(|node| subscription.origin(node).is_none() && !self.core.peers.is_past(node))
+        {
+            wait_for_all(&self.core, SEARCH, || true, |_, _| true).await.ok();
+        }
+        // The task of a link tells the rest.
+        nodes.retain(|node| !subscription.has_met(node));
+        for node in nodes.into_iter().cloned() {
+            let reason = Undeliverable::Ended(Ended::Down);
+            drop(self.tell_gap(address, Gap { node, count: None, reason, was_silent: false }));
+        }
+    }
+}

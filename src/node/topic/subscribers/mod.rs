@@ -1,0 +1,177 @@
+//! Subscribers come and go: those of this node (`here`), and those of others (`there`), whose links have tasks of their
+//! own. This file has what the node asks of each of its topics.
+
+mod here;
+mod there;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::local::Local;
+use super::pool::Post;
+use super::remote::{Command, Remote};
+use super::state::TopicState;
+use super::subscription::Phase;
+use crate::node::codec::Message;
+use crate::node::identity::NodeId;
+use crate::node::peers::Peer;
+use crate::node::reason::Ended;
+use crate::node::registry::{AnyTopic, Arrived, Past};
+use crate::node::stats::{SubscriberStats, TopicStats};
+use crate::sync::Waiting;
+use crate::{Address, Progress, Seq, Ticket};
+
+/// A subscriber of a topic. [`Topic::subscribers`](super::Topic::subscribers) returns them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Subscriber<T> {
+    /// Its node.
+    pub node: NodeId,
+    /// Names it in the topic's group. A subscriber on another node has a receiver there that stands for it. The address
+    /// of a worker is only a name.
+    pub address: Address<T>,
+    /// How many messages of this node it has not handled.
+    pub behind: u64,
+}
+
+impl<T: Message> TopicState<T> {
+    /// Returns the subscribers that take new messages.
+    pub(super) fn subscribers(&self) -> Vec<Subscriber<T>> {
+        let (remotes, locals) = (self.remotes.lock().clone(), self.locals.lock().clone());
+        let members = self.group.subscribers().map(|address| {
+            let remote = remotes.iter().find(|remote| remote.address == address);
+            let node = remote.map_or(&self.core.id, |remote| &remote.peer.id).clone();
+            let (sent, handled) = remote.map_or((0, 0), |remote| remote.counts());
+            let forwarded =
+                locals.iter().find(|it| it.member == address && it.forwarder().is_some());
+            let behind = address.unread()
+                + (sent - handled)
+                + forwarded.map_or(0, |it| it.receiver.unread());
+            Subscriber { node, address, behind }
+        });
+
+        let worker = |node: &NodeId, address: &Address<T>, post: Option<&Post<T>>| {
+            let behind = post?.held_if_active()?;
+            Some(Subscriber { node: node.clone(), address: address.clone(), behind })
+        };
+        let here = locals.iter().filter_map(|it| worker(&self.core.id, &it.member, it.post()));
+        let there =
+            remotes.iter().filter_map(|it| worker(&it.peer.id, &it.address, it.post.as_ref()));
+        members.chain(here).chain(there).collect()
+    }
+}
+
+impl<T: Message> AnyTopic for TopicState<T> {
+    fn serve(self: Arc<Self>, arrived: Arrived) {
+        self.serve_remote(arrived);
+    }
+
+    fn meet(&self, peer: &Arc<Peer>) {
+        let locals = self.locals.lock().clone();
+        locals.iter().for_each(|local| local.meet(peer));
+    }
+
+    fn has_subscription(&self, id: u64) -> bool {
+        self.locals.lock().iter().any(|local| local.subscription.id == id)
+    }
+
+    fn drain(&self) -> Waiting<bool> {
+        let mut locals = self.locals.lock().clone();
+        // A receiver that was dropped before has ended its subscription itself.
+        locals.retain(|local| !local.receiver.has_left());
+        locals.iter().for_each(|local| local.enter(Phase::Draining(Ended::Left)));
+        Waiting::new(async move {
+            let mut is_whole = true;
+            for local in locals {
+                is_whole &= local.subscription.links_ended().await;
+            }
+            is_whole
+        })
+    }
+
+    fn given(&self) -> Vec<(Progress, Seq)> {
+        let locals = self.locals.lock().clone();
+        let readers = locals.iter().flat_map(|local| local.readers());
+        readers.map(|reader| (reader.progress.clone(), reader.given())).collect()
+    }
+
+    fn close(&self) -> Ticket {
+        // Without the source, there are no further links.
+        let source = self.source.lock().take();
+        let closed = self.group.close();
+        drop(source);
+        self.audience.close();
+        self.all_pools().iter().for_each(|pool| self.change_workers(pool, || pool.close(None)));
+        let locals = self.locals.lock().clone();
+        for local in locals {
+            let reason = if local.receiver.has_left() { Ended::Dropped } else { Ended::Left };
+            self.end_subscription(local.member.id(), reason);
+        }
+        closed
+    }
+
+    fn end_links(&self, at_once: bool) {
+        let command = if at_once { Command::End } else { Command::Stop };
+        self.remotes.lock().iter().for_each(|remote| remote.tell(command(Ended::Left)));
+        for pool in self.all_pools() {
+            self.change_workers(&pool, || pool.close(at_once.then_some(Ended::Left)));
+        }
+    }
+
+    fn end(&self) {
+        self.undelivered.end();
+    }
+
+    fn cut(&self, peer: &Arc<Peer>) {
+        for remote in self.remotes.lock().iter().filter(|it| Arc::ptr_eq(&it.peer, peer)) {
+            remote.tell(Command::End(Ended::Cut));
+        }
+        self.locals.lock().iter().for_each(|local| local.subscription.cut(&peer.id));
+    }
+
+    fn is_unused(&self) -> bool {
+        // Each broadcaster and each outbox has a handle of the group. The topic has two: its own, and the source's.
+        let has_sender = Arc::strong_count(&self.group.state) > 2;
+        let retains = !self.settings.is_temporary && !self.retained.is_empty();
+        !has_sender && !retains && self.group.is_empty() && !self.undelivered.has_receiver()
+    }
+
+    fn assign_sent(&self) {
+        self.group.assign_sent();
+    }
+
+    fn take_past(&self) -> Past {
+        let links = std::mem::take(&mut *self.past_links.lock());
+        // The numbers of the messages to single subscribers are not known.
+        let last_sent = match links.iter().any(|past| past.end.messages != Some(0)) {
+            true => self.core.engine.clock().now(),
+            false => self.group.last_broadcast(),
+        };
+        Past { links, last_sent }
+    }
+
+    fn stats(&self) -> TopicStats {
+        self.group.assign_sent();
+        let with_earlier = |it: &Arc<Remote<T>>| (it.clone(), self.earlier.lock().of(&it.peer.id));
+        let remotes: Vec<_> = self.remotes.lock().iter().map(with_earlier).collect();
+        let subscribers = remotes.into_iter().map(|(remote, sent_earlier)| {
+            let (sent, handled) = remote.counts();
+            let waiting = remote.address.unread();
+            SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting, sent_earlier }
+        });
+        let is_open = |it: &&Arc<Local<T>>| it.subscription.is_open();
+        TopicStats {
+            name: self.name.clone(),
+            subscriptions: self.locals.lock().iter().filter(is_open).count(),
+            // Relaxed, both: counts.
+            received: self.received.load(Relaxed),
+            undelivered: self.undelivered_count.load(Relaxed),
+            subscribers: subscribers.collect(),
+            unheard: self.group.unheard(),
+        }
+    }
+
+    fn as_any(self: Arc<Self>) -> Arc<dyn std::any::Any + Send + Sync> {
+        self
+    }
+}

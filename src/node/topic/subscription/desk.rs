@@ -1,0 +1,200 @@
+//! `Desk`: the requests of one node that a server holds, and their responses.
+//!
+//! ```text
+//!   reply ──▶ open ──the Reply is sent or dropped──▶ responded ──the asker's node confirms──▶ forgotten
+//!              │                                         ▲
+//!              └──▶ abandoned ──the server has passed it─┘
+//! ```
+//!
+//! The desk keeps the `Answer` of each request. An abandoned request keeps its place in the prefetch until the server
+//! has read past it. So requests that time out cannot pile up at a stuck server.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::node::codec::{Agreed, Format, Message};
+use crate::node::link::Incoming;
+use crate::node::topic::loss::Undeliverable;
+use crate::node::topic::pool::Response;
+use crate::{Answer, Engine, Reply, Seq, TryAnswerError};
+
+pub(in crate::node::topic) struct Desk {
+    engine: Engine,
+    /// None for the requests of this node.
+    encoder: Option<Agreed>,
+    /// How many requests have come.
+    requests: u64,
+    open: BTreeMap<u64, Open>,
+    /// Each with the number that the server's progress has to reach.
+    abandoned: VecDeque<(Seq, u64)>,
+    responses: Vec<(u64, Response)>,
+    /// The responses that were written to a stream, and are not confirmed.
+    written: VecDeque<(u64, Vec<u8>)>,
+    /// The present stream has yet to carry those.
+    is_resumed: bool,
+    pub(super) signal: Arc<Signal>,
+}
+
+struct Open {
+    answer: Box<dyn AnyAnswer>,
+    waker: Waker,
+}
+
+/// Tells the task of the link which answers to look at.
+#[derive(Default)]
+pub(super) struct Signal {
+    woken: Mutex<Vec<u64>>,
+    pub(super) changed: Notify,
+}
+
+struct AnswerWaker {
+    signal: Arc<Signal>,
+    index: u64,
+}
+
+impl Wake for AnswerWaker {
+    fn wake(self: Arc<Self>) {
+        self.signal.woken.lock().push(self.index);
+        self.signal.changed.notify_one();
+    }
+}
+
+trait AnyAnswer: Send + Sync {
+    /// Returns the response if there is one. If not, it wakes the waker.
+    fn respond(&mut self, waker: &Waker, encoder: Option<&Agreed>) -> Option<Response>;
+}
+
+impl<A: Message> AnyAnswer for Answer<A> {
+    fn respond(&mut self, waker: &Waker, encoder: Option<&Agreed>) -> Option<Response> {
+        // A poll alone may yield although the answer is there. The last look of a link must find it.
+        let answer = match self.try_take() {
+            Err(TryAnswerError::Empty) => {
+                match Pin::new(self).poll(&mut Context::from_waker(waker)) {
+                    Poll::Ready(answer) => answer.ok(),
+                    Poll::Pending => return None,
+                }
+            }
+            answer => answer.ok(),
+        };
+        let Some((_, answer)) = answer else { return Some(Response::Unanswered) };
+        let Some(Agreed { format: any_format, message_max, .. }) = encoder else {
+            return Some(Response::Value(Box::new(answer)));
+        };
+
+        let format: &Format<A> =
+            any_format.downcast_ref().expect("a service has one type of answers");
+        let mut bytes = Vec::new();
+        Some(match format.encode(&answer, *message_max, &mut bytes) {
+            Ok(()) => Response::Encoded(bytes, any_format.clone()),
+            Err(error) => Response::BadAnswer(Undeliverable::not_encoded(*error)),
+        })
+    }
+}
+
+impl Desk {
+    pub(super) fn new(engine: Engine, encoder: Option<Agreed>) -> Self {
+        Self {
+            engine,
+            encoder,
+            requests: 0,
+            open: BTreeMap::new(),
+            abandoned: VecDeque::new(),
+            responses: Vec::new(),
+            written: VecDeque::new(),
+            is_resumed: false,
+            signal: Arc::default(),
+        }
+    }
+
+    /// Returns the reply for the next request.
+    pub(in crate::node::topic) fn reply<A: Message>(&mut self) -> Reply<A> {
+        let (reply, answer) = self.engine.reply();
+        let index = self.next_index();
+        let waker = Arc::new(AnswerWaker { signal: self.signal.clone(), index }).into();
+        self.open.insert(index, Open { answer: Box::new(answer), waker });
+        self.look_at(index);
+        reply
+    }
+
+    /// The next request does not reach the server.
+    pub(super) fn refuse(&mut self, reason: Undeliverable) {
+        let index = self.next_index();
+        self.responses.push((index, Response::BadRequest(reason)));
+    }
+
+    fn next_index(&mut self) -> u64 {
+        self.requests += 1;
+        self.requests - 1
+    }
+
+    /// Closes the reply of a request. The request has a number up to `last`.
+    pub(in crate::node::topic) fn abandon(&mut self, index: u64, last: Seq) {
+        if self.open.remove(&index).is_some() {
+            self.abandoned.push_back((last, index));
+        }
+    }
+
+    fn look_at(&mut self, index: u64) {
+        if let Some(Open { answer, waker }) = self.open.get_mut(&index)
+            && let Some(response) = answer.respond(waker, self.encoder.as_ref())
+        {
+            self.open.remove(&index);
+            self.responses.push((index, response));
+        }
+    }
+
+    /// Takes the new responses. The server has handled everything up to `progress`.
+    pub(in crate::node::topic) fn take_responses(&mut self, progress: Seq) -> Vec<(u64, Response)> {
+        let woken = std::mem::take(&mut *self.signal.woken.lock());
+        woken.into_iter().for_each(|index| self.look_at(index));
+        while let Some((_, index)) = self.abandoned.pop_front_if(|(seq, _)| *seq <= progress) {
+            self.responses.push((index, Response::Unanswered));
+        }
+        std::mem::take(&mut self.responses)
+    }
+
+    /// Returns the bytes of the responses that the present stream has not carried.
+    pub(super) fn take_news(&mut self, progress: Seq) -> Vec<u8> {
+        let first = if std::mem::take(&mut self.is_resumed) { 0 } else { self.written.len() };
+        let responses = self.take_responses(progress).into_iter();
+        self.written.extend(responses.map(|(index, response)| (index, response.into_wire())));
+
+        let mut news = Vec::new();
+        for (index, response) in self.written.range(first..) {
+            Incoming::put_response(*index, response, &mut news);
+        }
+        news
+    }
+
+    /// The asker's node has this response, and those that were written before it.
+    pub(super) fn confirm(&mut self, index: u64) {
+        if let Some(position) = self.written.iter().position(|(known, _)| *known == index) {
+            self.written.drain(..=position);
+        }
+    }
+
+    /// Another stream takes over. What the last one has carried may be lost.
+    pub(super) fn resume(&mut self) {
+        self.is_resumed = true;
+    }
+
+    /// Whether the present stream has yet to carry a response.
+    pub(super) fn is_open(&self) -> bool {
+        self.has_news() || !self.open.is_empty() || !self.abandoned.is_empty()
+    }
+
+    /// Whether there is something to tell without a further wait.
+    pub(super) fn has_news(&self) -> bool {
+        self.is_resumed || !self.responses.is_empty()
+    }
+
+    /// The number that the server's progress has to reach to release the oldest abandoned request.
+    pub(super) fn first_abandoned(&self) -> Option<Seq> {
+        self.abandoned.front().map(|(seq, _)| *seq)
+    }
+}

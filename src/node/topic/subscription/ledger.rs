@@ -1,0 +1,116 @@
+//! `Ledger`: what has become of the messages that one node has given to a subscriber.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use super::desk::Desk;
+use super::receipts::SharedReceipts;
+use crate::node::codec::Agreed;
+use crate::node::topic::loss::Undeliverable;
+use crate::{Engine, Progress, Seq};
+
+pub(in crate::node::topic) enum Ledger {
+    /// A message is finished when the subscriber has handled it.
+    Receipts(Arc<SharedReceipts>),
+    /// A request is finished by its reply.
+    Desk(Box<Desk>),
+}
+
+impl Ledger {
+    pub(in crate::node::topic) fn of_server(engine: &Engine, encoder: Option<Agreed>) -> Self {
+        Self::Desk(Box::new(Desk::new(engine.clone(), encoder)))
+    }
+
+    pub(in crate::node::topic) fn desk(&mut self) -> Option<&mut Desk> {
+        if let Self::Desk(desk) = self { Some(desk) } else { None }
+    }
+
+    /// A run is about to be sent to the subscriber.
+    pub(in crate::node::topic) fn begin_run(&self) {
+        if let Self::Receipts(shared) = self {
+            shared.receipts.lock().begin_run();
+        }
+    }
+
+    /// The run has so many messages, and ends with this number.
+    pub(in crate::node::topic) fn end_run(&self, len: u64, last: Seq) {
+        if let Self::Receipts(shared) = self {
+            shared.receipts.lock().end_run(len, last);
+        }
+    }
+
+    /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
+    pub(in crate::node::topic) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().add_gap(rejection),
+            Self::Desk(desk) => desk.refuse(rejection.cloned().unwrap_or(Undeliverable::Skipped)),
+        }
+    }
+
+    /// Follows a [confirmation](crate::node::link::Note::Confirmed) of the publisher.
+    pub(in crate::node::topic) fn confirm(&mut self, number: u64) {
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().confirm(number),
+            Self::Desk(desk) => desk.confirm(number),
+        }
+    }
+
+    /// Another stream takes over.
+    pub(in crate::node::topic) fn resume(&mut self) {
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().resume(),
+            Self::Desk(desk) => desk.resume(),
+        }
+    }
+
+    /// Whether the present stream has yet to tell the outcome of a message.
+    pub(in crate::node::topic) fn is_open(&self) -> bool {
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().is_open(),
+            Self::Desk(desk) => desk.is_open(),
+        }
+    }
+
+    /// Returns the requests that tell the publisher what is new.
+    pub(in crate::node::topic) fn take_news(&mut self, progress: &Progress) -> Vec<u8> {
+        let progress = progress.handled();
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().take_news(progress),
+            Self::Desk(desk) => desk.take_news(progress),
+        }
+    }
+
+    /// Waits until there may be [news](Self::take_news) of the messages that have their numbers by now.
+    pub(in crate::node::topic) fn news(
+        &self,
+        progress: &Progress,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let (first, receipts, signal) = match self {
+            Self::Receipts(shared) => {
+                let first = shared.receipts.lock().first_unhandled().unwrap_or_default();
+                (Some(first), Some(shared.clone()), None)
+            }
+            Self::Desk(desk) => {
+                let first = desk.has_news().then_some(Seq::ZERO).or_else(|| desk.first_abandoned());
+                (first, None, Some(desk.signal.clone()))
+            }
+        };
+        let passed = first.map(|first| passed(progress.clone(), first));
+        async move {
+            tokio::select! {
+                biased;
+                Some(()) = async { Some(passed?.await) } => {}
+                Some(()) = async { Some(receipts?.changed.notified().await) } => {}
+                Some(()) = async { Some(signal?.changed.notified().await) } => {}
+            }
+        }
+    }
+}
+
+/// Waits until the subscriber has handled a number. A receiver that is dropped before that ends its links itself.
+async fn passed(progress: Progress, seq: Seq) {
+    progress.reached(seq).await.ok();
+    if progress.handled() < seq {
+        pending().await
+    }
+}

@@ -1,0 +1,77 @@
+//! `Plan`: what a subscriber has chosen beyond its topic.
+
+use std::hash::Hasher;
+
+use fnv::FnvHasher;
+
+use crate::Seq;
+use crate::node::identity::NodeId;
+use crate::node::wire::PoolTerms;
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::node::topic) struct Plan {
+    pub(in crate::node::topic) id: Option<String>,
+    pub(in crate::node::topic) pool: Option<PoolTerms>,
+    /// The starting numbers, by publisher.
+    pub(in crate::node::topic) starts: Vec<(NodeId, Seq)>,
+    /// The other publishers begin with what they retain.
+    pub(in crate::node::topic) wants_retained: bool,
+}
+
+/// Where a subscriber begins with the messages of one node.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::node::topic) struct Start {
+    pub(in crate::node::topic) after: Seq,
+    /// The subscriber is told if it lacks a message above that number.
+    pub(in crate::node::topic) is_exact: bool,
+}
+
+impl Plan {
+    /// Whether a node of any release can serve the subscription.
+    pub(in crate::node::topic) fn is_plain(&self) -> bool {
+        self.id.is_none() && self.pool.is_none() && self.starts.is_empty() && !self.wants_retained
+    }
+
+    /// None if the subscriber begins with the next message of this node.
+    pub(in crate::node::topic) fn start_at(&self, node: &NodeId) -> Option<Start> {
+        let exact = |after| Start { after, is_exact: true };
+        if let Some((_, after)) = self.starts.iter().rfind(|(named, _)| named == node) {
+            return Some(exact(*after));
+        }
+        // All messages of a later run come after the starting number.
+        let is_earlier_run =
+            |(named, _): &(NodeId, _)| named.name == node.name && named.life < node.life;
+        if self.starts.iter().any(is_earlier_run) {
+            return Some(exact(Seq::ZERO));
+        }
+        self.wants_retained.then_some(Start { after: Seq::ZERO, is_exact: false })
+    }
+}
+
+/// The id of a subscription in the group or pool of each node, which decides over its share of the keys.
+pub(in crate::node::topic) fn share(id: Option<&str>, node: &NodeId, subscription: u64) -> u64 {
+    // FNV-1a. The group mixes it further.
+    let mut hasher = FnvHasher::default();
+    if let Some(id) = id {
+        hasher.write(id.as_bytes());
+    } else {
+        hasher.write(node.short_name().as_bytes());
+        hasher.write(&node.life().to_le_bytes());
+        hasher.write(&subscription.to_le_bytes());
+    }
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{NodeId, share};
+
+    /// Nodes of all versions have to send a key to the same subscription.
+    #[test]
+    fn subscriptions_keep_their_shares() {
+        let (early, late) = (NodeId::new("a", 1), NodeId::new("trader-7", 1_700_000_000_000_000));
+        assert_eq!(share(None, &early, 0), 0x2909_9ddd_133b_47cd);
+        assert_eq!(share(None, &late, 42), 0x0a49_863d_8d4a_7875);
+        assert_eq!(share(Some("a"), &late, 42), 0xaf63_dc4c_8601_ec8c);
+    }
+}

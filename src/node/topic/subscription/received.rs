@@ -1,0 +1,73 @@
+//! What a subscriber receives: the bare message, the message with its origin, or a request with its reply.
+
+use super::desk::Desk;
+use crate::node::codec::Message;
+use crate::node::identity::NodeId;
+use crate::node::link::Label;
+use crate::{Reply, Seq};
+
+/// A message with its origin. [`Topic::subscribe_with_origin`](crate::node::Topic::subscribe_with_origin) yields
+/// them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Received<T> {
+    /// The node on which the message was sent.
+    pub node: NodeId,
+    /// The message's sequence number there.
+    pub seq: Seq,
+    /// The message.
+    pub message: T,
+}
+
+/// A message with its origin, and whether it is repeated.
+/// [`SubscribeOptions::open_deliveries`](crate::node::SubscribeOptions::open_deliveries) yields them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery<T> {
+    /// The node on which the message was sent.
+    pub node: NodeId,
+    /// The message's sequence number there. A repeated message keeps its number.
+    pub seq: Seq,
+    /// To how many lost workers of the pool the message was sent before. Each of them may have worked on it.
+    pub repeats: u32,
+    /// The message.
+    pub message: T,
+}
+
+/// What a subscriber receives for a message of the type `T`.
+pub(in crate::node::topic) trait Wrap<T>: Send + 'static {
+    /// The message comes from `node`. A server has a desk.
+    fn wrap(node: &NodeId, label: Label, desk: Option<&mut Desk>, message: T) -> Self;
+}
+
+impl<T: Send + 'static> Wrap<T> for T {
+    #[inline]
+    fn wrap(_: &NodeId, _: Label, _: Option<&mut Desk>, message: T) -> Self {
+        message
+    }
+}
+
+impl<T: Send + 'static> Wrap<T> for Received<T> {
+    #[inline]
+    fn wrap(node: &NodeId, label: Label, _: Option<&mut Desk>, message: T) -> Self {
+        Self { node: node.clone(), seq: label.seq, message }
+    }
+}
+
+impl<T: Send + 'static> Wrap<T> for Delivery<T> {
+    #[inline]
+    fn wrap(
+        node: &NodeId,
+        Label { seq, repeats }: Label,
+        _: Option<&mut Desk>,
+        message: T,
+    ) -> Self {
+        Self { node: node.clone(), seq, repeats, message }
+    }
+}
+
+impl<T: Send + 'static, A: Message> Wrap<T> for (T, Reply<A>) {
+    #[inline]
+    fn wrap(_: &NodeId, _: Label, desk: Option<&mut Desk>, request: T) -> Self {
+        (request, desk.expect("a server has a desk").reply())
+    }
+}
