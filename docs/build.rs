@@ -104,7 +104,7 @@ fn module_of(page: &str) -> Option<&str> {
     match page {
         "engine" => Some("how_it_works"),
         "events" => Some("own_events"),
-        "node" | "codecs" => has_feature("NET").then_some(page),
+        "node" | "codecs" | "services" => has_feature("NET").then_some(page),
         "object" => has_feature("OBJECT").then_some(page),
         "trees" => has_feature("WEBSOCKET").then_some(page),
         "sp" => (has_feature("SP") && env::var_os("CARGO_CFG_UNIX").is_some()).then_some(page),

@@ -45,6 +45,15 @@ pub mod codecs {
     use crate::node::*;
 }
 
+#[cfg(feature = "net")]
+#[cfg_attr(docsrs, doc(cfg(feature = "net")))]
+pub mod services {
+    #![doc = include_str!(concat!(env!("OUT_DIR"), "/services.md"))]
+
+    #[cfg(doc)]
+    use crate::node::*;
+}
+
 #[cfg(feature = "websocket")]
 #[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
 pub mod trees {

@@ -19,6 +19,7 @@ mod refusals;
 mod regressions;
 #[cfg(target_os = "linux")]
 mod routes;
+mod services;
 #[cfg(target_os = "linux")]
 #[path = "../skipped/mod.rs"]
 mod skipped;

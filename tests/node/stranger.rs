@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use mainspring::Engine;
-use mainspring::node::{Builder, Event, Node};
+use mainspring::node::{Builder, Ended, Event, Node, Refusal, Slow};
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{
     Connection, ConnectionError, Endpoint, RecvStream, SendStream, TransportConfig, VarInt,
@@ -297,4 +297,35 @@ fn a_message_of_an_impossible_length_closes_the_connection_with_a_code() {
     let accepted = frame(&(0_u8, 0_u64));
     let record = postcard::to_stdvec(&(1_u64, 1_u64 << 62)).unwrap();
     stranger.assert_rejected(&mut send, &[accepted, record].concat());
+}
+
+// The stranger states no abilities, as a node of the first release.
+
+#[test]
+fn a_pool_an_id_or_a_starting_number_refuses_an_earlier_release() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let _stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let (topic, mut events) = (here.topic::<u32>("messages").unwrap(), here.events());
+
+    let options = || topic.subscribe_options();
+    for options in [options().pool("a"), options().id("a"), options().after(here.id(), 1.into())] {
+        let _subscriber = options.open().unwrap();
+        let refusal = Refusal::EarlierRelease { topic: "messages".to_owned() };
+        wait_for(&mut events, |it| matches!(it, Event::Refused { reason, .. } if *reason == refusal));
+    }
+}
+
+#[test]
+fn a_slow_subscriber_of_an_earlier_release_has_to_begin_anew() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let topic = here.topic_options().slow(Slow::Skip).open::<String>("messages").unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let _streams = stranger.subscribe("messages", 1);
+    assert!(topic.wait_for_subscribers(1).wait_timeout(SOON).is_some());
+
+    let mut feed = topic.broadcaster();
+    (0..5000).for_each(|_| feed.send_timeout("x".repeat(1000), SOON).unwrap());
+    wait_for(&mut here.events(), |it| matches!(it, Event::Unsubscribed { reason: Ended::Down, .. }));
 }

@@ -86,7 +86,7 @@ pub(crate) fn messages_of<T: Message>(undelivered: &mut Receiver<Undelivered<T>>
 }
 
 #[track_caller]
-pub(crate) fn read_to_end<T: Message>(receiver: &mut Receiver<T>) -> Vec<T> {
+pub(crate) fn read_to_end<T: Send + 'static>(receiver: &mut Receiver<T>) -> Vec<T> {
     let read = std::iter::from_fn(|| receiver.recv_timeout(LONG).ok()).map(|it| it.1).collect();
     assert!(receiver.is_closed());
     read

@@ -1,0 +1,209 @@
+//! A slow subscriber is skipped or removed, and a late one begins after its number.
+
+use std::thread;
+use std::time::Duration;
+
+use bytes::Bytes;
+use mainspring::node::{Ended, Gap, Node, ReachedError, Slow, Topic, Undeliverable};
+use mainspring::{Event, Receiver, Seq};
+
+use super::{far_and_near, next};
+use crate::support::{LONG, Nodes, done, messages_of, pair, read_to_end, start};
+
+/// So many ticks are far more than a subscriber may hold.
+const TICKS: u32 = 3000;
+
+fn tick(number: u32) -> Bytes {
+    number.to_le_bytes().repeat(512).into()
+}
+
+fn ticks(node: &Node, slow: Slow) -> Topic<Bytes> {
+    node.topic_options().slow(slow).capacity(64).open("ticks").unwrap()
+}
+
+/// The next message, or the gap in its place.
+#[track_caller]
+fn next_or_gap<T: Send + 'static>(receiver: &mut Receiver<T>) -> Result<T, Gap> {
+    loop {
+        match receiver.recv_event_timeout(LONG).expect("an event comes") {
+            Event::Message(_, message) => return Ok(message),
+            Event::Notice(_, notice) => return Err(notice.get::<Gap>().unwrap().clone()),
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn a_skipped_subscriber_blocks_nothing_and_is_told_what_it_lacks() {
+    far_and_near(|here, there| {
+        let topic = ticks(here, Slow::Skip);
+        let mut undelivered = topic.undelivered();
+        let mut stopped = ticks(there, Slow::Skip).subscribe().unwrap();
+        let mut publisher = topic.publisher();
+        for number in 0..TICKS {
+            publisher.send_timeout(tick(number), LONG).unwrap();
+        }
+
+        let (mut expected, mut missing) = (0, Vec::new());
+        while expected < TICKS {
+            match next_or_gap(&mut stopped) {
+                Ok(message) => {
+                    assert_eq!(message, tick(expected));
+                    expected += 1;
+                }
+                Err(Gap { count, reason, node, .. }) => {
+                    assert_eq!((reason, &node), (Undeliverable::Skipped, here.id()));
+                    let end = expected + count.unwrap() as u32;
+                    missing.extend((expected..end).map(tick));
+                    expected = end;
+                }
+            }
+        }
+        assert!(missing.len() > 1000);
+        assert_eq!(stopped.missed(), missing.len() as u64);
+        assert_eq!(messages_of(&mut undelivered), missing);
+
+        publisher.send(tick(TICKS)).unwrap();
+        assert_eq!(next_or_gap(&mut stopped), Ok(tick(TICKS)));
+    });
+}
+
+#[test]
+fn a_subscriber_within_the_patience_loses_nothing() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().slow(Slow::Remove).patience(Duration::MAX).capacity(64);
+        let mut publisher = options.open("ticks").unwrap().publisher();
+        let mut reader = ticks(there, Slow::Remove).subscribe().unwrap();
+        thread::spawn(move || (0..TICKS).for_each(|number| publisher.send(tick(number)).unwrap()));
+        assert!((0..TICKS).all(|number| next_or_gap(&mut reader) == Ok(tick(number))));
+    });
+}
+
+#[test]
+fn a_removed_subscriber_blocks_nothing_and_closes_after_a_gap() {
+    far_and_near(|here, there| {
+        let topic = ticks(here, Slow::Remove);
+        let mut undelivered = topic.undelivered();
+        let mut stopped = ticks(there, Slow::Remove).subscribe().unwrap();
+        done(topic.wait_for_subscribers(1)).unwrap();
+        let mut feed = topic.broadcaster();
+        for number in 0..TICKS {
+            feed.send_timeout(tick(number), LONG).unwrap();
+        }
+
+        assert_eq!(next(&mut undelivered).reason, Undeliverable::Ended(Ended::Removed));
+        let read = read_to_end(&mut stopped);
+        assert!(read.iter().zip(0..).all(|(message, number)| *message == tick(number)));
+        assert!(stopped.missed() > 0 && topic.subscribers().is_empty());
+    });
+}
+
+#[test]
+fn a_full_pool_is_skipped() {
+    far_and_near(|here, there| {
+        let topic = ticks(here, Slow::Skip);
+        let mut undelivered = topic.undelivered();
+        let _stopped = ticks(there, Slow::Skip).subscribe_options().pool("a").open().unwrap();
+        let mut publisher = topic.publisher();
+        (0..TICKS).for_each(|number| publisher.send_timeout(tick(number), LONG).unwrap());
+        assert_eq!(next(&mut undelivered).reason, Undeliverable::Skipped);
+    });
+}
+
+#[test]
+fn a_late_subscriber_begins_after_its_number_while_the_feed_runs() {
+    const LAST: u32 = 20_000;
+    far_and_near(|here, there| {
+        let topic = here.topic_options().retain(LAST as usize).open::<u32>("numbers").unwrap();
+        let mut feed = topic.broadcaster();
+        let seqs: Vec<_> = (0..8).map(|number| feed.send_stamped(number).unwrap()).collect();
+        assert!(topic.subscribers().is_empty() && topic.group().is_empty());
+
+        let numbers = there.topic::<u32>("numbers").unwrap();
+        thread::scope(|scope| {
+            scope.spawn(move || (8..=LAST).for_each(|number| feed.send(number).unwrap()));
+            for (last, seq) in (0..).zip(seqs) {
+                let mut late = numbers.subscribe_options().after(here.id(), seq).open().unwrap();
+                scope.spawn(move || {
+                    (last + 1..=LAST).for_each(|it| assert_eq!(next_or_gap(&mut late), Ok(it)));
+                });
+            }
+        });
+    });
+}
+
+#[test]
+fn a_replay_that_fills_the_link_is_not_skipped() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().slow(Slow::Skip).patience(Duration::ZERO);
+        let topic = options.retain(TICKS as usize).open("ticks").unwrap();
+        let mut feed = topic.broadcaster();
+        (0..TICKS).for_each(|number| feed.send(tick(number)).unwrap());
+
+        let mut late =
+            there.topic::<Bytes>("ticks").unwrap().subscribe_options().retained().open().unwrap();
+        done(topic.wait_for_subscribers(1)).unwrap();
+        (TICKS..2 * TICKS).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
+        assert!((0..2 * TICKS).all(|number| next_or_gap(&mut late) == Ok(tick(number))));
+    });
+}
+
+#[test]
+fn a_number_that_is_too_old_is_told() {
+    for retain in [0, 3] {
+        far_and_near(|here, there| {
+            let topic = here.topic_options().retain(retain).open::<usize>("numbers").unwrap();
+            let mut feed = topic.broadcaster();
+            let seqs: Vec<_> = (0..10).map(|number| feed.send_stamped(number).unwrap()).collect();
+            let numbers = there.topic::<usize>("numbers").unwrap();
+            let after = |seq| numbers.subscribe_options().after(here.id(), seq).open().unwrap();
+            let (mut too_old, mut oldest) = (after(seqs[8 - retain]), after(seqs[9 - retain]));
+            let mut future = after(Seq::MAX);
+            done(topic.wait_for_subscribers(3)).unwrap();
+            feed.send(10).unwrap();
+
+            assert_eq!(next_or_gap(&mut too_old).unwrap_err().reason, Undeliverable::TooOld);
+            for number in 10 - retain..=10 {
+                assert_eq!(
+                    (next_or_gap(&mut too_old), next_or_gap(&mut oldest)),
+                    (Ok(number), Ok(number))
+                );
+            }
+            assert_eq!(next_or_gap(&mut future), Ok(10));
+            let lacking = numbers.reached(&too_old, here.id(), seqs[9 - retain]);
+            assert_eq!(done(lacking), Err(ReachedError::Interrupted));
+        });
+    }
+}
+
+#[test]
+fn a_number_of_an_earlier_run_is_a_gap_and_the_later_run_begins_with_its_first_message() {
+    let nodes = Nodes::new();
+    let reader = start(nodes.builder("reader", &[]));
+    let earlier = start(nodes.builder("feed", &[])).id().clone();
+    let later = start(nodes.builder("feed", &[reader.address()]));
+    let topic = later.topic_options().retain(10).open::<u32>("numbers").unwrap();
+    topic.broadcaster().send_stamped(1).unwrap();
+
+    let numbers = reader.topic::<u32>("numbers").unwrap();
+    let mut late = numbers.subscribe_options().after(&earlier, Seq::new(500)).open().unwrap();
+    let got = [next_or_gap(&mut late), next_or_gap(&mut late)];
+    assert!(got.contains(&Ok(1)));
+    assert!(got.iter().any(|it| it.as_ref().is_err_and(|gap| gap.node == earlier)));
+}
+
+#[test]
+fn retained_messages_outlast_the_handles_of_their_topic() {
+    let (here, there) = pair();
+    let open = || here.topic_options().retain(2).open::<u32>("numbers").unwrap();
+    (0..5).for_each(|number| _ = open().broadcaster().send_stamped(number).unwrap());
+    drop(here.topic::<u32>("witness").unwrap());
+    while here.stats().topics.len() > 1 {
+        // A node has no event for a freed topic.
+        thread::sleep(Duration::from_millis(20));
+    }
+
+    let mut late =
+        there.topic::<u32>("numbers").unwrap().subscribe_options().retained().open().unwrap();
+    assert_eq!((next_or_gap(&mut late), next_or_gap(&mut late)), (Ok(3), Ok(4)));
+}

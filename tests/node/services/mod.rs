@@ -1,0 +1,24 @@
+//! Requests, pools and feeds. Most tests run twice: with the other end on another node, and on the same one.
+
+mod feeds;
+mod keys;
+mod pools;
+mod requests;
+
+use mainspring::Receiver;
+use mainspring::node::Node;
+
+use super::support::{LONG, pair};
+
+/// Runs a test with a publisher's node and a subscriber's node: first two nodes, then one.
+fn far_and_near(test: impl Fn(&Node, &Node)) {
+    let (here, there) = pair();
+    test(&here, &there);
+    let (here, _there) = pair();
+    test(&here, &here);
+}
+
+#[track_caller]
+fn next<T: Send + 'static>(receiver: &mut Receiver<T>) -> T {
+    receiver.recv_timeout(LONG).expect("a message comes").1
+}
