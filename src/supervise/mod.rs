@@ -20,6 +20,8 @@ mod spawner;
 mod tree;
 mod wait;
 
+#[cfg(feature = "net")]
+pub(crate) use device::StandIn;
 pub use device::{Crash, Device, Line, LinkMode, Message, Monitor, OwnError, Watched};
 pub use kept::{DeadLetter, Kept, KeptStats, LendError, Loan};
 pub use panic::{Panic, chain_panic_hook};

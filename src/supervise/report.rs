@@ -102,6 +102,14 @@ pub enum Reason {
         /// The end of the child.
         cause: Arc<Report>,
     },
+    /// The device is [on another node](crate::supervise#monitors-across-nodes), and its end cannot be learnt any more.
+    ///
+    /// One of the two nodes has ended or was declared dead, or the way between them stays cut.
+    /// The device may still run.
+    NodeLost {
+        /// The name of the device's node.
+        node: Arc<str>,
+    },
 }
 
 impl DeviceID {
@@ -295,6 +303,7 @@ impl fmt::Display for Reason {
             Self::GaveUp { child, cause } => {
                 write!(f, "gave up restarting {child:?}, which {}", cause.reason)
             }
+            Self::NodeLost { node } => write!(f, "was lost with the node {node:?}"),
         }
     }
 }

@@ -61,6 +61,13 @@ impl Attachment {
         spent
     }
 
+    /// Whether the end would fence a sender, or reach a receiver.
+    #[cfg(feature = "net")]
+    pub(super) fn is_in_use(&self) -> bool {
+        let mut owned = self.owned.iter().flat_map(|owned| &owned.sources);
+        owned.any(|it| !it.has_ended()) || self.monitors.iter().any(|it| !it.is_spent())
+    }
+
     pub(super) fn notify(&self, report: &Report) {
         let mut notice = None;
         for monitor in &self.monitors {

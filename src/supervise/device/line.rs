@@ -225,7 +225,11 @@ impl Line {
 
     /// Whether an end would have any effect. Each line, each link and the attachment hold a reference.
     pub(super) fn is_observed(&self) -> bool {
-        Arc::strong_count(&self.0) > 1
+        self.references() > 1
+    }
+
+    pub(super) fn references(&self) -> usize {
+        Arc::strong_count(&self.0)
     }
 
     /// Ends the device, unless its end has begun.

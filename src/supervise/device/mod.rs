@@ -6,11 +6,14 @@
 //! - `line`: links, and the end. [`Device`], here, is the owner's handle.
 //! - `order`: the end on the engine's clock.
 //! - `stop`, `run`: requests to end, and the work that a device runs.
+//! - `stand_in`: a device that stands for one of another node.
 
 mod attachment;
 mod line;
 mod order;
 mod run;
+#[cfg(feature = "net")]
+mod stand_in;
 mod stop;
 mod table;
 mod targets;
@@ -20,6 +23,8 @@ pub(super) use line::Request;
 pub use line::{Line, LinkMode};
 pub use order::{Monitor, OwnError};
 pub use run::{Crash, Watched};
+#[cfg(feature = "net")]
+pub(crate) use stand_in::StandIn;
 
 use std::future::poll_fn;
 use std::ops::Deref;
