@@ -42,6 +42,7 @@ pub use codec::{Codec, DEPTH_MAX, Json, Message, Postcard};
 pub use connect::Unreached;
 #[doc(hidden)] // for benchmarks
 pub use core::quic::quic_settings;
+pub use core::{MonitorError, RegisterError};
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};
@@ -334,7 +335,8 @@ impl Node {
     ///
     /// The result is false if a message of this node was ever undelivered, a subscriber has not finished step 1, or the
     /// last state of an object has not arrived. It is also false if a topic has lost its subscribers since the call,
-    /// and a broadcast has found none.
+    /// and a broadcast has found none, or if the end of a [registered](Self::register) device has not reached a
+    /// monitor in time.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;

@@ -7,6 +7,7 @@
 //!   stream of kind STATUS                             the statistics of the node
 //!   stream of kind QUESTION         Question          one byte: 1 if there is such a subscription
 //!   stream of kind LAYER            as the layer above the node says
+//!   stream of kind MONITOR          as in `core::monitor`
 //!   unidirectional stream           one message of the membership
 //!   datagram                        one message of the membership
 //! ```
@@ -33,6 +34,7 @@ pub(super) const PING: u8 = 2;
 pub(super) const STATUS: u8 = 3;
 pub(super) const QUESTION: u8 = 4;
 pub(crate) const LAYER: u8 = 5;
+pub(super) const MONITOR: u8 = 6;
 
 /// The code with which a node refuses a stream of an unknown kind.
 pub(crate) const UNKNOWN_STREAM: VarInt = VarInt::from_u32(255);

@@ -14,6 +14,7 @@ mod many_topics;
 mod mesh;
 #[cfg(feature = "openmetrics")]
 mod metrics;
+mod monitors;
 mod promises;
 mod refusals;
 mod regressions;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use mainspring::Engine;
-use mainspring::node::{Builder, Ended, Event, Node, Refusal, Slow};
+use mainspring::node::{Builder, Ended, Event, MonitorError, Node, Refusal, Slow};
+use mainspring::supervise::{Device, Line, Reason};
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{
     Connection, ConnectionError, Endpoint, RecvStream, SendStream, TransportConfig, VarInt,
@@ -15,7 +16,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::Serialize;
 use tokio::runtime::Runtime;
 
-use super::support::wait_for;
+use super::support::{LONG, done, wait_for};
 
 const SOON: Duration = Duration::from_secs(20);
 
@@ -132,6 +133,24 @@ impl Stranger {
             send.write_all(&request).await.unwrap();
             (send, recv)
         })
+    }
+
+    /// Lets a node attach a monitor. Returns its line, its number, and the stream.
+    fn accept_monitor(&self, node: &Node) -> (Line, u64, (SendStream, RecvStream)) {
+        let attaching = node.monitor("stranger", "worker", LONG);
+        let (monitor, streams) = self.runtime.block_on(async {
+            let (mut send, mut recv) = self.connection.accept_bi().await.unwrap();
+            let mut kind = [0];
+            recv.read_exact(&mut kind).await.unwrap();
+            let (_, resumed): (u64, u64) =
+                postcard::from_bytes(&read_frame(&mut recv).await).unwrap();
+            let (request, monitor, name): (u8, u64, String) =
+                postcard::from_bytes(&read_frame(&mut recv).await).unwrap();
+            assert_eq!((kind, resumed, request, &*name), ([6], 0, 0, "worker"));
+            send.write_all(&frame(&(monitor, 0_u8))).await.unwrap();
+            (monitor, (send, recv))
+        });
+        (done(attaching).unwrap(), monitor, streams)
     }
 }
 
@@ -297,6 +316,91 @@ fn a_message_of_an_impossible_length_closes_the_connection_with_a_code() {
     let accepted = frame(&(0_u8, 0_u64));
     let record = postcard::to_stdvec(&(1_u64, 1_u64 << 62)).unwrap();
     stranger.assert_rejected(&mut send, &[accepted, record].concat());
+}
+
+#[test]
+fn a_node_of_an_earlier_release_refuses_a_monitor() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let attaching = here.monitor("stranger", "worker", LONG);
+    let (mut send, mut recv) = stranger.runtime.block_on(stranger.connection.accept_bi()).unwrap();
+    recv.stop(255_u32.into()).unwrap();
+    send.reset(255_u32.into()).unwrap();
+    assert_eq!(done(attaching), Err(MonitorError::EarlierRelease));
+    assert_eq!(stranger.connection.close_reason(), None);
+}
+
+#[test]
+fn a_report_that_cannot_be_read_ends_its_monitor_with_a_fault() {
+    let of_a_later_version = vec![1, 0, 99, 0];
+    let linked_without_end = [1, 0, 7, 1].repeat(50_000);
+    for report in [of_a_later_version, linked_without_end] {
+        let credentials = Credentials::new();
+        let here = credentials.builder("here").start(&Engine::new()).unwrap();
+        let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+        let (line, monitor, (mut send, _recv)) = stranger.accept_monitor(&here);
+        let ended = [frame(&(monitor, 3_u8, report.len())), report].concat();
+        stranger.runtime.block_on(send.write_all(&ended)).unwrap();
+        let reason = line.ended().wait_timeout(LONG).unwrap().reason;
+        assert!(reason.to_string().starts_with("failed: the reason cannot be read"), "{reason}");
+    }
+}
+
+#[test]
+fn a_monitor_that_the_other_node_gives_up_or_answers_with_nonsense_is_lost() {
+    for is_malformed in [false, true] {
+        let credentials = Credentials::new();
+        let here = credentials.builder("here").start(&Engine::new()).unwrap();
+        let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+        let (line, monitor, (mut send, _recv)) = stranger.accept_monitor(&here);
+        if is_malformed {
+            stranger.assert_rejected(&mut send, &frame(&(monitor, 3_u8, 1_u64 << 30)));
+        } else {
+            stranger.runtime.block_on(send.write_all(&frame(&(monitor, 4_u8)))).unwrap();
+        }
+        let reason = line.ended().wait_timeout(LONG).unwrap().reason;
+        assert_eq!(reason, Reason::NodeLost { node: "stranger".into() });
+    }
+}
+
+#[test]
+fn the_latest_stream_of_monitors_keeps_only_those_that_it_lists() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let worker = Device::new();
+    here.register("worker", &worker).unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    let open = async |stream: u64, resumed: &[u64]| {
+        let (mut send, recv) = stranger.connection.open_bi().await.unwrap();
+        let mut bytes = [vec![6], frame(&(stream, resumed.len()))].concat();
+        bytes.extend(resumed.iter().flat_map(frame));
+        send.write_all(&bytes).await.unwrap();
+        (send, recv)
+    };
+    let asking = async {
+        let mut first = open(1, &[]).await;
+        for monitor in [7, 8] {
+            first.0.write_all(&frame(&(0_u8, monitor, "worker"))).await.unwrap();
+            assert_eq!(read_frame(&mut first.1).await, [monitor, 0]);
+        }
+        let mut second = open(3, &[7, 9]).await;
+        assert_eq!(read_frame(&mut second.1).await, [9, 4]);
+
+        // A stream that comes late changes nothing.
+        let mut late = open(2, &[8]).await;
+        assert_eq!(late.1.read_to_end(0).await, Ok(Vec::new()));
+
+        worker.disconnect(Reason::Stopped);
+        assert_eq!(read_frame(&mut second.1).await[..2], [7, 3]);
+        let mut third = open(4, &[7, 8]).await;
+        assert_eq!(read_frame(&mut third.1).await, [8, 4]);
+        assert_eq!(read_frame(&mut third.1).await[..2], [7, 3]);
+    };
+    stranger.runtime.block_on(async { tokio::time::timeout(LONG, asking).await }).unwrap();
+
+    let (mut send, _recv) = stranger.runtime.block_on(stranger.connection.open_bi()).unwrap();
+    stranger.assert_rejected(&mut send, &[vec![6], frame(&(5_u64, 10_001_u64))].concat());
 }
 
 // The stranger states no abilities, as a node of the first release.

@@ -10,14 +10,17 @@ use mainspring::{Engine, Receiver};
 use super::support::{LONG, Nodes, Relay, behind_relay, connect, done, messages_of, wait_for};
 
 /// Two nodes whose datagrams all pass a relay. They never declare each other dead.
-struct Way {
-    here: Node,
-    there: Node,
+pub(crate) struct Way {
+    pub(crate) here: Node,
+    pub(crate) there: Node,
     relays: [Relay; 2],
 }
 
 impl Way {
-    fn new(here: impl Fn(Builder) -> Builder, there: impl Fn(Builder) -> Builder) -> Self {
+    pub(crate) fn new(
+        here: impl Fn(Builder) -> Builder,
+        there: impl Fn(Builder) -> Builder,
+    ) -> Self {
         let nodes = Nodes::new();
         let patient =
             Config { probe_period: 100 * LONG, probe_timeout: 10 * LONG, ..Config::lan() };
@@ -29,7 +32,7 @@ impl Way {
         Self { here, there, relays: [relay, way_back] }
     }
 
-    fn cut(&self, is_cut: bool) {
+    pub(crate) fn cut(&self, is_cut: bool) {
         self.relays.iter().for_each(|relay| relay.lose(if is_cut { 100 } else { 0 }));
     }
 

@@ -16,7 +16,7 @@ use crate::node::Node;
 use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
 use crate::node::core::quic::{endpoint_config, transport_config};
-use crate::node::core::{Core, OwnAddress, Port, Tasks, Transport, keep_up};
+use crate::node::core::{Core, Monitors, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
@@ -102,6 +102,7 @@ impl Builder {
             peers,
             gossip: Arc::new(gossip),
             topics: Registry::default(),
+            monitors: Monitors::default(),
             events,
         });
 

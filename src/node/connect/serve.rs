@@ -15,8 +15,8 @@ use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
-    Close, FrameError, LAYER, LinkEnd, PING, PublisherTerms, QUESTION, Question, STATUS, SUBSCRIBE,
-    Subscribe, Subscribed, UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
+    Close, FrameError, LAYER, LinkEnd, MONITOR, PING, PublisherTerms, QUESTION, Question, STATUS,
+    SUBSCRIBE, Subscribe, Subscribed, UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
 };
 
 /// How long a node has to answer a ping.
@@ -85,6 +85,7 @@ async fn answer(
         [PING] => send.write_all(&kind).await?,
         [STATUS] => send.write_all(&core.stats().into_wire()).await?,
         [SUBSCRIBE] => return subscribe(core, peer, streams, send, recv).await,
+        [MONITOR] => return core.monitors.serve(peer, &streams.connection, (send, recv)).await,
         [LAYER] => {
             // The stream waits for the layer, as a subscription waits for its topic.
             tokio::select! {

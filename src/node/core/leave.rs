@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | 1 | the subscriptions take nothing new, and finish what they have | |
 //! | 2 | the topics refuse further messages | the same |
-//! | 3 | the other nodes handle what was sent, and get the last states of objects | |
+//! | 3 | the other nodes handle what was sent, and get the last states of objects and the reports of devices | |
 //! | 4 | the links that are left report what is open, to both ends | the same |
 //! | 5 | the members are told | |
 //! | 6 | the connections close, and then the socket | the same |
@@ -47,6 +47,7 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
         }
 
         let mut is_whole = deliver(&core, rest().max(LAST_DELIVERY)).await;
+        is_whole &= core.monitors.report_within(rest().max(LAST_DELIVERY)).await;
         end_links(&core).await;
         core.gossip.leave().await;
         end_peers(&core).await;
@@ -71,7 +72,7 @@ pub(in crate::node) fn leave(core: Arc<Core>, within: Duration) -> impl Future<O
 pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
     core.topics.enter(Stage::Closed).iter().for_each(|topic| drop(topic.close()));
     async move {
-        end_links(&core).await;
+        tokio::join!(end_links(&core), core.monitors.report_within(GOODBYE));
         end_peers(&core).await;
         shut_down(&core).await;
     }
@@ -83,6 +84,7 @@ pub(in crate::node) fn abort(core: Arc<Core>) -> impl Future<Output = ()> {
 pub(in crate::node) fn cut_off(core: &Core) {
     core.topics.all().iter().for_each(|topic| topic.end_links(true));
     core.peers.end_all();
+    core.monitors.end();
     core.port.flush();
     core.port.close();
 }
@@ -148,6 +150,7 @@ async fn end_peers(core: &Core) {
 
 async fn shut_down(core: &Core) {
     core.topics.end();
+    core.monitors.end();
     core.events.end();
     core.transport.close().await;
     core.port.close();

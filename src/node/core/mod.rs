@@ -1,10 +1,11 @@
 //! `Core`: the parts of a node, which its handles and its tasks share.
 //!
-//! `tasks`, `port`, `address` and `transport` are four of the parts. `upkeep` looks after the topics. `leave`
-//! ends them all. `quic` has the settings of connections, and tells when their way is cut.
+//! `tasks`, `port`, `address`, `transport` and `monitor` are five of the parts. `upkeep` looks after the topics.
+//! `leave` ends them all. `quic` has the settings of connections, and tells when their way is cut.
 
 mod address;
 mod leave;
+mod monitor;
 mod port;
 pub(super) mod quic;
 mod tasks;
@@ -13,6 +14,8 @@ mod upkeep;
 
 pub(super) use address::{OwnAddress, canonical, obstacle};
 pub(super) use leave::{abort, cut_off, leave};
+pub(super) use monitor::Monitors;
+pub use monitor::{MonitorError, RegisterError};
 pub(super) use port::Port;
 pub(super) use tasks::Tasks;
 pub(super) use transport::{FirstDial, Transport};
@@ -54,6 +57,7 @@ pub(crate) struct Core {
     pub(super) peers: Arc<Peers>,
     pub(super) gossip: Arc<Gossip>,
     pub(super) topics: Registry,
+    pub(super) monitors: Monitors,
     pub(super) events: Arc<Feed>,
 }
 

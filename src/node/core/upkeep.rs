@@ -1,4 +1,4 @@
-//! The task that looks after the topics of a node: it frees unused ones, and ends the links that stay cut.
+//! The task that looks after topics and monitors: it frees unused ones, and ends the links that stay cut.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -38,6 +38,7 @@ pub(in crate::node) fn keep_up(
         loop {
             sleep(PERIOD).await;
             core.topics.free_unused();
+            core.monitors.free_unused();
 
             let mut earlier = std::mem::take(&mut silences);
             for peer in core.peers.all() {
@@ -59,6 +60,7 @@ fn end_links(core: &Core, peer: &Arc<Peer>) {
         connection.close(Close::Down.into(), b"nothing is acknowledged");
     }
     core.topics.all().iter().for_each(|topic| topic.cut(peer));
+    core.monitors.cut(peer);
 }
 
 /// Closes the topics without the help of a task. After the end of the node, there is nothing left to close.
