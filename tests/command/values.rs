@@ -6,11 +6,13 @@ use std::os::unix::ffi::OsStrExt;
 use super::demo::terminal::shown_in_terminal;
 use super::route::workspace::{AssertStatus, Workspace, text};
 
-const COMMANDS: [&str; 10] = [
+const COMMANDS: [&str; 12] = [
     "route",
     "demo",
     "publish",
     "subscribe",
+    "ask",
+    "serve",
     "observe",
     "expose",
     "objects",
@@ -83,7 +85,7 @@ fn each_command_that_prints_has_json() {
     let workspace = Workspace::new();
     let has_json = |command: &&str| help(&workspace, command).contains(" --json ");
     let without: Vec<_> = COMMANDS.into_iter().filter(|command| !has_json(command)).collect();
-    assert_eq!(without, ["publish", "expose"]);
+    assert_eq!(without, ["publish", "serve", "expose"]);
 }
 
 #[test]

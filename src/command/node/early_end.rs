@@ -29,6 +29,8 @@ pub(super) struct EarlyEnd {
 /// What a signal or a refusal does to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnEarlyEnd {
+    /// The node stays. The command learns of the reason, finishes its work, and leaves by itself.
+    Continue,
     /// The node leaves. So the command's subscriptions close, and it ends by itself.
     Close,
     /// The node leaves, and the process exits a moment later if it still runs: its output may block for ever.
@@ -103,6 +105,9 @@ impl EarlyEnd {
             say(format_args!("error: {reason}"));
         }
         self.reason.send_modify(|first| _ = first.get_or_insert(reason));
+        if self.action == OnEarlyEnd::Continue {
+            return;
+        }
 
         leave();
         if self.action == OnEarlyEnd::CloseThenExit {

@@ -19,7 +19,7 @@ pub(crate) enum Error {
     Secret { name: String, source: SecretsError },
     /// The node could not start.
     Start(StartError),
-    /// The topic's name cannot be one.
+    /// A name or an option of a topic or a service cannot be one.
     Topic(TopicError),
     /// Another node refuses this one.
     Refused { address: SocketAddr, reason: Refusal },
@@ -49,6 +49,10 @@ pub(crate) enum Error {
     Unreached(Unreached),
     /// A publisher has removed the subscriber.
     Removed,
+    /// So many requests have failed. The `doubtful` ones among them may have run.
+    Unanswered { asked: u64, failed: u64, doubtful: u64 },
+    /// The servers to wait for have not come in time.
+    TooFewServers { wanted: usize },
     /// The last state has not reached the observers, for this reason.
     StateLost(&'static str),
     /// There is no other node.
@@ -69,6 +73,7 @@ impl Error {
             Self::Websocket(_) => 2,
             Self::Refused { .. } | Self::Replaced | Self::Denied(_) => 3,
             Self::Upstream { source, .. } if source.is_refusal() => 3,
+            Self::Unanswered { doubtful: 0, .. } | Self::TooFewServers { .. } => 4,
             Self::Input(error) => error.exit_code(),
             Self::Signal(signal) => signal.exit_code(),
             Self::Output(source) if source.kind() == io::ErrorKind::BrokenPipe => 141,
@@ -80,6 +85,8 @@ impl Error {
     pub(crate) fn is_silent(&self) -> bool {
         match self {
             Self::Signal(_) => true,
+            // The only request has had its own message.
+            Self::Unanswered { asked: 1, .. } => true,
             Self::Output(source) => source.kind() == io::ErrorKind::BrokenPipe,
             _ => false,
         }
@@ -125,6 +132,18 @@ impl fmt::Display for Error {
             }
             Self::Unreached(error) => write!(f, "subscribers may be missing, {error}"),
             Self::Removed => f.write_str("a publisher has removed this subscriber"),
+            Self::Unanswered { asked, failed, doubtful } => {
+                write!(
+                    f,
+                    "no answer to {failed} of {asked} requests; {doubtful} of these may have run"
+                )
+            }
+            Self::TooFewServers { wanted } => {
+                write!(
+                    f,
+                    "no request has run: the servers of --wait-for {wanted} have not come in time"
+                )
+            }
             Self::StateLost(why) => write!(f, "the last state has not arrived: {why}"),
             Self::NoHome => f.write_str("no node with objects was found"),
             Self::Alone => f.write_str("no other node was found"),

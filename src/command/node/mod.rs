@@ -1,4 +1,4 @@
-//! Topics and shared objects for the shell.
+//! Topics, services and shared objects for the shell.
 //!
 //! Each command is a node of the cluster for as long as it runs. So it finds the others without any configuration, or
 //! by the options that all of them share.
@@ -12,8 +12,10 @@
 //! | `keys.rs` | secrets and certificates, and their reload |
 //! | `refusals.rs`, `silence.rs` | tells of nodes that refuse this one; of members that are not reached |
 //! | `connection.rs` | the options that find the other nodes |
+//! | `read_ahead.rs` | the thread that reads lines |
 //! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
+//! | `service/` | sends requests, and answers them by a program |
 //! | `table.rs` | the tables of `members` and `objects` |
 //! | `members.rs` | shows the cluster |
 //! | `object/` | the commands for objects, and the router |
@@ -25,7 +27,9 @@ mod keys;
 mod members;
 mod object;
 mod publish;
+mod read_ahead;
 mod refusals;
+mod service;
 mod silence;
 mod subscribe;
 mod table;
@@ -37,6 +41,8 @@ pub(crate) use object::objects::{Args as ObjectsArgs, run as objects};
 pub(crate) use object::observe::{Args as ObserveArgs, run as observe};
 pub(crate) use object::router::{Args as RouterArgs, run as router};
 pub(crate) use publish::{Args as PublishArgs, run as publish};
+pub(crate) use service::ask::{Args as AskArgs, run as ask};
+pub(crate) use service::serve::{Args as ServeArgs, run as serve};
 pub(crate) use subscribe::{Args as SubscribeArgs, run as subscribe};
 
 use std::io::{self, Write};

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 use clap::ArgAction;
-use mainspring::node::{Gap, Received, Topic};
+use mainspring::node::{Delivery, Gap, Topic};
 use mainspring::{Engine, Event, Receiver, Seq};
 
 use super::connection::ConnectionArgs;
@@ -17,6 +17,8 @@ use crate::command::values::number;
 
 /// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
+/// The largest prefetch that a pool takes.
+const PREFETCH_MAX: usize = 1 << 16;
 
 /// Print the lines that are sent to a topic, on this machine and others.
 ///
@@ -36,6 +38,18 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "N", value_parser = number(1_usize..))]
     count: Option<usize>,
 
+    /// Share the lines with the other workers of this pool, instead of getting all of them
+    #[arg(long, value_name = "NAME")]
+    pool: Option<String>,
+
+    /// Name under which this subscriber or worker gets the same keys after a restart
+    #[arg(long, value_name = "NAME")]
+    id: Option<String>,
+
+    /// Most lines of one publisher that this worker holds and has not printed [default: 64]
+    #[arg(long, value_name = "N", requires = "pool", value_parser = number(1..=PREFETCH_MAX))]
+    prefetch: Option<usize>,
+
     #[command(flatten)]
     pub(in crate::command) connection: ConnectionArgs,
 }
@@ -45,11 +59,13 @@ With --json:
   {\"node\":\"orders-1\",\"seq\":7,\"clock\":12,\"text\":\"...\"}
   `seq` is the line's number at the node that has sent it, `clock` the one at this node. Both rise,
   `seq` for each node. A line that is not UTF-8 has \"base64\" instead of \"text\".
+  In a pool, `repeats` counts the lost workers that had the line before, and `seq` may fall.
 
 Examples:
   mainspring subscribe greetings
   mainspring subscribe greetings --count 1 --json
   mainspring subscribe work > part-1                    several share `mainspring publish work -k 1`
+  mainspring subscribe work --pool workers --id w1      another worker takes over what it leaves
   mainspring subscribe logs -j 10.0.0.2:7001 --secret-file cluster.secret
 
 Exit codes:
@@ -71,21 +87,40 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 }
 
 fn print(args: &Args, topic: &Topic<Bytes>) -> Result<(), Error> {
-    if args.json {
-        let lines = topic.subscribe_with_origin().map_err(Error::Topic)?;
-        return print_lines(args, lines, |out, clock, Received { node, seq, message }| {
-            out.extend(b"{\"node\":\"");
-            escape(node.name(), &mut |bytes| out.extend(bytes));
-            out.extend(b"\",\"seq\":");
-            write_number(seq.get(), &mut |bytes| out.extend(bytes));
-            out.extend(b",\"clock\":");
-            write_number(clock.get(), &mut |bytes| out.extend(bytes));
-            out.push(b',');
-            write_text(message, &mut |bytes| out.extend(bytes));
-            out.push(b'}');
-        });
+    let mut options = topic.subscribe_options();
+    if let Some(pool) = &args.pool {
+        options = options.pool(pool);
     }
-    let lines = topic.subscribe().map_err(Error::Topic)?;
+    if let Some(id) = &args.id {
+        options = options.id(id);
+    }
+    if let Some(lines) = args.prefetch {
+        options = options.prefetch(lines);
+    }
+
+    if args.json {
+        let lines = options.open_deliveries().map_err(Error::Topic)?;
+        return print_lines(
+            args,
+            lines,
+            |out, clock, Delivery { node, seq, repeats, message, .. }| {
+                out.extend(b"{\"node\":\"");
+                escape(node.name(), &mut |bytes| out.extend(bytes));
+                out.extend(b"\",\"seq\":");
+                write_number(seq.get(), &mut |bytes| out.extend(bytes));
+                out.extend(b",\"clock\":");
+                write_number(clock.get(), &mut |bytes| out.extend(bytes));
+                if args.pool.is_some() {
+                    out.extend(b",\"repeats\":");
+                    write_number((*repeats).into(), &mut |bytes| out.extend(bytes));
+                }
+                out.push(b',');
+                write_text(message, &mut |bytes| out.extend(bytes));
+                out.push(b'}');
+            },
+        );
+    }
+    let lines = options.open().map_err(Error::Topic)?;
     print_lines(args, lines, |out, _, line| out.extend(&line[..]))
 }
 

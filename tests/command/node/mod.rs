@@ -7,7 +7,9 @@ mod forms;
 mod namespaces;
 mod objects;
 mod operations;
+mod pools;
 mod router;
+mod services;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -1,20 +1,19 @@
-//! Reads ahead on a thread of its own: a read may block for ever, and a signal must still end the command.
+//! The lines to send, and what becomes of them when the command gives up.
 
-use std::thread;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::undelivered::List;
 use crate::command::node::error::Error;
+use crate::command::node::read_ahead::ReadAhead;
 use crate::command::route::{Batch, Records};
 
 /// How long a pipe is still read after the command has given up.
 const REST_OF_PIPE: Duration = Duration::from_secs(1);
 
 pub(super) struct Input<'a> {
-    batches: mpsc::Receiver<Result<Option<Batch>, Error>>,
+    batches: ReadAhead,
     undelivered: &'a List,
     are_files: bool,
     /// The input and the number of the last line that was taken.
@@ -23,18 +22,9 @@ pub(super) struct Input<'a> {
 }
 
 impl<'a> Input<'a> {
-    pub(super) fn start(mut records: Records, undelivered: &'a List) -> Result<Self, Error> {
-        let (are_files, (sender, batches)) = (records.are_files(), mpsc::channel(1));
-        let read = move || {
-            loop {
-                let batch = records.next_batch().map_err(Error::Input);
-                let is_last = !matches!(batch, Ok(Some(_)));
-                if sender.blocking_send(batch).is_err() || is_last {
-                    break;
-                }
-            }
-        };
-        thread::Builder::new().name("input".to_owned()).spawn(read).map_err(Error::System)?;
+    pub(super) fn start(records: Records, undelivered: &'a List) -> Result<Self, Error> {
+        let are_files = records.are_files();
+        let batches = ReadAhead::start(records)?;
         Ok(Self { batches, undelivered, are_files, last: None, has_ended: false })
     }
 
@@ -44,8 +34,7 @@ impl<'a> Input<'a> {
 
     /// Returns the next lines; none at the end. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, Error> {
-        let crashed = || Err(Error::System(std::io::Error::other("the reader has crashed")));
-        let next = self.batches.recv().await.unwrap_or_else(crashed);
+        let next = self.batches.next().await;
         match &next {
             Ok(Some(batch)) => {
                 if self.last.replace((batch.name().to_owned(), batch.last_line())).is_none() {

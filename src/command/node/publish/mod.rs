@@ -5,8 +5,8 @@
 //! | file | has |
 //! |---|---|
 //! | `list_file.rs`, `undelivered.rs` | the file of the list; the list |
-//! | `input.rs` | the thread that reads |
-//! | `distributor.rs` | the three ways to send |
+//! | `input.rs` | the lines to send |
+//! | `distributor.rs` | the ways to send |
 //! | `sending.rs` | the waits, and the loop over the lines |
 
 mod distributor;
@@ -22,22 +22,21 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::{ArgAction, value_parser};
+use clap::{ArgAction, ValueEnum, value_parser};
 use indicatif::ProgressBar;
 use mainspring::Engine;
+use mainspring::node::Slow;
 
 use super::connection::{ConnectionArgs, runtime};
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
+use super::read_ahead::LINE_MAX;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
 use crate::command::values::{number, time};
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
 use undelivered::List;
-
-/// A longer line ends the command. One that is only too long for a topic is undelivered.
-const LINE_MAX: usize = 16 << 20;
 
 /// Send lines to the subscribers of a topic, on this machine and others.
 ///
@@ -71,6 +70,14 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "N", default_value = "1", value_parser = number(0_usize..))]
     wait_for: usize,
 
+    /// What a subscriber causes that stays too far behind
+    #[arg(long, value_name = "RULE", default_value = "wait")]
+    slow: OnSlow,
+
+    /// How long a subscriber may stay too far behind before --slow applies
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = time, requires = "slow")]
+    patience: Duration,
+
     /// File for lines that may not have been handled [default: they are only counted]
     #[arg(short, long, value_name = "FILE")]
     undelivered: Option<PathBuf>,
@@ -83,12 +90,36 @@ pub(crate) struct Args {
     pub(in crate::command) connection: ConnectionArgs,
 }
 
+/// The argument of `--slow`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum OnSlow {
+    /// All lines wait for it
+    Wait,
+    /// It misses lines, which are undelivered
+    Skip,
+    /// Its subscription ends
+    Remove,
+}
+
+impl From<OnSlow> for Slow {
+    fn from(rule: OnSlow) -> Self {
+        match rule {
+            OnSlow::Wait => Self::Wait,
+            OnSlow::Skip => Self::Skip,
+            OnSlow::Remove => Self::Remove,
+        }
+    }
+}
+
 const AFTER_HELP: &str = "\
 Distribution (--by):
   broadcast    Every line goes to every subscriber.
   hash         Lines with equal keys go to the same subscriber, as long as the subscribers stay the
                same.
   round-robin  Each line goes to the next subscriber that has room.
+
+A pool (`mainspring subscribe --pool`) counts as one subscriber, and gives each of its lines to one
+worker. --key selects that worker, also with --by broadcast.
 
 A line is undelivered if its subscriber ends before it has handled the line. The subscriber may have
 printed it all the same. The header of a table is not sent; it begins the file of --undelivered.
@@ -98,6 +129,7 @@ Examples:
   echo hello | mainspring publish greetings             to every `mainspring subscribe greetings`
   mainspring publish work --key 1 *.log                 equal first words to the same subscriber
   mainspring publish work --jsonl -k user.id e.jsonl.gz by a field of JSON Lines
+  mainspring publish work -b broadcast -k 1 jobs        all to an auditor, by key within a pool
   mainspring publish work --timeout 10 -u rest jobs     what does not arrive is in `rest`
   tail -f app.log | mainspring publish logs             each line as it arrives
   mainspring publish orders -j 10.0.0.2:7001 --secret-file cluster.secret < orders.txt
@@ -117,8 +149,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Vec<Error>> {
 
 fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let key = args.fields.key();
-    let by = args.by.or_else(|| key.is_none().then_some(By::Broadcast));
-    let rule = Rule::new(by, key).map_err(Error::Input)?;
+    let has_key = key.is_some();
+    let rule = match args.by {
+        // Unlike a broadcast of `route`, this one has a use for a key: in the pools.
+        Some(By::Broadcast) => Rule::Broadcast,
+        None if !has_key => Rule::Broadcast,
+        by => Rule::new(by, key).map_err(Error::Input)?,
+    };
     let is_typed = args.files.is_empty() && io::stdin().is_terminal();
     let bar =
         if args.quiet || is_typed { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
@@ -139,14 +176,15 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
 
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Close, Vec::new())?;
-    let topic = &connection.node.topic::<Bytes>(&args.topic).map_err(Error::Topic)?;
+    let options = connection.node.topic_options().slow(args.slow.into()).patience(args.patience);
+    let topic = &options.open::<Bytes>(&args.topic).map_err(Error::Topic)?;
     let (list, reports) = (undelivered.clone(), topic.undelivered());
     let collector = thread::Builder::new().name("undelivered".to_owned());
     let collector = collector.spawn(move || list.collect(reports)).map_err(Error::System)?;
 
     let sending = Sending { args, connection: &connection, topic, undelivered, bar: &bar };
-    let (input, to) =
-        (Input::start(records, undelivered)?, Distributor::new(&engine, topic, &rule));
+    let input = Input::start(records, undelivered)?;
+    let to = Distributor::new(&engine, topic, &rule, has_key);
     let errors = runtime()?.block_on(sending.run(input, to));
 
     // The list tells what the node has lost.

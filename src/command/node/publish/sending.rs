@@ -14,17 +14,11 @@ use super::distributor::Distributor;
 use super::input::Input;
 use super::undelivered::List;
 use crate::command::digits::group_digits;
-use crate::command::node::connection::Connection;
+use crate::command::node::connection::{Connection, MEMBERS_TIMEOUT, MESSAGE_MAX, PATIENCE};
 use crate::command::node::error::Error;
 use crate::command::route::Batch;
 use crate::command::terminal::say;
 
-/// The longest line that a topic takes.
-const MESSAGE_MAX: usize = 1 << 20;
-/// After this time, the user is told what the command waits for.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// How long members may take to answer, without `--timeout`. A killed one is declared dead in that time.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a wait with a time limit looks whether a subscriber has moved.
 const LOOK: Duration = Duration::from_millis(50);
 

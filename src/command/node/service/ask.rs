@@ -1,0 +1,170 @@
+//! `mainspring ask`: sends requests to a service, and prints the answers in the order of the requests.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
+use mainspring::Engine;
+use mainspring::node::{Ask, Service};
+use tokio::time::timeout;
+
+use super::outcomes::Outcomes;
+use super::requests::{Request, RequestArgs, Requests};
+use crate::command::node::connection::{ConnectionArgs, MEMBERS_TIMEOUT, PATIENCE, runtime};
+use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
+use crate::command::node::error::Error;
+use crate::command::route::check_stdout;
+use crate::command::terminal::say;
+use crate::command::values::{number, time};
+
+/// So many requests can wait for a free server, with the default settings of a service.
+const PARALLEL_MAX: usize = 1024;
+
+/// Send requests to a service, and print the answers.
+///
+/// Each request goes to one server, and is never repeated. The error of a failed request says whether it may have run.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
+pub(crate) struct Args {
+    /// The service
+    service: String,
+
+    #[command(flatten)]
+    requests: RequestArgs,
+
+    /// Time limit of each request, and of the wait for servers, as 5, 200ms or 2m
+    #[arg(short, long, value_name = "TIME", value_parser = time)]
+    timeout: Option<Duration>,
+
+    /// Number of servers to wait for; with 0, a request fails if none is running
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = number(0_usize..))]
+    wait_for: usize,
+
+    /// Number of requests that may be open at once
+    #[arg(short = 'P', long, value_name = "N", default_value = "1")]
+    #[arg(value_parser = number(1..=PARALLEL_MAX))]
+    parallel: usize,
+
+    /// Print one JSON object for each request, also for a failed one
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    pub(in crate::command) connection: ConnectionArgs,
+}
+
+const AFTER_HELP: &str = "\
+The answers are printed in the order of the requests, each with a line feed. A failed request has a
+line on standard error instead, and the next ones are sent all the same.
+
+With --json:
+  {\"request\":1,\"text\":\"...\"}
+  {\"request\":2,\"error\":\"...\",\"may_have_run\":false}
+  Requests count from 1. An answer that is not UTF-8 has \"base64\" instead of \"text\".
+
+Examples:
+  mainspring ask upper hello                            to a `mainspring serve upper`
+  mainspring ask upper hello --wait-for 1 --timeout 5   if the server may still be starting
+  mainspring ask orders 'buy 5' --key-text ada          to the server that has the key `ada`
+  mainspring ask orders --jsonl -k account < orders     each line by a field of JSON Lines
+  mainspring ask resize --parallel 8 --json < images    eight requests at once
+
+Exit codes:
+  0    every request was answered
+  1    a failed request may have run, or the input or the output has failed
+  2    wrong usage
+  3    the other nodes refuse this one: another secret, or its name is taken
+  4    requests have failed, and none of these has run: they can be sent again
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)
+  141  the reader of standard output has closed it, as `head` does";
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    check_stdout().map_err(Error::Input)?;
+    let requests = Requests::open(&args.requests)?;
+    let engine = Engine::new();
+    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit, Vec::new())?;
+    let service = connection.node.service(&args.service).map_err(Error::Topic)?;
+
+    let asking = Asking { args, service, early_end: &connection.early_end };
+    let asked = runtime()?.block_on(asking.run(requests));
+    connection.end(FAREWELL).and(asked)
+}
+
+struct Asking<'a> {
+    args: &'a Args,
+    service: Service<Bytes, Bytes>,
+    early_end: &'a EarlyEnd,
+}
+
+impl Asking<'_> {
+    /// The error of an early end is left to the connection.
+    async fn run(self, requests: Requests) -> Result<(), Error> {
+        tokio::select! {
+            biased;
+            () = self.early_end.wait() => return Ok(()),
+            found = self.find_servers(requests.have_keys()) => found?,
+        }
+        self.ask_all(requests).await
+    }
+
+    async fn find_servers(&self, has_keys: bool) -> Result<(), Error> {
+        let Args { wait_for, timeout: limit, .. } = *self.args;
+        let enough = timeout(limit.unwrap_or(Duration::MAX), self.wait_for_servers(wait_for));
+        enough.await.map_err(|_| Error::TooFewServers { wanted: wait_for })?;
+
+        // A key selects among all servers. Without keys, one server is enough, and a dead member delays nothing.
+        let running = self.service.wait_for_running_servers(limit.unwrap_or(MEMBERS_TIMEOUT));
+        tokio::select! {
+            _ = self.service.wait_for_servers(1), if !has_keys => {}
+            found = running => if let Err(unreached) = found {
+                say(format_args!("warning: servers may be missing, {unreached}"));
+            }
+        }
+        Ok(())
+    }
+
+    async fn wait_for_servers(&self, count: usize) {
+        if timeout(PATIENCE, self.service.wait_for_servers(count)).await.is_err() {
+            say(format_args!("note: waiting for a server of {:?}", self.args.service));
+            // It fails only after an early end.
+            self.service.wait_for_servers(count).await.ok();
+        }
+    }
+
+    async fn ask_all(&self, mut requests: Requests) -> Result<(), Error> {
+        let mut outcomes = Outcomes::new(self.args.json);
+        let mut open = FuturesOrdered::new();
+        // How the input has ended. The open requests get their outcomes also after an error.
+        let mut input_end = None;
+        while input_end.is_none() || !open.is_empty() {
+            let may_ask = input_end.is_none() && open.len() < self.args.parallel;
+            tokio::select! {
+                biased;
+                Some(outcome) = open.next() => outcomes.add(outcome)?,
+                () = self.early_end.wait() => break,
+                next = requests.next(), if may_ask => match next {
+                    Ok(Some(request)) => open.push_back(self.ask(request)),
+                    end => input_end = Some(end.map(drop)),
+                },
+            }
+        }
+
+        for _ in 0..open.len() {
+            outcomes.add_abandoned()?;
+        }
+        input_end.transpose()?;
+        outcomes.finish()
+    }
+
+    fn ask(&self, Request { body, key }: Request) -> Ask<Bytes> {
+        let ask = match key {
+            Some(key) => self.service.ask_keyed(&key[..], body),
+            None => self.service.ask(body),
+        };
+        match self.args.timeout {
+            Some(limit) => ask.within(limit),
+            None => ask,
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! `mainspring serve`: answers each request of a service by a run of a program.
+//!
+//! A run without an answer drops its reply, which is an error at the asker.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use mainspring::node::Service;
+use mainspring::{Engine, Receiver, Reply};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::program::Program;
+use crate::command::node::connection::{ConnectionArgs, runtime};
+use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
+use crate::command::node::error::Error;
+use crate::command::terminal::say;
+use crate::command::values::{number, time};
+
+/// Each run takes a thread and two descriptors.
+const PARALLEL_MAX: usize = 256;
+
+/// Answer the requests of a service, each by a run of a program.
+///
+/// The request is the standard input of the program, and its standard output is the answer. The servers of one service
+/// share the requests.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples and exit codes.")]
+#[command(override_usage = "mainspring serve [OPTIONS] <SERVICE> --exec <PROGRAM> [ARGS]...")]
+pub(crate) struct Args {
+    /// The service
+    service: String,
+
+    /// The program and its arguments: the rest of the command line. No shell reads them
+    #[arg(short = 'x', long, value_name = "PROGRAM", required = true)]
+    #[arg(num_args = 1.., allow_hyphen_values = true)]
+    exec: Vec<OsString>,
+
+    /// Name under which this server gets the same keys after a restart
+    #[arg(long, value_name = "NAME")]
+    id: Option<String>,
+
+    /// Number of runs at once; with more than 1, the requests of a key can overlap
+    #[arg(short = 'P', long, value_name = "N", default_value = "1")]
+    #[arg(value_parser = number(1..=PARALLEL_MAX))]
+    parallel: usize,
+
+    /// Kill a run after this time, as 5, 200ms or 2m
+    #[arg(short, long, value_name = "TIME", value_parser = time)]
+    timeout: Option<Duration>,
+
+    /// Time to finish the accepted requests after a signal
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = time)]
+    grace: Duration,
+
+    /// Add no line feed to a request, and take none from the end of an answer
+    #[arg(long)]
+    raw: bool,
+
+    #[command(flatten)]
+    pub(in crate::command) connection: ConnectionArgs,
+}
+
+const AFTER_HELP: &str = "\
+The asker gets an error if the program cannot start, ends with another code than 0, or prints more
+than 1 MiB. The cause is a warning here, and the server goes on. No part of a request reaches the
+command line or the environment of the program.
+
+After a signal the server takes no new request, and finishes those that it has. It kills the programs
+that still run after --grace.
+
+Examples:
+  mainspring serve upper --exec tr a-z A-Z              for `mainspring ask upper hello`
+  mainspring serve total -P 4 --exec jq '.a + .b'       four runs at once
+  mainspring serve orders --id shard-1 --exec ./book    gets its keys back after a restart
+  mainspring serve greet --exec sh -c 'read -r name; echo \"hello, $name\"'
+
+Exit codes:
+  1    an asker has removed the server
+  2    wrong usage
+  3    the other nodes refuse this one: another secret, or its name is taken
+  130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)";
+
+pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let runtime = runtime()?;
+    let engine = Engine::new();
+    let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;
+    let service = connection.node.service(&args.service).map_err(Error::Topic)?;
+
+    let served = Server::open(args, &service)
+        .and_then(|server| runtime.block_on(server.run(&service, &connection.early_end)));
+    connection.end(FAREWELL).and(served)
+}
+
+struct Server<'a> {
+    args: &'a Args,
+    inbox: Receiver<(Bytes, Reply<Bytes>)>,
+    program: Arc<Program>,
+    runs: JoinSet<()>,
+}
+
+impl<'a> Server<'a> {
+    fn open(args: &'a Args, service: &Service<Bytes, Bytes>) -> Result<Self, Error> {
+        // Further requests wait at their asker, where another server can take them.
+        let mut options = service.serve_options().prefetch(args.parallel);
+        if let Some(id) = &args.id {
+            options = options.id(id);
+        }
+        let inbox = options.open().map_err(Error::Topic)?;
+
+        let (path, arguments) = args.exec.split_first().expect("--exec has a value");
+        let program = Arc::new(Program {
+            path: path.clone(),
+            arguments: arguments.to_vec(),
+            is_raw: args.raw,
+            timeout: args.timeout,
+            is_cancelled: AtomicBool::new(false),
+        });
+        Ok(Self { args, inbox, program, runs: JoinSet::new() })
+    }
+
+    /// The error of an early end is left to the connection.
+    async fn run(
+        mut self,
+        service: &Service<Bytes, Bytes>,
+        early_end: &EarlyEnd,
+    ) -> Result<(), Error> {
+        tokio::select! {
+            biased;
+            () = early_end.wait() => {}
+            () = self.answer_all() => return Err(Error::Removed),
+        }
+
+        let (drained, grace) = (service.drain(&self.inbox), self.args.grace);
+        if !self.runs.is_empty() {
+            say(format_args!("note: finishing the accepted requests, for {grace:?} at most"));
+        }
+        if timeout(grace, async { tokio::join!(self.answer_all(), drained) }).await.is_err() {
+            say(format_args!("warning: requests may be unanswered after {grace:?}"));
+            self.program.is_cancelled.store(true, Ordering::Relaxed);
+            self.runs.join_all().await;
+        }
+        Ok(())
+    }
+
+    /// Returns when the inbox has closed, and all runs have ended. Cancel safe.
+    async fn answer_all(&mut self) {
+        loop {
+            tokio::select! {
+                Some(_) = self.runs.join_next() => {}
+                Ok((_, (request, reply))) = self.inbox.recv_async(),
+                    if self.runs.len() < self.args.parallel =>
+                {
+                    let program = self.program.clone();
+                    self.runs.spawn_blocking(move || answer(&program, &request, reply));
+                }
+                else => return,
+            }
+        }
+    }
+}
+
+fn answer(program: &Program, request: &[u8], reply: Reply<Bytes>) {
+    // The asker has given up while the request waited.
+    if reply.is_closed() {
+        return;
+    }
+    match program.answer(request) {
+        // An asker that has given up meanwhile knows that the request may have run.
+        Ok(answer) => drop(reply.send(answer)),
+        Err(cause) => {
+            say(format_args!(
+                "warning: a request has no answer: {} {cause}",
+                program.path.display()
+            ));
+        }
+    }
+}
