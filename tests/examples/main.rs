@@ -18,6 +18,8 @@ mod tests {
     mod membership;
     #[cfg(feature = "net")]
     mod node;
+    #[cfg(all(feature = "net", feature = "object", unix))]
+    mod orders;
     mod replay;
     mod restarts;
     #[cfg(feature = "websocket")]
