@@ -91,7 +91,7 @@ impl Figure {
     pub fn is_void(&self) -> bool {
         let is_wide = |interval: Interval| interval.high > WIDTH_MAX * interval.low;
         match (self.placement, self.ratio) {
-            (Placement::Simulated, _) => false,
+            (Placement::Simulated | Placement::All, _) => false,
             (Placement::Unsteady, _) => true,
             _ if self.rounds < ROUNDS_MIN => true,
             (_, Some(ratio)) => is_wide(ratio),

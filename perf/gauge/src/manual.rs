@@ -15,8 +15,19 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 9] =
-    ["engine", "node", "brokers", "objects", "sp", "c", "supervise", "membership", "route"];
+const PARTS: [&str; 11] = [
+    "engine",
+    "node",
+    "brokers",
+    "services",
+    "feed",
+    "objects",
+    "sp",
+    "c",
+    "supervise",
+    "membership",
+    "route",
+];
 
 /// A file of the manual, as the stored figures give it.
 #[derive(Debug)]

@@ -30,6 +30,8 @@ pub enum Placement {
     Any,
     /// Nowhere, because the time is virtual.
     Simulated,
+    /// Anywhere, because every round counts. The figure has the range of the rounds in place of an interval.
+    All,
     /// The cores moved, or the threads shared one core. These rounds give no valid figure.
     Unsteady,
 }
@@ -37,7 +39,7 @@ pub enum Placement {
 impl Placement {
     /// Whether a figure holds wherever the cores are.
     pub(crate) fn is_everywhere(self) -> bool {
-        matches!(self, Self::Any | Self::Simulated)
+        matches!(self, Self::Any | Self::Simulated | Self::All)
     }
 
     /// The name in a table. It is empty where there are no two placements to tell apart.
@@ -46,7 +48,7 @@ impl Placement {
             Self::Near => "near",
             Self::Far => "far",
             Self::Unsteady => "unsteady",
-            Self::Only | Self::Any | Self::Simulated => "",
+            Self::Only | Self::Any | Self::Simulated | Self::All => "",
         }
     }
 }

@@ -45,6 +45,13 @@ impl Interval {
         let high = sorted.iter().nth_back(outside).copied().unwrap_or(median);
         Self { low, median, high }
     }
+
+    /// Takes the least and the greatest sample as limits.
+    pub(crate) fn range_of(samples: impl IntoIterator<Item = f64>) -> Self {
+        let sorted = sorted(samples);
+        let at = |share| quantile(&sorted, share);
+        Self { low: at(0.0), median: at(0.5), high: at(1.0) }
+    }
 }
 
 impl From<[f64; 3]> for Interval {

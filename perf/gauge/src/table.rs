@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::figure::{Figure, ROUNDS_MIN, WIDTH_MAX};
+use crate::placement::Placement;
 use crate::record::{Comparison, Head, Record};
 use crate::text::{digits, markdown, page_table, wrap};
 
@@ -18,10 +19,13 @@ pub(crate) fn for_terminal(record: &Record) -> String {
         }
         false => "",
     };
-    let legend = format!(
-        "A ratio above 1 favours mainspring. ~: void, because it has fewer than {ROUNDS_MIN} rounds in this \
-         placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
-    );
+    let legend = match has_ranges(&record.comparisons) {
+        true => "Every round counts.".into(),
+        false => format!(
+            "A ratio above 1 favours mainspring. ~: void, because it has fewer than {ROUNDS_MIN} rounds in this \
+             placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
+        ),
+    };
     format!("{}\n\n{}\n{}{quick}", markdown(header, rows), method(&record.head), wrap(&legend))
 }
 
@@ -96,11 +100,20 @@ pub(crate) fn ratio(figure: &Figure) -> String {
     }
 }
 
+fn has_ranges<'a>(comparisons: impl IntoIterator<Item = &'a Comparison>) -> bool {
+    let mut figures = comparisons.into_iter().flat_map(|comparison| &comparison.figures);
+    figures.any(|figure| figure.placement == Placement::All)
+}
+
 fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
     let placements = placements(comparisons.iter().copied());
     let mut header = vec!["measure".to_owned(), "beside".to_owned()];
+    let columns = match has_ranges(comparisons.iter().copied()) {
+        true => ["least", "median", "greatest"],
+        false => ["ours", "peer", "ratio"],
+    };
     for placement in &placements {
-        header.extend(["ours", "peer", "ratio"].map(|column| title(column, placement)));
+        header.extend(columns.map(|column| title(column, placement)));
     }
 
     let mut rows = Vec::new();
@@ -111,6 +124,9 @@ fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
         let mut row = vec![shown.to_owned(), peer.clone().unwrap_or_default()];
         for placement in &placements {
             row.extend(match figure(comparison, placement) {
+                Some(Figure { placement: Placement::All, ours, .. }) => {
+                    [ours.low, ours.median, ours.high].map(digits)
+                }
                 Some(figure) => {
                     let theirs = peer.as_ref().map(|_| digits(figure.theirs.median));
                     [digits(figure.ours.median), theirs.unwrap_or_default(), ratio(figure)]

@@ -46,7 +46,8 @@ struct Series {
 pub struct Tally {
     head: Head,
     series: Vec<Series>,
-    simulated: Vec<Comparison>,
+    /// The rows that need no sorting by placement.
+    finished: Vec<Comparison>,
     began: Instant,
     limit: Option<Duration>,
     next_progress: Duration,
@@ -74,7 +75,7 @@ impl Tally {
         Ok(Self {
             head,
             series: Vec::new(),
-            simulated: Vec::new(),
+            finished: Vec::new(),
             began: Instant::now(),
             limit: seconds.map(Duration::from_secs),
             next_progress: PROGRESS_EVERY,
@@ -135,7 +136,24 @@ impl Tally {
         };
         let comparison =
             Comparison { what: what.into(), peer: Some(peer.into()), figures: vec![figure] };
-        self.simulated.push(comparison);
+        self.finished.push(comparison);
+    }
+
+    /// Adds the least, the median and the greatest value of all rounds, for a figure with an absolute limit.
+    ///
+    /// `beside` names the circumstances. A record has either ranges or ratios.
+    pub fn add_range(&mut self, what: &str, beside: &str, values: &[f64]) {
+        let range = Interval::range_of(values.iter().copied());
+        let figure = Figure {
+            placement: Placement::All,
+            rounds: values.len(),
+            ours: range,
+            theirs: range,
+            ratio: None,
+        };
+        let comparison =
+            Comparison { what: what.into(), peer: Some(beside.into()), figures: vec![figure] };
+        self.finished.push(comparison);
     }
 
     /// Stores the record if `PERF_STORE` is set, and prints it with its void figures.
@@ -149,7 +167,7 @@ impl Tally {
 
     /// Sorts the rounds, and derives the figures.
     pub fn into_record(self) -> Record {
-        let Self { mut head, series, simulated: mut comparisons, .. } = self;
+        let Self { mut head, series, finished: mut comparisons, .. } = self;
         let samples = series.iter().flat_map(|series| &series.samples);
         head.placements = Placements::find(samples.filter_map(|it| it.line_ns).flatten());
 

@@ -22,6 +22,8 @@ impl Repository {
             "latency",
             "node",
             "brokers",
+            "services",
+            "feed",
             "objects",
             "sp",
             "c",
@@ -155,6 +157,20 @@ fn the_latencies_are_those_of_the_placement_with_the_most_rounds() {
     // The axis spans 100 ns to 10 µs, so mainspring's line ends halfway up.
     let plot = repository.read("docs/latency.svg");
     assert!(plot.contains("\"70.0,310.0 ") && plot.contains(" 360.0,200.0\""), "{plot}");
+}
+
+#[test]
+fn a_range_shows_its_worst_round_however_few_and_far_apart_they_are() {
+    let mut tally = Tally::new("feed", String::new()).unwrap();
+    let delays_ms = [&[90.0, 1.0][..], &[4.0; 18]].concat();
+    tally.add_range("delay", "many", &delays_ms);
+    tally.add_range("delay", "few", &[2.0, 8.0]);
+    let mut record = tally.into_record();
+    record.head.is_quick = false;
+
+    let [_, page, _] = published(&record);
+    let rows = "|delay|many|1.00|4.00|90.0|\n||few|2.00|5.00|8.00|\n";
+    assert!(page.contains("|beside|least|median|greatest|") && page.contains(rows), "{page}");
 }
 
 #[test]
