@@ -3,6 +3,8 @@
 
 #[cfg(feature = "nats")]
 mod nats;
+#[cfg(feature = "nats")]
+mod nats_server;
 #[path = "../../src/node/mod.rs"]
 mod node;
 #[cfg(feature = "zenoh")]
@@ -25,9 +27,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 fn version(peer: &str) -> Option<String> {
-    if peer != "NATS" {
-        return gauge::locked_version(include_str!("../Cargo.lock"), peer).map(Into::into);
+    match peer {
+        #[cfg(feature = "nats")]
+        "NATS" => nats_server::version(),
+        _ => gauge::locked_version(include_str!("../Cargo.lock"), peer).map(Into::into),
     }
-    let output = std::process::Command::new("nats-server").arg("--version").output().ok()?;
-    Some(String::from_utf8(output.stdout).ok()?.rsplit_once('v')?.1.trim().into())
 }

@@ -1,48 +1,19 @@
 //! NATS: one server, and a client at each end. Messages that it loses do not count.
 
-use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use async_nats::Client;
 use futures_util::StreamExt;
 
+use crate::nats_server::{Server, connect};
 use crate::node::{BATCH, Ends, Figures, SIZE, median_time, round_trips};
 
-/// Ends the server.
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).ok();
-    }
-}
-
-async fn connect(address: &str) -> Client {
-    loop {
-        // The server takes a moment to listen.
-        // A full subscription would drop messages, and the last one among them.
-        let options = async_nats::ConnectOptions::new().subscription_capacity(1 << 24);
-        if let Ok(client) = options.connect(address).await {
-            return client;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 pub(crate) fn measure(ends: &Ends, time: Duration) -> Figures {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port");
-    let port = free.port().to_string();
-    let server = Command::new("nats-server")
-        .args(["-a", "127.0.0.1", "-p", &port])
-        .stderr(Stdio::null())
-        .spawn();
-    let _server = Server(server.expect("`nats-server` is in the path"));
+    let server = Server::start().expect("`nats-server` is in the path");
+    let address = server.address;
     let (listens, ready) = channel();
-    let address = free.to_string();
     ends.far.spawn(async move {
-        let client = connect(&address).await;
+        let client = connect(address).await;
         let mut messages = client.subscribe("messages").await.expect("the server runs");
         client.flush().await.expect("the server runs");
         listens.send(()).ok();
@@ -58,9 +29,8 @@ pub(crate) fn measure(ends: &Ends, time: Duration) -> Figures {
     });
     ready.recv().expect("the far end listens");
     let (done, figures) = channel();
-    let address = free.to_string();
     ends.near.spawn(async move {
-        let client = connect(&address).await;
+        let client = connect(address).await;
         let mut answers = client.subscribe("answers").await.expect("the server runs");
         client.flush().await.expect("the server runs");
         let began = Instant::now();

@@ -6,6 +6,7 @@
 
 mod connection;
 mod distance;
+mod ends;
 mod mainspring;
 mod quinn;
 mod tcp;
@@ -15,20 +16,14 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use gauge::{Better, Measure, Probe, Sample, Tally};
-use tokio::runtime::{Builder, Handle};
+
+pub(crate) use ends::Ends;
 
 /// The size of a message.
 pub(crate) const SIZE: usize = 64;
 /// How many messages a plain connection writes at once: the chunks of mainspring's nodes have as
 /// many.
 pub(crate) const BATCH: usize = 512;
-
-/// The runtimes of the two ends, each on a thread of its own.
-#[derive(Clone, Debug)]
-pub(crate) struct Ends {
-    pub(crate) near: Handle,
-    pub(crate) far: Handle,
-}
 
 /// What a contender has achieved in a round.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +77,7 @@ pub(crate) fn run(
     let mut tally = Tally::new(part, method)?;
     peers.iter().for_each(|peer| tally.version(peer.name, version(peer.name)));
 
-    let ends = Ends { near: start_runtime()?, far: start_runtime()? };
+    let ends = Ends::start()?;
     let contenders = [ours, peers].concat();
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(rounds) {
@@ -113,7 +108,7 @@ pub(crate) fn run(
 /// Prints the rates of a subscription and of a bare stream over a long way.
 #[allow(dead_code, reason = "the program for the brokers has this module, too")]
 pub(crate) fn run_distance(out: &mut impl Write) -> io::Result<()> {
-    let ends = Ends { near: start_runtime()?, far: start_runtime()? };
+    let ends = Ends::start()?;
     let (time, round_trip) = (Duration::from_secs(1), distance::ROUND_TRIP);
     writeln!(out, "messages of {} bytes, a round trip of {round_trip:?}", distance::MESSAGE)?;
     for mib in [1, 4, 8] {
@@ -128,14 +123,6 @@ pub(crate) fn run_distance(out: &mut impl Write) -> io::Result<()> {
 #[allow(dead_code, reason = "the program for the brokers has this module, too")]
 pub(crate) fn run_topics(out: &mut impl Write) -> io::Result<()> {
     topics::run(out)
-}
-
-fn start_runtime() -> io::Result<Handle> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let handle = runtime.handle().clone();
-    std::thread::Builder::new()
-        .spawn(move || runtime.block_on(std::future::pending::<()>()))
-        .map(|_| handle)
 }
 
 /// How many round trips follow a stream of this duration. They take about as long.
