@@ -33,9 +33,9 @@ Examples:
   cargo perf report out/results.json --report out    writes the report again from saved results
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
-perf/figures measures what docs/performance.md shows. For engine, node, sp, objects, c, supervise,
-membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no round after N
-seconds.
+perf/figures measures what docs/performance.md shows. For engine, node, feed, sp, objects, c,
+supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no round
+after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -102,6 +102,15 @@ pub(crate) enum Command {
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
     Node(NodeArgs),
+    /// Measures how long a stopped subscriber delays another one, on the loopback interface.
+    Feed {
+        /// How often each case has its turn.
+        #[arg(long, value_name = "N", default_value_t = 15, value_parser = value_parser!(u32).range(1..=1000))]
+        rounds: u32,
+    },
+    /// Runs the subscriber that `feed` stops.
+    #[command(hide = true)]
+    FeedNeighbour { seed: String },
     /// Compares devices with async-backplane's, and restarts with kameo's.
     Supervise(crate::supervise::Args),
     /// Compares sockets with libzmq, nng, nanomsg and scaproust. Needs the first three installed.

@@ -22,8 +22,8 @@
 //! 4. [`suite`], [`progress`] and [`failure`]: all trials.
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
 //! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
-//! 7. The parts of the manual: [`engine`], [`latency`], [`mod@node`], [`supervise`], [`route`],
-//!    and [`membership`], whose clusters are simulated.
+//! 7. The parts of the manual: [`engine`], [`latency`], [`mod@node`], [`feed`], [`supervise`],
+//!    [`route`], and [`membership`], whose clusters are simulated.
 
 mod ablation;
 mod child;
@@ -32,6 +32,7 @@ mod contenders;
 mod count;
 mod engine;
 mod failure;
+mod feed;
 mod format;
 mod latency;
 mod load;
@@ -116,6 +117,8 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
                 out,
             )?;
         }
+        Command::Feed { rounds } => feed::run(rounds as usize, out)?,
+        Command::FeedNeighbour { seed } => feed::run_neighbour(&seed)?,
         Command::Supervise(args) => supervise::run(&args, out)?,
         Command::Sp(args) => run_apart(
             "sp",

@@ -152,7 +152,7 @@ fn an_empty_selection_names_the_option_that_caused_it() {
 }
 
 /// The head and the comparisons that a part stores.
-fn stored(args: &[&str]) -> Vec<serde_json::Value> {
+fn record_of(args: &[&str]) -> Vec<serde_json::Value> {
     let folder = tempfile::tempdir().expect("a folder");
     let mut command = Command::new(env!("CARGO_BIN_EXE_perf"));
     command.args(args).env("PERF_STORE", folder.path()).env("PERF_SECONDS", "0");
@@ -162,6 +162,12 @@ fn stored(args: &[&str]) -> Vec<serde_json::Value> {
     let lines = text.expect("a record");
     let lines: Vec<serde_json::Value> = lines.lines().map(|it| it.parse().expect("JSON")).collect();
     assert_eq!(lines[0]["rounds"], 1, "the time is over after the first round");
+    lines
+}
+
+/// The record of a part in which each comparison has a ratio.
+fn stored(args: &[&str]) -> Vec<serde_json::Value> {
+    let lines = record_of(args);
     assert!(
         lines[1..].iter().all(|it| it["figures"][0]["ratio"][1].as_f64() > Some(0.0)),
         "{lines:?}"
@@ -178,6 +184,23 @@ fn each_type_of_message_is_compared_with_both_plain_connections() {
             assert!(peers.eq(["quinn", "rustls"].iter()), "{what} in {record:?}");
         }
     }
+}
+
+/// The program fails if the feed stalls, or if a stopped subscriber is not skipped.
+#[test]
+fn the_feed_passes_each_stopped_subscriber_and_has_a_delay_for_each_case() {
+    let record = record_of(&["feed"]);
+    let beside = |slow| {
+        let what = format!("worst delay with `Slow::{slow}`, ms");
+        let rows = record.iter().filter(|it| it["what"] == *what);
+        let measured = rows.filter(|it| it["figures"][0]["ours"][2].as_f64() > Some(0.0));
+        measured.filter_map(|it| it["peer"].as_str()).collect::<Vec<_>>()
+    };
+
+    let mut cases = vec!["a subscriber that reads", "a subscriber that does not read"];
+    cases.extend(cfg!(target_os = "linux").then_some("a stopped process"));
+    assert_eq!(beside("Skip"), cases);
+    assert_eq!(beside("Wait"), ["a subscriber that does not read"]);
 }
 
 #[test]
