@@ -45,9 +45,9 @@ pub(crate) fn run_on<T: Send + 'static>(
 
 /// A message in a new allocation, as the messages of a program are.
 fn message(number: usize) -> Bytes {
-    let mut bytes = vec![0; SIZE];
+    let mut bytes = [0; SIZE];
     bytes[..size_of::<usize>()].copy_from_slice(&number.to_le_bytes());
-    bytes.into()
+    Bytes::copy_from_slice(&bytes)
 }
 
 async fn ask_and_check(asker: &impl Asker, number: usize) {
