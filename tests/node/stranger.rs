@@ -416,7 +416,10 @@ fn a_pool_an_id_or_a_starting_number_refuses_an_earlier_release() {
     for options in [options().pool("a"), options().id("a"), options().after(here.id(), 1.into())] {
         let _subscriber = options.open().unwrap();
         let refusal = Refusal::EarlierRelease { topic: "messages".to_owned() };
-        wait_for(&mut events, |it| matches!(it, Event::Refused { reason, .. } if *reason == refusal));
+        wait_for(
+            &mut events,
+            |it| matches!(it, Event::Refused { reason, .. } if *reason == refusal),
+        );
     }
 }
 
@@ -431,5 +434,7 @@ fn a_slow_subscriber_of_an_earlier_release_has_to_begin_anew() {
 
     let mut feed = topic.broadcaster();
     (0..5000).for_each(|_| feed.send_timeout("x".repeat(1000), SOON).unwrap());
-    wait_for(&mut here.events(), |it| matches!(it, Event::Unsubscribed { reason: Ended::Down, .. }));
+    wait_for(&mut here.events(), |it| {
+        matches!(it, Event::Unsubscribed { reason: Ended::Down, .. })
+    });
 }

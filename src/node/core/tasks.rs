@@ -1,8 +1,13 @@
 //! `Tasks`: starts the tasks of a node, and knows when they have ended.
 
+use std::pin::Pin;
+
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+/// Each type of message has tasks of its own types. With a box, a program has tokio's code for a task only once.
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 pub(crate) struct Tasks {
     runtime: Handle,
@@ -18,6 +23,10 @@ impl Tasks {
 
     /// Runs a task until it is done, or the node ends.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    fn spawn_boxed(&self, task: Task) {
         let ended = self.ended();
         self.runtime.spawn(async move {
             tokio::select! {
@@ -30,6 +39,10 @@ impl Tasks {
 
     /// Runs the task of a link. It ends by itself, after the connections.
     pub(crate) fn spawn_link(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed_link(Box::pin(task));
+    }
+
+    fn spawn_boxed_link(&self, task: Task) {
         let running = RunningLink::new(&self.links);
         self.runtime.spawn(async move {
             task.await;
@@ -42,7 +55,7 @@ impl Tasks {
         &self,
         task: impl Future<Output = R> + Send + 'static,
     ) -> JoinHandle<R> {
-        self.runtime.spawn(task)
+        self.runtime.spawn(Box::pin(task) as Pin<Box<dyn Future<Output = R> + Send>>)
     }
 
     /// Waits until no link is left.

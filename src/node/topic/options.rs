@@ -348,13 +348,15 @@ impl fmt::Display for TopicError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Name => {
-                "the name of a topic, pool or id has 1 to 255 bytes, and no control characters; that of a schema has up to 200"
+                "the name of a topic, pool or id has 1 to 255 bytes, and no control characters; \
+                 that of a schema has up to 200"
             }
             Self::OtherType => "the node has a topic or service of this name, with another type",
             Self::Size => "a size is 0 or too large",
             Self::Left => "the node has left",
             Self::Options => {
-                "a prefetch needs a pool, a pool has no starting number, and a service has no settings of feeds or pools"
+                "a prefetch needs a pool, a pool has no starting number, \
+                 and a service has no settings of feeds or pools"
             }
         })
     }

@@ -89,6 +89,26 @@ impl<T: Message> Publisher<T> {
         async move { self.send_from(Some(key), &mut Some(value)).await }
     }
 
+    /// Sends a value to all subscribers if there is one, and in each pool to the worker that the key selects; the task
+    /// waits while the lane is full.
+    ///
+    /// # Cancel safety
+    ///
+    /// A future that is dropped before it is ready has not sent the value, and drops it.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMember`](Reason::NoMember) if there is no subscriber. Another reason if the node has left, or the engine is
+    /// closed. The error returns the value.
+    pub fn send_keyed_or_return_async<'a, K: Hash + ?Sized>(
+        &'a mut self,
+        key: &K,
+        value: T,
+    ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T, K> {
+        let key = hash(key);
+        async move { send(&self.topic, self.broadcaster.reserve_async().await, Some(key), value) }
+    }
+
     /// Sends a value to all subscribers, and in each pool to the worker that the key selects, if there is a subscriber
     /// and the lane has a free slot now.
     ///

@@ -1,6 +1,6 @@
 //! What the handles of a topic share with the tasks of its links.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -47,8 +47,8 @@ pub(super) struct TopicState<T: Message> {
     pub(super) earlier: Mutex<Earlier>,
     /// Subscribers on this node.
     pub(super) locals: Mutex<Vec<Arc<Local<T>>>>,
-    /// The pools that have a worker or a handle, by name.
-    pub(super) pools: Mutex<BTreeMap<String, Weak<Pool<T>>>>,
+    /// The pools that have a worker or a handle, with their names.
+    pub(super) pools: Mutex<Vec<(String, Weak<Pool<T>>)>>,
     pub(super) retained: Arc<Retained<T>>,
     pub(super) audience: Audience,
     pub(super) undelivered: Reports<Undelivered<T>>,
@@ -134,16 +134,18 @@ impl<T: Message> TopicState<T> {
     /// Returns the pool of this name.
     pub(super) fn pool(&self, name: &str) -> Arc<Pool<T>> {
         let mut pools = self.pools.lock();
-        pools.retain(|_, pool| pool.strong_count() > 0);
-        pools.get(name).and_then(Weak::upgrade).unwrap_or_else(|| {
+        pools.retain(|(_, pool)| pool.strong_count() > 0);
+        let known =
+            pools.iter().filter(|(known, _)| known == name).find_map(|(_, it)| it.upgrade());
+        known.unwrap_or_else(|| {
             let pool = Arc::new(Pool::new(self.settings.capacity.unwrap_or(POOL_CAPACITY)));
-            pools.insert(name.to_owned(), Arc::downgrade(&pool));
+            pools.push((name.to_owned(), Arc::downgrade(&pool)));
             pool
         })
     }
 
     pub(super) fn all_pools(&self) -> Vec<Arc<Pool<T>>> {
-        self.pools.lock().values().filter_map(Weak::upgrade).collect()
+        self.pools.lock().iter().filter_map(|(_, pool)| pool.upgrade()).collect()
     }
 
     /// Lets workers drain or end. A pool without an active worker leaves the group, and gets what was sent before.

@@ -71,8 +71,8 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     ///
     /// If the node does not [retain](super::TopicOptions::retain) all of them, the subscriber first gets a
     /// [`Gap`](super::Gap) that says [`TooOld`](super::Undeliverable::TooOld). It also gets a gap if this run of the
-    /// node is over. A later run of the node begins with its first message. A number that the node has not reached
-    /// counts as its present one.
+    /// node is not there within five seconds. A later run of the node begins with its first message. A number that the
+    /// node has not reached counts as its present one.
     pub fn after(mut self, node: &NodeId, seq: Seq) -> Self {
         self.plan.starts.push((node.clone(), seq));
         self

@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use mainspring::node::{Node, Service};
 use mainspring::object::{Exchange, JsonSerializeState, ObjectDescriptor, ObjectState};
-use mainspring::supervise::{Child, Context, Kept, LendError, Restart, Supervisor};
+use mainspring::supervise::{Child, Context, Kept, Restart, Supervisor};
 use mainspring::{Engine, Reply};
 use serde::{Deserialize, Serialize};
 #[cfg(unix)]
@@ -103,12 +103,8 @@ async fn shard(orders: Orders, config: Exchange, id: &str, mut stop: Stop) -> Re
 fn keep_book(cx: &Context, inbox: &Inbox, config: &Exchange, id: &str) -> Result<(), Failure> {
     let limit_name = ObjectDescriptor::try_from(LIMIT)?;
     let mut positions = HashMap::<String, u64>::new();
-    loop {
-        let (Order { account, quantity }, reply) = match inbox.lend(cx) {
-            Ok(request) => request.done(), // so the next life does not get it again
-            Err(LendError::Notice(..)) => continue, // a gateway was lost
-            Err(_) => return Ok(()),
-        };
+    while let Ok(request) = inbox.lend(cx) {
+        let (Order { account, quantity }, reply) = request.done(); // the next life does not get it
         assert!(quantity > 0, "a bug, to give the supervisor something to do");
 
         let limit: u64 = config.state(&limit_name).ok_or("there is no limit")?.json()?;
@@ -121,6 +117,7 @@ fn keep_book(cx: &Context, inbox: &Inbox, config: &Exchange, id: &str) -> Result
         };
         reply.send(answer).ok(); // the gateway may have given up
     }
+    Ok(())
 }
 
 /// Offers the limit to the shards. A second process stands by, and takes over when this one ends.

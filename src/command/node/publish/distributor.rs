@@ -1,16 +1,10 @@
 //! Sends lines by a rule. No line goes out without a subscriber.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use mainspring::node::{Publisher, Topic};
-use mainspring::{Engine, GroupTarget, Outbox, Reason, SendError, TrySendError};
-use tokio::time::timeout;
+use mainspring::{Engine, GroupTarget, Outbox, SendError, TrySendError};
 
 use crate::command::route::Rule;
-
-/// How often a keyed broadcast that waits looks whether there is still a subscriber.
-const LOOK: Duration = Duration::from_millis(50);
 
 pub(super) enum Distributor {
     ToAll(Publisher<Bytes>),
@@ -46,29 +40,9 @@ impl Distributor {
     pub(super) async fn send(&mut self, line: Bytes, key: &[u8]) -> Result<(), SendError<Bytes>> {
         match self {
             Self::ToAll(all) => all.send_or_return_async(line).await,
-            Self::ToAllWithKey(all) => send_keyed_or_return(all, key, line).await,
+            Self::ToAllWithKey(all) => all.send_keyed_or_return_async(key, line).await,
             Self::ByKey(outbox, target) => outbox.send_keyed_async(*target, key, line).await,
             Self::InTurn(outbox, target) => outbox.send_next_async(*target, line).await,
-        }
-    }
-}
-
-/// `send_keyed_async` alone would also wait for a subscriber.
-async fn send_keyed_or_return(
-    all: &mut Publisher<Bytes>,
-    key: &[u8],
-    line: Bytes,
-) -> Result<(), SendError<Bytes>> {
-    loop {
-        match all.try_send_keyed(key, line.clone()) {
-            Ok(()) => return Ok(()),
-            Err(TrySendError::NoMember(value)) => {
-                return Err(SendError { value, reason: Reason::NoMember });
-            }
-            Err(_) => {}
-        }
-        if let Ok(sent) = timeout(LOOK, all.send_keyed_async(key, line.clone())).await {
-            return sent;
         }
     }
 }

@@ -3,16 +3,20 @@
 use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep_until;
 
 use crate::node::codec::Message;
+use crate::node::time::now;
 use crate::node::topic::reports::try_clone;
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 
 /// How many messages one call lends.
 const MESSAGES: usize = 64;
+
+/// Is lent messages. The rare paths share this type, so a program has the engine's loop for them only once.
+pub(in crate::node::topic) type Visit<'a, T> = &'a mut (dyn FnMut(Seq, &T) + Send);
 
 pub(in crate::node::topic) struct Input<T: Message> {
     /// Stands for the subscriber in the topic's group.
@@ -81,15 +85,16 @@ impl<T: Message> Input<T> {
     /// A replay fills any link. So the replay first takes the new messages, and the publishers go on.
     pub(in crate::node::topic) async fn overrun(&mut self, patience: Duration) {
         while (1..self.replay_max).contains(&self.replay.len()) {
-            let keep = |seq, message: &T| self.replay.push_back((seq, Arc::new(message.clone())));
+            let keep: Visit<'_, T> =
+                &mut |seq, message: &T| self.replay.push_back((seq, Arc::new(message.clone())));
             match self.member.recv_batch_ref_async(MESSAGES, keep).await {
                 Ok(_) => {}
                 Err(RecvError::Notice) => drop(self.member.try_recv_event()),
                 Err(RecvError::Closed) => pending().await,
             }
         }
-        match self.full_since.get_or_insert_with(Instant::now).checked_add(patience) {
-            Some(end) => sleep_until(end).await,
+        match self.full_since.get_or_insert_with(now).checked_add(patience) {
+            Some(end) => sleep_until(end.into()).await,
             None => pending().await,
         }
     }
@@ -102,7 +107,8 @@ impl<T: Message> Input<T> {
     /// Returns the messages that are left: the number of each, if it has one, and its value, if there is a copy.
     pub(in crate::node::topic) fn into_rest(mut self) -> Vec<(Option<Seq>, Option<T>)> {
         let mut rest = Vec::new();
-        while self.try_lend(|seq, message| rest.push((Some(seq), try_clone(message)))) {}
+        let mut keep = |seq, message: &T| rest.push((Some(seq), try_clone(message)));
+        while self.try_lend(&mut keep as Visit<'_, T>) {}
         // An engine that its program does not drive keeps these. They are only counted.
         rest.extend((0..self.member.address().unassigned_broadcasts()).map(|_| (None, None)));
         rest.extend(self.member.into_unread().into_iter().map(|message| (None, Some(message))));

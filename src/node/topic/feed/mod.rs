@@ -5,7 +5,7 @@
 mod input;
 mod retained;
 
-pub(super) use input::Input;
+pub(super) use input::{Input, Visit};
 pub(super) use retained::{Replay, Retained};
 
 /// What a slow or dead subscriber causes. [`TopicOptions::slow`](super::TopicOptions::slow) sets it.

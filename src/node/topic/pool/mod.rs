@@ -178,19 +178,17 @@ impl<T> Pool<T> {
         })
     }
 
-    /// Adds a request, if a server is active and there is space. The error returns the request.
-    pub(super) fn ask(&self, job: Job<T>) -> Result<Tag, (AskError, Job<T>)> {
+    /// Takes a request, if a server is active and there is space. Otherwise it stays in `job`.
+    pub(super) fn ask(&self, job: &mut Option<Job<T>>) -> Result<Tag, AskError> {
         self.change(|state| {
             if state.is_closed {
-                return Err((AskError::Left, job));
+                return Err(AskError::Left);
             }
             if state.schedule.count_active() == 0 {
-                return Err((AskError::NoServer, job));
+                return Err(AskError::NoServer);
             }
-            if state.schedule.waiting() >= self.capacity {
-                return Err((AskError::Busy, job));
-            }
-            let tag = state.add(job);
+            let has_space = state.schedule.waiting() < self.capacity;
+            let tag = state.add(job.take_if(|_| has_space).ok_or(AskError::Busy)?);
             state.schedule.assign();
             Ok(tag)
         })

@@ -285,7 +285,7 @@ impl<T> Schedule<T> {
         more.extend(self.unkeyed.drain(..));
         more.extend(self.workers.iter_mut().flat_map(|worker| worker.keyed.drain(..)));
         more.extend(self.holders.values_mut().flat_map(|holder| holder.parked.drain(..)));
-        more.sort_unstable_by_key(|job| job.tag.order);
+        more.sort_by_cached_key(|job| job.tag.order);
 
         self.waiting = more.len();
         for job in more {

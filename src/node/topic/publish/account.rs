@@ -21,7 +21,7 @@ use crate::engine::Backlog;
 use crate::node::codec::{EncodeError, Format, Message};
 use crate::node::link::{Entry, Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
-use crate::node::topic::feed::{Input, Slow};
+use crate::node::topic::feed::{Input, Slow, Visit};
 use crate::node::topic::loss::{Undeliverable, Undelivered};
 use crate::node::topic::remote::Remote;
 use crate::node::topic::reports::{Reporter, try_clone};
@@ -119,7 +119,7 @@ impl<T: Message> Account<T> {
         };
         let tells_clock = wanted.is_some() && !open.outgoing.has_unwritten();
         let clock = tells_clock.then(|| open.topic.core.engine.clock());
-        let taking = input.lend(|seq, it| open.push(seq, it));
+        let taking = input.lend(open.pusher());
         let taken = match clock {
             None => taking.await,
             Some(clock) => tokio::select! {
@@ -130,7 +130,7 @@ impl<T: Message> Account<T> {
         };
         let Ok(mut has_more) = taken else { return Err(self.close_input()) };
         while has_more && open.outgoing.buffered_bytes() < CHUNK && !open.is_full() {
-            has_more = input.try_lend(|seq, message| open.push(seq, message));
+            has_more = input.try_lend(open.pusher());
         }
         open.outgoing.flush();
         if tells_clock {
@@ -151,13 +151,13 @@ impl<T: Message> Account<T> {
             _ => None,
         };
         if let Some(reason) = end {
-            let taken = input.lend(|seq, message| open.push(seq, message)).await;
+            let taken = input.lend(open.pusher()).await;
             return Err(if taken.is_ok() { Halt::End(reason) } else { self.close_input() });
         }
 
         let (mut messages, reports) = (Vec::new(), &open.topic.undelivered);
         let mut has_reader = None;
-        let keep = |seq, message: &T| {
+        let keep: Visit<'_, T> = &mut |seq, message: &T| {
             *skipped = Skipped { count: skipped.count + 1, last: seq };
             let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver());
             messages.push((Some(seq), has_reader.then(|| try_clone(message)).flatten()));
@@ -312,6 +312,10 @@ impl<T: Message> Open<T> {
     fn is_full(&self) -> bool {
         let copied = self.copies.len() * size_of::<Option<T>>() / COPIES_FACTOR;
         self.outgoing.kept_bytes().max(copied) >= self.topic.core.limits.unhandled_bytes
+    }
+
+    fn pusher(&mut self) -> impl FnMut(Seq, &T) + Unpin {
+        |seq, message| self.push(seq, message)
     }
 
     #[inline]

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::node::codec::Message;
 use crate::node::link::Label;
 use crate::node::reason::Ended;
-use crate::node::topic::feed::Slow;
+use crate::node::topic::feed::{Slow, Visit};
 use crate::node::topic::loss::{Gap, Undeliverable};
 use crate::node::topic::reports::try_clone;
 use crate::node::topic::state::TopicState;
@@ -40,9 +40,9 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
     async fn forward(&mut self, batch: &mut Vec<U>) -> Option<()> {
         let Self { topic, member, sender, address, .. } = self;
         let space = (sender.capacity() - sender.len()).clamp(1, MESSAGES);
-        let wrap = |seq, message: &T| match try_clone(message) {
+        let wrap: Visit<'_, T> = &mut |seq, message: &T| match try_clone(message) {
             Some(copy) => {
-                batch.push(U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, copy))
+                batch.push(U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, copy));
             }
             None => address.add_missed(1),
         };
@@ -91,8 +91,8 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
             });
             while !is_removal || count == 0 {
                 let has_reader = topic.undelivered.has_receiver();
-                let keep = |seq: Seq, it: &T| {
-                    skipped.push((Some(seq), has_reader.then(|| try_clone(it)).flatten()))
+                let keep: Visit<'_, T> = &mut |seq: Seq, it: &T| {
+                    skipped.push((Some(seq), has_reader.then(|| try_clone(it)).flatten()));
                 };
                 tokio::select! {
                     biased;

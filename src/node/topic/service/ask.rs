@@ -47,11 +47,11 @@ impl<Q: Message> AnyPool for Pool<Q> {
 impl<A> Ask<A> {
     pub(super) fn send<Q: Message>(pool: &Arc<Pool<Q>>, request: Q, key: Option<u64>) -> Self {
         let (asker, outcome) = oneshot::channel();
-        let job = Job { asker: Some(asker), ..Job::new(request, None, key) };
-        let open = match pool.ask(job) {
+        let mut job = Some(Job { asker: Some(asker), ..Job::new(request, None, key) });
+        let open = match pool.ask(&mut job) {
             Ok(tag) => Some((pool.clone() as Arc<dyn AnyPool>, tag)),
-            Err((error, job)) => {
-                job.asker.into_iter().for_each(|asker| drop(asker.send(Err(error.clone()))));
+            Err(error) => {
+                job.and_then(|job| job.asker).and_then(|asker| asker.send(Err(error)).ok());
                 None
             }
         };

@@ -8,7 +8,6 @@ use tokio::sync::watch;
 
 use crate::engine::Role;
 use crate::node::codec::Message;
-use crate::node::connect::wait_for_all;
 use crate::node::identity::random;
 use crate::node::link::Label;
 use crate::node::peers::Peer;
@@ -26,8 +25,8 @@ use crate::{Address, Receiver, Seq};
 
 /// The default limit of a subscriber that may be skipped or removed, in messages.
 const SLOW_CAPACITY: usize = 1 << 14;
-/// How long a subscriber waits at most to learn whether the node of a starting number still runs.
-const SEARCH: Duration = Duration::from_secs(30);
+/// How long a subscriber waits for the node of a starting number. A node without seeds has to be dialled first.
+const SEARCH: Duration = Duration::from_secs(5);
 
 impl<T: Message> TopicState<T> {
     /// Creates a subscriber that gets the bare messages. None if the node leaves.
@@ -169,7 +168,7 @@ impl<T: Message> TopicState<T> {
         self.core.tasks.spawn(async move {
             let searching = async {
                 topic.tell_of_ended_runs(&subscription, &address).await;
-                std::future::pending().await
+                std::future::pending::<()>().await;
             };
             tokio::select! {
                 biased;
@@ -191,11 +190,8 @@ impl<T: Message> TopicState<T> {
     ) {
         let starts = subscription.plan.starts.iter().map(|(node, _)| node);
         let mut nodes: Vec<_> = starts.filter(|node| **node != self.core.id).collect();
-        if nodes
-            .iter()
-            .any(|node| subscription.origin(node).is_none() && !self.core.peers.is_past(node))
-        {
-            wait_for_all(&self.core, SEARCH, || true, |_, _| true).await.ok();
+        if nodes.iter().any(|node| !subscription.has_met(node) && !self.core.peers.is_past(node)) {
+            tokio::time::sleep(SEARCH).await;
         }
         // The task of a link tells the rest.
         nodes.retain(|node| !subscription.has_met(node));

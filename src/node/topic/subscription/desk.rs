@@ -49,7 +49,7 @@ struct Open {
 #[derive(Default)]
 pub(super) struct Signal {
     woken: Mutex<Vec<u64>>,
-    pub(super) changed: Notify,
+    pub(super) changed: Arc<Notify>,
 }
 
 struct AnswerWaker {

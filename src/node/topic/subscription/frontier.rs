@@ -20,7 +20,8 @@ pub enum ReachedError {
     NoSubscription,
     /// This run of the node is over, or was never known.
     NoNode,
-    /// The number lies in a [`Gap`](crate::node::Gap), or among broadcasts from before the subscription began at the node.
+    /// The number lies in a [`Gap`](crate::node::Gap), or among broadcasts from before the subscription began at
+    /// the node.
     Interrupted,
 }
 

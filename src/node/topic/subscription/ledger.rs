@@ -85,23 +85,22 @@ impl Ledger {
         &self,
         progress: &Progress,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (first, receipts, signal) = match self {
+        let (first, changed) = match self {
             Self::Receipts(shared) => {
                 let first = shared.receipts.lock().first_unhandled().unwrap_or_default();
-                (Some(first), Some(shared.clone()), None)
+                (Some(first), shared.changed.clone())
             }
             Self::Desk(desk) => {
                 let first = desk.has_news().then_some(Seq::ZERO).or_else(|| desk.first_abandoned());
-                (first, None, Some(desk.signal.clone()))
+                (first, desk.signal.changed.clone())
             }
         };
-        let passed = first.map(|first| passed(progress.clone(), first));
+        let progress = progress.clone();
         async move {
             tokio::select! {
                 biased;
-                Some(()) = async { Some(passed?.await) } => {}
-                Some(()) = async { Some(receipts?.changed.notified().await) } => {}
-                Some(()) = async { Some(signal?.changed.notified().await) } => {}
+                () = passed(progress, first.unwrap_or_default()), if first.is_some() => {}
+                () = changed.notified() => {}
             }
         }
     }
@@ -111,6 +110,6 @@ impl Ledger {
 async fn passed(progress: Progress, seq: Seq) {
     progress.reached(seq).await.ok();
     if progress.handled() < seq {
-        pending().await
+        pending::<()>().await;
     }
 }

@@ -5,6 +5,7 @@
 //! carries.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -18,7 +19,7 @@ use crate::node::topic::loss::Undeliverable;
 #[derive(Default)]
 pub(in crate::node::topic) struct SharedReceipts {
     pub(super) receipts: Mutex<Receipts>,
-    pub(super) changed: Notify,
+    pub(super) changed: Arc<Notify>,
 }
 
 #[derive(Debug, Default)]
