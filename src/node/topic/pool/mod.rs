@@ -234,7 +234,6 @@ impl<T: Send + Sync + 'static> Pool<T> {
             for ((address, progress), backlog) in receivers.iter().zip(backlogs) {
                 loop {
                     let (now, is_received) = (clock.now(), backlog.is_received());
-                    // A feeder asks for the next message when the last ones are jobs.
                     progress.reached(address.assign_sent()).await.ok();
                     if is_received || address.has_left() {
                         break;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::engine::Role;
@@ -15,17 +16,19 @@ use crate::node::topic::pool::{Inlets, Job, Pool};
 use crate::node::topic::reports::{Reporter, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscription::share;
-use crate::{Receiver, RecvError, Ref, TryRecvError};
+use crate::{Receiver, RecvError, Ref, Seq, TryRecvError};
 
 /// How many jobs a feeder adds at once.
-const JOBS: usize = 256;
+const JOBS: usize = 1024;
+/// So many messages at once are taken for a stream, of which more is about to come.
+const STREAM: usize = 64;
 
 struct Feeder<T: Message> {
     topic: Arc<TopicState<T>>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter<Undelivered<T>>,
     pool: Arc<Pool<T>>,
-    /// None only in the drop.
+    /// A stage: a message is handled when the pool has it. None only in the drop.
     member: Option<Receiver<T>>,
     jobs: Vec<Job<T>>,
 }
@@ -42,7 +45,7 @@ pub(super) fn open_inlet<T: Message>(
         topic.group.admit(format!("{}, pool {name}", topic.name), share, Role::Pool);
     inlets.member = Some(member.address());
     inlets.receivers.retain(|(address, _)| !address.has_left());
-    inlets.receivers.push((member.address(), member.progress()));
+    inlets.receivers.push((member.address(), member.stage()));
 
     pool.add_feeder();
     let feeder = Feeder {
@@ -86,10 +89,21 @@ impl<T: Message> Feeder<T> {
             }
             space => {
                 self.take(space.min(JOBS)).await?;
+                self.gather(space.min(JOBS)).await;
                 self.add_jobs();
             }
         }
         Ok(())
+    }
+
+    /// Lets a stream's sender go on, if it is a task of this thread. Each link then writes fewer and larger packets.
+    async fn gather(&mut self, max: usize) {
+        let mut before = 0;
+        while (before + STREAM..max).contains(&self.jobs.len()) {
+            before = self.jobs.len();
+            yield_now().await;
+            self.take_present(max);
+        }
     }
 
     /// Reports the messages that come until the pool has space again.
@@ -103,6 +117,7 @@ impl<T: Message> Feeder<T> {
             }
             let skipped = self.jobs.drain(..).map(|job| (job.seq, Some(job.message)));
             self.topic.report(skipped, &self.topic.core.id, &Undeliverable::Skipped);
+            self.mark_handled();
         }
     }
 
@@ -132,6 +147,13 @@ impl<T: Message> Feeder<T> {
 
     fn add_jobs(&mut self) {
         self.topic.give_up_orphans(&self.pool, self.pool.add(self.jobs.drain(..)));
+        self.mark_handled();
+    }
+
+    fn mark_handled(&mut self) {
+        if let Some(member) = &mut self.member {
+            member.handled(Seq::MAX);
+        }
     }
 }
 
@@ -148,6 +170,7 @@ impl<T: Message> Drop for Feeder<T> {
     fn drop(&mut self) {
         // The task may have been cancelled with its runtime.
         self.take_present(usize::MAX);
+        self.add_jobs();
         let unread = self.member.take().into_iter().flat_map(Receiver::into_unread);
         self.jobs.extend(unread.map(|message| Job::new(message, None, None)));
         self.add_jobs();

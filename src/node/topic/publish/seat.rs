@@ -20,7 +20,7 @@ use crate::node::wire::PoolTerms;
 use crate::{Address, Receiver};
 
 /// How many jobs a seat takes at once.
-const JOBS: usize = 256;
+const JOBS: usize = 512;
 
 pub(in crate::node::topic) struct Seat<T: Message> {
     topic: Arc<TopicState<T>>,
