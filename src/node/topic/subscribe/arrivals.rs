@@ -229,7 +229,10 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             return Err(Failure::Undecodable(error.clone()));
         }
         self.ledger.add_gap(Some(reason));
-        self.to.subscription.note_loss();
+        // A failed request is the asker's to deal with.
+        if !self.to.topic.is_service() {
+            self.to.subscription.note_loss();
+        }
         if !std::mem::replace(&mut self.has_rejected, true) {
             let topic = &self.to.topic;
             let reason = Refusal::Undecodable { topic: topic.name.clone(), error: error.clone() };
