@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::{self, Entry};
-use crate::{check, coverage, script};
+use crate::check::Violation;
+use crate::coverage;
+use crate::log::{self, Entry, Log};
 
 /// The real time after which a history counts as blocked.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -21,8 +22,22 @@ const LONG_RUN: u64 = 1000;
 const SEEN: &str = "seen: ";
 const VIOLATED: &str = "violated: ";
 
+/// A kind of history.
+pub struct Family {
+    /// The test that runs these histories, and the alias of cargo for a long run of it.
+    pub test: &'static str,
+    pub alias: &'static str,
+    /// How many histories the test runs by default.
+    pub histories: u64,
+    pub play: fn(u64),
+    pub violations: fn(&Log) -> Vec<Violation>,
+    pub seen: fn(&Log) -> BTreeSet<String>,
+    /// What a long run has to show: each subject with its kinds.
+    pub required: &'static [(&'static str, &'static str)],
+}
+
 /// Runs one history in this process, and prints it. Panics if it violates a promise.
-pub fn print_history(seed: u64) {
+pub fn print_history(family: &'static Family, seed: u64) {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // tokio catches the panic of a task, and the history would go on without a trace of it.
@@ -38,16 +53,16 @@ pub fn print_history(seed: u64) {
     });
 
     // A new thread has drawn no random numbers yet.
-    let played = thread::spawn(move || script::play(seed)).join();
+    let played = thread::spawn(move || (family.play)(seed)).join();
     let log = log::take();
     let text = log.to_string(); // stderr has no buffer
     eprint!("{text}");
     assert!(played.is_ok(), "a step has panicked");
 
-    for kind in coverage::seen(&log) {
+    for kind in (family.seen)(&log) {
         eprintln!("{SEEN}{kind}");
     }
-    let violations = check::violations(&log);
+    let violations = (family.violations)(&log);
     for violation in &violations {
         eprintln!("{VIOLATED}{violation}");
     }
@@ -61,9 +76,9 @@ pub struct Trial {
 }
 
 impl Trial {
-    pub fn run(seed: u64) -> Self {
+    pub fn run(family: &Family, seed: u64) -> Self {
         let output = Command::new(std::env::current_exe().unwrap())
-            .args(["--nocapture", "--exact", "every_history_keeps_the_promises"])
+            .args(["--nocapture", "--exact", family.test])
             .env("MAINSPRING_SEED", seed.to_string())
             .env("RUST_BACKTRACE", "0")
             .output()
@@ -88,15 +103,18 @@ struct Tally {
     begun: u64,
     ended: u64,
     failed: u64,
-    seen: BTreeSet<String>,
+    /// How many histories have shown each kind of step and outcome.
+    seen: BTreeMap<String, u64>,
     /// How many histories have violated each promise.
     violated: BTreeMap<String, u64>,
 }
 
 impl Tally {
-    fn add(&mut self, seed: u64, trial: &Trial) {
+    fn add(&mut self, family: &Family, seed: u64, trial: &Trial) {
         self.ended += 1;
-        self.seen.extend(trial.lines(SEEN).map(str::to_owned));
+        for kind in trial.lines(SEEN) {
+            *self.seen.entry(kind.to_owned()).or_default() += 1;
+        }
         if trial.has_passed {
             return;
         }
@@ -106,7 +124,7 @@ impl Tally {
             eprintln!("{}", trial.text);
         }
         let first = trial.lines(VIOLATED).next().unwrap_or("the process has crashed");
-        eprintln!("MAINSPRING_SEED={seed} cargo histories  # {first}");
+        eprintln!("MAINSPRING_SEED={seed} cargo {}  # {first}", family.alias);
         let promises = trial.lines(VIOLATED).filter_map(|line| line.split(':').next());
         for promise in promises.collect::<BTreeSet<_>>() {
             *self.violated.entry(promise.to_owned()).or_default() += 1;
@@ -115,7 +133,7 @@ impl Tally {
 }
 
 /// Runs the seeds from 1 to `histories` on all cores, or until `failures_max` have failed.
-pub fn run(histories: u64, failures_max: u64) {
+pub fn run(family: &Family, histories: u64, failures_max: u64) {
     let began = Instant::now();
     let tally = Mutex::new(Tally::default());
     let next_seed = || {
@@ -125,9 +143,9 @@ pub fn run(histories: u64, failures_max: u64) {
     };
     let work = || {
         while let Some(seed) = next_seed() {
-            let trial = Trial::run(seed);
+            let trial = Trial::run(family, seed);
             let mut tally = tally.lock();
-            tally.add(seed, &trial);
+            tally.add(family, seed, &trial);
             let Tally { ended, failed, .. } = *tally;
             if ended % 100 == 0 {
                 eprintln!(
@@ -144,9 +162,13 @@ pub fn run(histories: u64, failures_max: u64) {
     });
 
     let Tally { ended, failed, seen, violated, .. } = tally.into_inner();
+    for (kind, count) in &seen {
+        eprintln!("{count:6} histories show: {kind}");
+    }
     assert!(failed == 0, "{failed} of {ended} histories have failed: {violated:#?}");
     if histories >= LONG_RUN {
-        let unseen: Vec<_> = coverage::required().filter(|kind| !seen.contains(kind)).collect();
+        let unseen: Vec<_> =
+            coverage::kinds(family.required).filter(|kind| !seen.contains_key(kind)).collect();
         assert!(unseen.is_empty(), "no history has shown {unseen:#?}");
     }
 }

@@ -9,7 +9,7 @@ use crate::log::{Answer, Entry, Log};
 use crate::step::{Fault, Step};
 
 /// Each subject with its kinds.
-const REQUIRED: &[(&str, &str)] = &[
+pub const REQUIRED: &[(&str, &str)] = &[
     ("step", "Start Subscribe Unsubscribe Send Noise DropNode Kill Wait Settle"),
     ("fault", "Move Pause Loss Stall"),
     ("cut", "node link one-way-node one-way-link"),
@@ -33,8 +33,8 @@ const REQUIRED: &[(&str, &str)] = &[
     ("Reached", "Ok Interrupted NoNode"),
 ];
 
-pub fn required() -> impl Iterator<Item = String> {
-    REQUIRED
+pub fn kinds(table: &[(&str, &str)]) -> impl Iterator<Item = String> {
+    table
         .iter()
         .flat_map(|(subject, kinds)| kinds.split(' ').map(move |kind| format!("{subject} {kind}")))
 }
@@ -85,13 +85,13 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
     seen
 }
 
-fn cause(reason: &Undeliverable) -> String {
+pub fn cause(reason: &Undeliverable) -> String {
     match reason {
         Undeliverable::Ended(ended) => variant(ended),
         other => variant(other),
     }
 }
 
-fn variant(value: &impl Debug) -> String {
+pub fn variant(value: &impl Debug) -> String {
     format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect()
 }

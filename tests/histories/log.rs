@@ -9,6 +9,7 @@ use mainspring::{Reason, Seq};
 use parking_lot::Mutex;
 
 use crate::message::{Job, JobId};
+use crate::services::Note;
 use crate::step::{Call, Habits, Route, Run, Stamp, Step, Sub, TopicName};
 
 /// The number of an entry.
@@ -79,6 +80,7 @@ pub enum Entry {
         node: Run,
         event: Event,
     },
+    Note(Note),
     Exited {
         node: Run,
     },
@@ -159,6 +161,11 @@ pub fn last_stamp(topic: TopicName) -> Option<Stamp> {
     })
 }
 
+/// Returns what `select` makes of the entries so far.
+pub fn select<T>(select: impl Fn(&Entry) -> Option<T>) -> Vec<T> {
+    LOG.lock().entries.iter().filter_map(|(_, entry)| select(entry)).collect()
+}
+
 pub fn take() -> Log {
     std::mem::take(&mut LOG.lock())
 }
@@ -180,6 +187,7 @@ impl fmt::Display for Log {
             match entry {
                 Entry::Step(step) => writeln!(f, "> {step:?}"),
                 Entry::Sent(sent) => writeln!(f, "    {sent:?}"),
+                Entry::Note(note) => writeln!(f, "    {note:?}"),
                 Entry::Event { node, event } => writeln!(f, "    node {node}: {event}"),
                 Entry::Opened { node, topic, subscribers } => {
                     writeln!(f, "    node {node} opens {topic:?} with {subscribers} subscribers")

@@ -9,6 +9,7 @@
 //! | `network`, `entropy` | what replaces the system |
 //! | `sender`, `reader`, `program` | a user's program on one node |
 //! | `world`, `script` | all nodes and their time; the choice of the steps |
+//! | `services` | a second family of histories, with requests, pools and feeds |
 //! | `check` | the promises |
 //! | `written` | histories with fixed steps |
 //! | `coverage`, `campaign` | many histories, each in a process of its own |
@@ -28,32 +29,65 @@ mod program;
 mod reader;
 mod script;
 mod sender;
+mod services;
 mod step;
 mod world;
 mod written;
+
+use campaign::Family;
+
+const TOPICS: Family = Family {
+    test: "every_history_keeps_the_promises",
+    alias: "histories",
+    histories: 12,
+    play: script::play,
+    violations: check::violations,
+    seen: coverage::seen,
+    required: coverage::REQUIRED,
+};
+
+const SERVICES: Family = Family {
+    test: "requests_pools_and_feeds_keep_their_promises",
+    alias: "service-histories",
+    histories: 36,
+    play: services::script::play,
+    violations: check::services::violations,
+    seen: check::services::seen,
+    required: check::services::REQUIRED,
+};
 
 fn setting(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text:?}")))
 }
 
-#[test]
-fn every_history_keeps_the_promises() {
+fn run(family: &'static Family) {
     match setting("MAINSPRING_SEED") {
-        Some(seed) => campaign::print_history(seed),
+        Some(seed) => campaign::print_history(family, seed),
         None => campaign::run(
-            setting("MAINSPRING_HISTORIES").unwrap_or(12),
+            family,
+            setting("MAINSPRING_HISTORIES").unwrap_or(family.histories),
             setting("MAINSPRING_FAILURES").unwrap_or(1),
         ),
     }
 }
 
 #[test]
+fn every_history_keeps_the_promises() {
+    run(&TOPICS);
+}
+
+#[test]
+fn requests_pools_and_feeds_keep_their_promises() {
+    run(&SERVICES);
+}
+
+#[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn a_seed_repeats_its_history() {
-    for seed in [1, 2] {
-        let first = campaign::Trial::run(seed);
+    for (family, seed) in [(&TOPICS, 1), (&TOPICS, 2), (&SERVICES, 1)] {
+        let first = campaign::Trial::run(family, seed);
         assert!(first.history().contains("Received"), "{}", first.history());
-        assert_eq!(first.history(), campaign::Trial::run(seed).history());
+        assert_eq!(first.history(), campaign::Trial::run(family, seed).history());
     }
 }

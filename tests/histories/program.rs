@@ -16,6 +16,7 @@ use crate::message::Carrier;
 use crate::network::Socket;
 use crate::reader::{Item, Reader};
 use crate::sender::{AnyOutlet, with_outlet};
+use crate::services::{Act, Desk};
 use crate::step::{Call, Habits, Route, Run, Settings, Sub, TopicName};
 
 pub struct Program {
@@ -23,6 +24,8 @@ pub struct Program {
     /// None after it was dropped. Tasks hold weak references.
     pub node: Option<Arc<Node>>,
     pub subscriptions: BTreeMap<Sub, Subscription>,
+    /// None until the program opens its service and its feed.
+    pub desk: Option<Desk>,
     run: Run,
     outlets: Arc<Mutex<BTreeMap<TopicName, AnyOutlet>>>,
     /// The tasks that have to end, by the lines of their steps.
@@ -69,6 +72,7 @@ impl Program {
             settings,
             node: Some(Arc::new(node)),
             subscriptions: BTreeMap::new(),
+            desk: None,
             run,
             outlets: Arc::default(),
             tasks: BTreeMap::new(),
@@ -91,7 +95,8 @@ impl Program {
         if let Some((line, _)) = self.tasks.iter().find(|(_, task)| !task.is_finished()) {
             return Some(format!("the step in line {line} does not end"));
         }
-        let (sub, _) = self.subscriptions.iter().find(|(_, it)| !it.task.is_finished())?;
+        let mut open = self.subscriptions.iter().filter(|(_, it)| !it.task.is_finished());
+        let sub = open.next().map(|(sub, _)| *sub).or_else(|| self.desk.as_ref()?.open().next())?;
         (!self.is_member()).then(|| format!("sub {sub} does not close at the end of its node"))
     }
 
@@ -131,6 +136,14 @@ impl Program {
         });
         self.subscriptions.insert(sub, subscription);
         log::add(Entry::Subscribed { node: self.run, topic: name, sub, habits });
+    }
+
+    pub fn act(&mut self, line: Line, act: Act, ids: &Ids) {
+        if let Act::Open(policy) = act {
+            self.desk = Some(Desk::new(self.node.as_ref().unwrap(), self.settings, policy));
+        } else if let Some(task) = self.desk.as_mut().unwrap().begin(line, act, ids) {
+            self.spawn(line, task);
+        }
     }
 
     pub fn make_noise(&mut self, line: Line, ms: u64) {
@@ -197,6 +210,7 @@ impl Program {
 
     pub fn read_reports(&self) {
         self.outlets.lock().values().for_each(AnyOutlet::read_reports);
+        self.desk.iter().for_each(Desk::read_reports);
     }
 }
 

@@ -24,7 +24,7 @@ const ROUTES: [Route; 7] = [
 ];
 
 /// Outlasts connections, and the subscriptions that wait for them.
-const LONG_CUT_MS: u64 = 60_000;
+pub const LONG_CUT_MS: u64 = 60_000;
 
 /// Chooses a step of one kind for a node, if there is one.
 type Kind = fn(&mut Script, Run) -> Option<Step>;
@@ -51,11 +51,11 @@ const KINDS: &[(Kind, u8, usize)] = &[
     (Script::lose, 20, 2),
 ];
 
-struct Script {
-    rng: Rng,
-    world: World,
-    flaws: Vec<Flaw>,
-    lens: Vec<usize>,
+pub struct Script {
+    pub rng: Rng,
+    pub world: World,
+    pub flaws: Vec<Flaw>,
+    pub lens: Vec<usize>,
 }
 
 /// Plays the history of a seed into the log.
@@ -65,12 +65,7 @@ pub fn play(seed: u64) {
     fastrand::seed(rng.u64(..));
     let chosen = KINDS.iter().filter(|(_, percent, _)| rng.u8(..100) < *percent);
     let kinds: Vec<_> = chosen.flat_map(|&(kind, _, weight)| vec![kind; weight]).collect();
-    let mut script = Script {
-        world: World::new(rng.u64(1..=8)),
-        flaws: FLAWS.map(|flaw| if rng.u8(..3) == 0 { flaw } else { Flaw::None }).into(),
-        lens: LONG_TEXTS.into_iter().filter(|_| rng.u8(..3) == 0).chain([0, 100, 500]).collect(),
-        rng,
-    };
+    let mut script = Script::new(rng);
 
     script.begin();
     for _ in 0..script.rng.usize(15..70) {
@@ -86,6 +81,19 @@ pub fn play(seed: u64) {
 }
 
 impl Script {
+    pub fn new(mut rng: Rng) -> Self {
+        Self {
+            world: World::new(rng.u64(1..=8)),
+            flaws: FLAWS.map(|flaw| if rng.u8(..3) == 0 { flaw } else { Flaw::None }).into(),
+            lens: LONG_TEXTS
+                .into_iter()
+                .filter(|_| rng.u8(..3) == 0)
+                .chain([0, 100, 500])
+                .collect(),
+            rng,
+        }
+    }
+
     fn begin(&mut self) {
         for _ in 0..self.pick([2, 2, 3]) {
             self.take(|script, _| script.start());
@@ -125,21 +133,25 @@ impl Script {
         self.world.take(Step::Settle);
     }
 
-    fn take(&mut self, kind: Kind) {
-        // Mostly a member, but a program also goes on after the end of its node.
+    /// Chooses mostly a member, but a program also goes on after the end of its node.
+    pub fn node(&mut self) -> Option<Run> {
         let mut nodes = self.world.members().repeat(3);
         nodes.extend(self.world.programs.keys());
         nodes.retain(|node| !self.world.is_paused(*node));
-        let step = match self.rng.choice(nodes) {
-            Some(node) if !self.world.members().is_empty() => kind(self, node),
-            _ => self.start(),
+        self.rng.choice(nodes).filter(|_| !self.world.members().is_empty())
+    }
+
+    fn take(&mut self, kind: Kind) {
+        let step = match self.node() {
+            Some(node) => kind(self, node),
+            None => self.start(),
         };
         if let Some(step) = step {
             self.world.take(step);
         }
     }
 
-    fn wait(&mut self) {
+    pub fn wait(&mut self) {
         let ms_max = match self.rng.u8(..100) {
             // Without time, a fault would seldom break a connection.
             0..15 if self.world.has_fault() => 8000,
@@ -152,7 +164,10 @@ impl Script {
         self.world.take(Step::Wait { ms: self.rng.u64(1..=ms_max) });
     }
 
-    fn pick<T>(&mut self, choices: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> T {
+    pub fn pick<T>(
+        &mut self,
+        choices: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+    ) -> T {
         self.rng.choice(choices).unwrap()
     }
 
@@ -168,7 +183,7 @@ impl Script {
     }
 
     /// Starts a node under the first free name: a restart if an earlier process had it, at its address or another one.
-    fn start(&mut self) -> Option<Step> {
+    pub fn start(&mut self) -> Option<Step> {
         let is_free =
             |name: &char| self.world.programs.values().all(|it| it.settings.name != *name);
         let name = NAMES.into_iter().find(is_free)?;
@@ -239,7 +254,7 @@ impl Script {
         Some(Step::Call { node, call })
     }
 
-    fn leave(&mut self, node: Run) -> Option<Step> {
+    pub fn leave(&mut self, node: Run) -> Option<Step> {
         let call = Call::Leave {
             within_ms: self.pick([0, 30, 1000, AMPLE_MS, AMPLE_MS, AMPLE_MS]),
             exits: self.rng.bool(),
@@ -247,7 +262,7 @@ impl Script {
         Some(Step::Call { node, call })
     }
 
-    fn cut(&mut self, node: Run) -> Option<Step> {
+    pub fn cut(&mut self, node: Run) -> Option<Step> {
         let other = self.rng.choice(self.world.members()).filter(|other| *other != node);
         let both_ways = self.rng.u8(..4) > 0;
         self.fault(Fault::Cut { node, other, both_ways })
@@ -266,13 +281,13 @@ impl Script {
         Some(Step::Wait { ms: self.rng.u64(1..=LONG_CUT_MS) })
     }
 
-    fn lose(&mut self, _: Run) -> Option<Step> {
+    pub fn lose(&mut self, _: Run) -> Option<Step> {
         let percent = self.pick([3, 15, 40]);
         self.fault(Fault::Loss { percent })
     }
 
     /// The times are those of a delay, of a broken connection, and of a node that is declared dead.
-    fn fault(&mut self, fault: Fault) -> Option<Step> {
+    pub fn fault(&mut self, fault: Fault) -> Option<Step> {
         Some(Step::Fault { fault, ms: self.pick([100, 2500, 20_000]) })
     }
 }

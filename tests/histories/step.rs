@@ -3,6 +3,7 @@
 use mainspring::Seq;
 
 use crate::message::{Flaw, JobId};
+use crate::services::Act;
 
 /// One run of a node: the life in its `NodeId`. A restart has the same name, and the next free number.
 pub type Run = u64;
@@ -58,6 +59,11 @@ pub enum Step {
     Call {
         node: Run,
         call: Call,
+    },
+    /// Uses a service, a pool or a feed.
+    Act {
+        node: Run,
+        act: Act,
     },
     /// Drops the `Node`. The program goes on.
     DropNode {

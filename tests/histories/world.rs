@@ -110,6 +110,7 @@ impl World {
             | Step::Send { node, .. }
             | Step::Noise { node, .. }
             | Step::Call { node, .. }
+            | Step::Act { node, .. }
             | Step::DropNode { node } => self.take_in_program(node, line, step),
         }
     }
@@ -135,6 +136,7 @@ impl World {
             }
             Step::Noise { ms, .. } => program.make_noise(line, ms),
             Step::Call { call, .. } => program.call(line, call, &self.ids),
+            Step::Act { act, .. } => program.act(line, act, &self.ids),
             Step::DropNode { .. } => program.node = None,
             _ => unreachable!("{step:?} is no step of a program"),
         }
@@ -180,6 +182,9 @@ impl World {
                 .reader
                 .is_stalled
                 .send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
+        }
+        for desk in self.programs.values().filter_map(|it| it.desk.as_ref()) {
+            desk.stall(&faults);
         }
         if self.network.deliver(&faults) {
             self.tick_ms = self.latency_ms;

@@ -15,7 +15,7 @@ use crate::{check, coverage, log};
 const TOPIC: TopicName = TopicName::Jobs;
 
 /// The settings of the node with this letter of the alphabet.
-fn settings(nth: u8) -> Settings {
+pub fn settings(nth: u8) -> Settings {
     Settings {
         name: char::from(b'a' + nth - 1),
         port: 10 * u16::from(nth),
@@ -28,7 +28,7 @@ fn settings(nth: u8) -> Settings {
     }
 }
 
-fn start(nth: u8) -> Step {
+pub fn start(nth: u8) -> Step {
     Step::Start { node: nth.into(), settings: settings(nth) }
 }
 
@@ -50,8 +50,8 @@ fn broadcast(node: Run, ms: u64) -> Step {
     Step::Send { node, topic: TOPIC, burst }
 }
 
-/// Plays a history, lets its nodes leave, and checks the promises.
-fn play(history: impl FnOnce(&mut World)) -> Log {
+/// Plays a history, and lets its nodes leave.
+pub fn record(history: impl FnOnce(&mut World)) -> Log {
     // The process has one log.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
@@ -66,14 +66,18 @@ fn play(history: impl FnOnce(&mut World)) -> Log {
     }
     world.take(Step::Settle);
     drop(world);
+    log::take()
+}
 
-    let log = log::take();
+/// Records a history, and checks the promises.
+fn play(history: impl FnOnce(&mut World)) -> Log {
+    let log = record(history);
     let violations: Vec<_> = check::violations(&log).iter().map(ToString::to_string).collect();
     assert!(violations.is_empty(), "{log}{violations:#?}");
     log
 }
 
-fn take(world: &mut World, steps: impl IntoIterator<Item = Step>) {
+pub fn take(world: &mut World, steps: impl IntoIterator<Item = Step>) {
     steps.into_iter().for_each(|step| world.take(step));
 }
 

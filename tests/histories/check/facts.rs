@@ -52,7 +52,10 @@ pub struct Subscription<'a> {
 
 /// One run of a node.
 pub struct Life {
+    pub name: char,
+    pub inbox: usize,
     pub message_max: usize,
+    pub started: Line,
     /// Where it began to end, in any way.
     pub ending: Line,
     /// Where it began an end that was not in order: a kill, a drop, or a leave that ran out of time.
@@ -196,7 +199,10 @@ impl<'a> Facts<'a> {
         match step {
             Step::Start { node, settings } => {
                 let life = Life {
+                    name: settings.name,
+                    inbox: settings.inbox,
                     message_max: settings.message_max,
+                    started: line,
                     ending: NEVER,
                     aborted: NEVER,
                     left: NEVER,

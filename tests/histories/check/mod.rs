@@ -7,6 +7,7 @@
 //! | `account` | each message is handled or reported, and no more than that |
 //! | `streams` | what each subscriber sees: order, gaps, and its end |
 //! | `calls` | what `flush`, `leave`, `drain`, `reached` and the waits return |
+//! | `services` | requests, pools and feeds |
 
 /// Leaves the check with a violation of a promise, unless the condition holds.
 macro_rules! demand {
@@ -22,6 +23,7 @@ mod account;
 mod calls;
 mod causes;
 mod facts;
+pub mod services;
 mod streams;
 
 use std::collections::BTreeSet;
@@ -31,7 +33,7 @@ use crate::log::Log;
 use facts::Facts;
 
 pub struct Violation {
-    promise: &'static str,
+    pub promise: &'static str,
     detail: String,
 }
 
@@ -50,7 +52,11 @@ pub fn violations(log: &Log) -> Vec<Violation> {
         Err(violation) => return vec![violation],
     };
     let verdicts = [account::check(&facts), streams::check(&facts), calls::check(&facts)];
+    first_of_each(verdicts.into_iter().flatten())
+}
+
+fn first_of_each(verdicts: impl Iterator<Item = Verdict>) -> Vec<Violation> {
     let mut promises = BTreeSet::new();
-    let violations = verdicts.into_iter().flatten().filter_map(Result::err);
+    let violations = verdicts.filter_map(Result::err);
     violations.filter(|it| promises.insert(it.promise)).collect()
 }

@@ -1,0 +1,237 @@
+//! The publisher's account: each pool and each plain subscriber finishes a message, or the publisher gets a report.
+//!
+//! A report names neither a pool nor a subscription, so the account compares sums.
+
+use mainspring::node::{Slow, Undeliverable};
+
+use super::Verdict;
+use super::record::{Message, Player, Record, Report, Seen};
+use crate::check::facts::NEVER;
+use crate::log::{Answer, Entry, Line};
+use crate::services::{Note, Part, Start, Team};
+use crate::step::{Call, Run};
+
+pub fn check(record: &Record<'_>) -> Vec<Verdict> {
+    let mut verdicts = Vec::new();
+    for message in record.published.values() {
+        verdicts.extend([rule(record, message), exactness(record, message)]);
+        verdicts.extend(message.reports.iter().map(|report| reason(record, message, report)));
+    }
+    verdicts.extend(record.players.values().map(|player| end(record, player)));
+    for (line, note) in record.notes {
+        match *note {
+            Note::Flushed { node, called } => verdicts.push(flush(record, node, called, *line)),
+            Note::Drained { sub, is_whole } => {
+                verdicts.push(drain(record, &record.players[&sub], is_whole, *line));
+            }
+            _ => {}
+        }
+    }
+    for (line, entry) in record.facts.log.entries() {
+        if let Entry::Returned { node, call: Call::Leave { .. }, answer, .. } = entry {
+            verdicts.push(leave(record, *node, *answer == Answer::Yes, line));
+        }
+    }
+    verdicts
+}
+
+/// How many pools and subscribers lack an outcome of a message before a line, at least.
+fn open_count(record: &Record<'_>, message: &Message<'_>, before: Line) -> usize {
+    let Message { line, node, .. } = *message;
+    let mut owed = 0_usize;
+    let mut settled = 0;
+    for pool in record.pools() {
+        let is_due = record.receipts(message, pool).next().is_some()
+            || record.team(Some(pool)).any(|it| record.is_steady(it, node, line, line));
+        if record.receipts(message, pool).any(|it| it.finished < before) {
+            settled += 1;
+        } else if is_due {
+            owed += 1;
+        }
+    }
+    for player in record.team(None).filter(|it| record.is_around(it, line, line)) {
+        let receipt = message.receipts.iter().find(|it| it.sub == player.sub);
+        let is_live = player.role.part == Part::Subscriber(Start::Now) && receipt.is_some();
+        // A subscriber of the publisher's own node has no account. The checks of the feeds cover it.
+        if player.node == node || receipt.is_some_and(|it| it.finished < before) {
+            settled += 1;
+        } else if is_live || record.is_steady(player, node, line, line) {
+            owed += 1;
+        }
+    }
+
+    // A task notes the reports, so they may come later in the same instant.
+    let is_in_time = |it: &&Report<'_>| it.line < before || record.ms(before, it.line) == 0;
+    let reported = message.reports.iter().filter(is_in_time).count();
+    owed.max(message.members.saturating_sub(settled)).saturating_sub(reported)
+}
+
+fn rule(record: &Record<'_>, message: &Message<'_>) -> Verdict {
+    let Message { line, job, .. } = *message;
+    let open = open_count(record, message, record.facts.settled_after(line));
+    demand!(
+        open == 0,
+        "finished or reported",
+        "job {job:?} of line {line} is neither, for {open} pools or subscribers"
+    );
+    Ok(())
+}
+
+/// A finished message does not come back over a healthy link, and no other one comes back twice.
+fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
+    let Message { line, node, job, .. } = *message;
+    let Some(last) = message.reports.last() else { return Ok(()) };
+    let has_surely_finished = |player: &Player<'_>| {
+        message.receipts.iter().any(|it| it.sub == player.sub && it.finished != NEVER)
+            && !record.facts.may_break([node, player.node], line, last.line)
+            && record.removed(player) > last.line
+    };
+    let is_around = |player: &Player<'_>| record.is_around(player, line, last.line);
+
+    let subscribers = record.team(None).filter(|it| is_around(it) && !has_surely_finished(it));
+    let pools = record.pools().into_iter().filter(|&pool| {
+        record.team(Some(pool)).any(is_around) && !record.team(Some(pool)).any(has_surely_finished)
+    });
+    let most = subscribers.count() + pools.count();
+    demand!(
+        message.reports.len() <= most,
+        "exact reports",
+        "job {job:?} of line {line} has {} reports, and at most {most} have not finished it",
+        message.reports.len()
+    );
+    Ok(())
+}
+
+/// A report has a cause. In particular, a pool loses no job while it has a worker and the job has repeats left.
+fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Verdict {
+    let Message { line, node, job, .. } = *message;
+    let policy = record.policies[&node];
+    let may_lose = |player: &Player<'_>| record.may_lose(player, node, line, report.line);
+    let may_give_up = |pool: Team| {
+        let workers = || record.team(Some(pool));
+        let has_worker = workers().any(|it| record.is_steady(it, node, line, report.line));
+        let lost = workers().filter(|it| may_lose(it)).count();
+        workers().any(|it| record.is_around(it, line, report.line))
+            && (!has_worker
+                || lost > policy.redeliver as usize
+                || record.facts.may_break([node, node], line, report.line))
+    };
+    let has_cause = match report.reason {
+        Undeliverable::Skipped => policy.slow != Slow::Wait,
+        Undeliverable::Ended(_) => {
+            record.team(None).any(|it| it.node == report.to && may_lose(it))
+                || record.pools().into_iter().any(may_give_up)
+        }
+        reason => record.deserves(job, [node, report.to], reason),
+    };
+    demand!(has_cause, "no needless loss", "nothing explains {report:?} of job {job:?}");
+    Ok(())
+}
+
+/// A receiver closes only for a cause. A worker or a server has a gap only if a link was cut short.
+fn end(record: &Record<'_>, player: &Player<'_>) -> Verdict {
+    let Player { sub, node, closed, drained, .. } = *player;
+    demand!(
+        closed == NEVER || record.ending(player) < closed,
+        "stays open",
+        "line {closed}: sub {sub} closes without a cause"
+    );
+    demand!(
+        drained == NEVER || record.gone(player) < record.facts.settled_after(drained),
+        "drain",
+        "sub {sub} stays open after line {drained}"
+    );
+
+    for sight in &player.sights {
+        if let Seen::Gap(gap) = sight.what
+            && let Undeliverable::Ended(_) = gap.reason
+        {
+            let line = sight.line;
+            // A starting number may be that of a node that has ended, or of one that has yet to dial this node.
+            let life = &record.facts.nodes[&sight.from];
+            let is_new = record.facts.window(line, line).contains(&life.started);
+            let is_unknown = life.ending < line || is_new && node < sight.from;
+            let is_start = matches!(player.role.part, Part::Subscriber(Start::After(it))
+                if record.facts.nodes[&it.node].name == life.name);
+            demand!(
+                record.facts.may_break([sight.from, node], line, line)
+                    || is_start && is_unknown
+                    || record.removed(player) < line,
+                "no false gap",
+                "line {line}: nothing explains {gap:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn flush(record: &Record<'_>, node: Run, called: Line, returned: Line) -> Verdict {
+    if record.facts.nodes[&node].ending < returned {
+        return Ok(());
+    }
+    for message in record.published.values().filter(|it| it.node == node && it.line < called) {
+        demand!(
+            open_count(record, message, returned) == 0,
+            "flush",
+            "line {returned}: job {:?} has no outcome yet",
+            message.job
+        );
+    }
+    Ok(())
+}
+
+fn drain(record: &Record<'_>, player: &Player<'_>, is_whole: bool, line: Line) -> Verdict {
+    let Player { sub, node, drained, .. } = *player;
+    let messages = || record.published.values().chain(record.asked.values());
+    let is_open = |message: &&Message<'_>| {
+        // A request is also released when the link to its asker ends.
+        let is_lost = record.asked.contains_key(&message.job.id)
+            && record.facts.may_break([message.node, node], message.line, line);
+        !is_lost && message.receipts.iter().any(|it| it.sub == sub && message.released(it) > line)
+    };
+    let open = messages().find(is_open).map(|it| it.job);
+    let may_lose = record.facts.nodes.keys().any(|at| record.may_lose(player, *at, drained, line));
+    demand!(
+        !is_whole || open.is_none(),
+        "drain",
+        "line {line}: sub {sub} is drained, and has not finished {open:?}"
+    );
+
+    let is_late = record.facts.nodes[&node].ending < line || player.closed < line;
+    let has_gap = player.sights.iter().any(|it| matches!(it.what, Seen::Gap(_)));
+    let has_report = messages().flat_map(|it| &it.reports).any(|it| it.to == node);
+    demand!(
+        is_whole || may_lose || is_late || has_gap || has_report,
+        "drain",
+        "line {line}: the drain of sub {sub} fails without a cause"
+    );
+    Ok(())
+}
+
+/// `leave` is false after an undelivered message. It is true if nothing went wrong, whatever has become of the asks.
+fn leave(record: &Record<'_>, node: Run, is_whole: bool, line: Line) -> Verdict {
+    let own = || record.published.values().filter(|it| it.node == node);
+    let lost = own().find(|it| !it.reports.is_empty()).map(|it| it.job);
+    demand!(
+        !is_whole || lost.is_none(),
+        "leave",
+        "line {line}: node {node} leaves with true, and {lost:?} is undelivered"
+    );
+
+    let ending = record.facts.nodes[&node].ending;
+    let is_unheard = own().any(|it| it.line > ending && it.members == 0);
+    let has_failed = record.published.values().flat_map(|it| &it.reports).any(|it| it.to == node);
+    let may_break = |other: &Run| record.facts.may_break([node, *other], ending, line);
+    let may_lack = |player: &Player<'_>| {
+        let mut sights = player.sights.iter().filter(|it| it.line > ending);
+        record.may_lose(player, node, ending, line)
+            || sights.any(|it| matches!(it.what, Seen::Gap(_)))
+    };
+    let has_cause = lost.is_some()
+        || is_unheard
+        || has_failed
+        || record.facts.nodes.keys().any(may_break)
+        || record.players.values().filter(|it| it.node == node).any(may_lack);
+    demand!(is_whole || has_cause, "leave", "line {line}: node {node} leaves with false");
+    Ok(())
+}

@@ -1,0 +1,183 @@
+//! The situations that a long run has to show. A promise that never applies proves nothing.
+
+use std::collections::BTreeSet;
+
+use mainspring::node::{Slow, Undeliverable};
+
+use super::record::{Message, Player, Record, Seen};
+use super::requests::NOTICE_MS;
+use super::{notes, pools, teams};
+use crate::check::facts::NEVER;
+use crate::coverage::{cause, variant};
+use crate::log::{Entry, Log};
+use crate::services::{Note, Outcome, Part, Start, Team};
+use crate::step::Step;
+
+/// Each subject with its kinds.
+pub const REQUIRED: &[(&str, &str)] = &[
+    ("step", "Start Noise DropNode Kill Settle"),
+    ("act", "Join Drop Drain Publish Ask Flush"),
+    ("fault", "Cut Move Pause Loss Stall"),
+    ("answer", "local remote"),
+    ("error", "NoServer Busy Left Undeliverable Lost Unanswered BadAnswer"),
+    ("abandoned", "unread held-long"),
+    ("Server", "at-prefetch preferred returned"),
+    ("Worker", "local remote at-prefetch preferred returned gap"),
+    ("job", "repeated repeated-twice finished-twice out-of-repeats in-two-pools beside-subscriber"),
+    ("key", "handed-over awaited"),
+    ("undelivered", "Skipped Dropped Left Down TooLarge NotEncodable NotDecodable"),
+    ("local gap", "Skipped TooOld"),
+    ("remote gap", "Skipped TooOld Removed Down"),
+    ("local replay", "After Retained"),
+    ("remote replay", "After Retained"),
+    ("subscriber", "resumed removed"),
+    ("waited", "Wait Skip Remove"),
+    ("drained", "true false"),
+];
+
+#[derive(Default)]
+struct Situations(BTreeSet<String>);
+
+pub fn seen(log: &Log) -> BTreeSet<String> {
+    let mut seen = Situations::default();
+    for (_, entry) in log.entries() {
+        match entry {
+            Entry::Step(Step::Act { act, .. }) => seen.add("act", &variant(act)),
+            Entry::Step(Step::Fault { fault, .. }) => seen.add("fault", &variant(fault)),
+            Entry::Step(step) => seen.add("step", &variant(step)),
+            Entry::Note(Note::Drained { is_whole, .. }) => seen.add("drained", &variant(is_whole)),
+            _ => {}
+        }
+    }
+
+    let notes = notes(log);
+    if let Ok(record) = Record::gather(log, &notes) {
+        record.asked.values().for_each(|request| seen.request(&record, request));
+        record.published.values().for_each(|message| seen.message(&record, message));
+        record.players.values().for_each(|player| seen.player(&record, player));
+        seen.keys(&record);
+        for (_, note) in &notes {
+            if let Note::Blocked { node, .. } = note {
+                seen.add("waited", &variant(&record.policies[node].slow));
+            }
+        }
+    }
+    seen.0
+}
+
+fn place(is_local: bool) -> &'static str {
+    if is_local { "local" } else { "remote" }
+}
+
+impl Situations {
+    fn add(&mut self, subject: &str, kind: &str) {
+        self.0.insert(format!("{subject} {kind}"));
+    }
+
+    fn add_if(&mut self, holds: bool, subject: &str, kind: &str) {
+        if holds {
+            self.add(subject, kind);
+        }
+    }
+
+    fn request(&mut self, record: &Record<'_>, request: &Message<'_>) {
+        for &(line, outcome) in &request.ends {
+            match outcome {
+                Outcome::Answered(fill) => {
+                    self.add("answer", place(record.players[&fill.server].node == request.node));
+                }
+                Outcome::Failed(error) => self.add("error", &variant(error)),
+                Outcome::Abandoned => {
+                    let mut replies = request.receipts.iter().map(|it| it.finished);
+                    let is_long = replies.any(|it| it != NEVER && record.ms(line, it) >= NOTICE_MS);
+                    self.add_if(is_long, "abandoned", "held-long");
+                    self.add_if(request.receipts.is_empty(), "abandoned", "unread");
+                }
+            }
+        }
+    }
+
+    fn message(&mut self, record: &Record<'_>, message: &Message<'_>) {
+        for report in &message.reports {
+            self.add("undelivered", &cause(report.reason));
+        }
+
+        let redeliver = record.policies[&message.node].redeliver;
+        let is_given_up =
+            message.reports.iter().any(|it| matches!(it.reason, Undeliverable::Ended(_)));
+        let has_subscriber =
+            message.receipts.iter().any(|it| record.players[&it.sub].role.part.team().is_none());
+        let mut pools = 0;
+        for pool in record.pools() {
+            let Some(repeats) = record.receipts(message, pool).map(|it| it.repeats).max() else {
+                continue;
+            };
+            let finished = record.receipts(message, pool).filter(|it| it.finished != NEVER).count();
+            pools += 1;
+            self.add_if(repeats >= 1, "job", "repeated");
+            self.add_if(repeats >= 2, "job", "repeated-twice");
+            self.add_if(finished >= 2, "job", "finished-twice");
+            self.add_if(pools >= 2, "job", "in-two-pools");
+            self.add_if(has_subscriber, "job", "beside-subscriber");
+            let is_spent = repeats == redeliver && finished == 0;
+            let has_worker = record.team(Some(pool)).any(|it| {
+                message
+                    .reports
+                    .iter()
+                    .any(|report| record.is_steady(it, message.node, message.line, report.line))
+            });
+            self.add_if(is_spent && is_given_up && has_worker, "job", "out-of-repeats");
+        }
+    }
+
+    fn player(&mut self, record: &Record<'_>, player: &Player<'_>) {
+        let Part::Subscriber(start) = player.role.part else {
+            let part = variant(&player.role.part);
+            let is_full = teams::most_held(record, player).0 == player.role.prefetch;
+            self.add_if(is_full && player.role.prefetch > 1, &part, "at-prefetch");
+            for sight in &player.sights {
+                match sight.what {
+                    Seen::Job(_) => self.add(&part, place(sight.from == player.node)),
+                    Seen::Gap(_) => self.add(&part, "gap"),
+                }
+            }
+            return;
+        };
+
+        let mut has_skipped = BTreeSet::new();
+        for sight in &player.sights {
+            let place = place(sight.from == player.node);
+            match sight.what {
+                Seen::Job(job) => {
+                    let is_old = start != Start::Now && record.message(job).line < player.began;
+                    self.add_if(is_old, &format!("{place} replay"), &variant(&start));
+                    self.add_if(has_skipped.contains(&sight.from), "subscriber", "resumed");
+                }
+                Seen::Gap(gap) => {
+                    self.add(&format!("{place} gap"), &cause(&gap.reason));
+                    has_skipped
+                        .extend((gap.reason == Undeliverable::Skipped).then_some(sight.from));
+                }
+            }
+        }
+        let ending = player.drained.min(record.facts.nodes[&player.node].ending);
+        let removes = record.policies.values().any(|it| it.slow == Slow::Remove);
+        self.add_if(removes && player.closed < ending, "subscriber", "removed");
+    }
+
+    fn keys(&mut self, record: &Record<'_>) {
+        for (choice, places) in teams::choices(record) {
+            let part = if choice.team == Team::Servers { "Server" } else { "Worker" };
+            let winners: BTreeSet<_> = places.iter().map(|(sub, _)| sub).collect();
+            self.add(part, "preferred");
+            self.add_if(winners.len() > 1, part, "returned");
+        }
+        for pool in record.pools() {
+            for [(_, before), (second, after)] in pools::successions(record, pool) {
+                let has_moved = before.sub != after.sub;
+                self.add_if(has_moved, "key", "handed-over");
+                self.add_if(has_moved && second.line < before.finished, "key", "awaited");
+            }
+        }
+    }
+}

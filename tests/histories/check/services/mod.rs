@@ -1,0 +1,51 @@
+//! The promises of requests, pools and feeds.
+//!
+//! | file | content |
+//! |---|---|
+//! | `record` | the notes, by message and player; which steps can explain an outcome |
+//! | `account` | each published message is finished or reported; `flush`, `drain` and `leave` agree |
+//! | `teams` | what workers and servers have in common: prefetch, and keys that follow the ids |
+//! | `pools` | repeats, and the order of a key |
+//! | `requests` | the end of each ask |
+//! | `feeds` | what a plain subscriber sees, and that it does not block the publisher |
+//! | `coverage` | the situations that a long run has to show |
+//! | `forgeries` | each check fails on a log with a mistake |
+
+mod account;
+mod coverage;
+mod feeds;
+mod forgeries;
+mod pools;
+mod record;
+mod requests;
+mod teams;
+
+pub use coverage::{REQUIRED, seen};
+
+use super::{Verdict, Violation, first_of_each};
+use crate::log::{Entry, Line, Log};
+use crate::services::Note;
+use record::Record;
+
+/// Returns the first violation of each promise.
+pub fn violations(log: &Log) -> Vec<Violation> {
+    judge(log, &notes(log))
+}
+
+fn notes(log: &Log) -> Vec<(Line, Note)> {
+    let notes = log.entries().filter_map(|(line, entry)| match entry {
+        Entry::Note(note) => Some((line, note.clone())),
+        _ => None,
+    });
+    notes.collect()
+}
+
+/// Takes the steps from the log, and what the programs have seen from the notes.
+fn judge(log: &Log, notes: &[(Line, Note)]) -> Vec<Violation> {
+    let record = match Record::gather(log, notes) {
+        Ok(record) => record,
+        Err(violation) => return vec![violation],
+    };
+    let checks = [account::check, teams::check, pools::check, requests::check, feeds::check];
+    first_of_each(checks.iter().flat_map(|check| check(&record)))
+}

@@ -1,0 +1,313 @@
+//! The notes of a history, sorted by message and player, and the steps that can explain an outcome.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainspring::Seq;
+use mainspring::node::{Gap, Slow, Undeliverable};
+
+use super::{Verdict, Violation};
+use crate::check::facts::{Facts, NEVER};
+use crate::log::{Entry, Line, Log};
+use crate::message::{Job, JobId};
+use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Role, Team};
+use crate::step::{Run, Step, Sub};
+
+pub struct Record<'a> {
+    /// The lives of the nodes, the faults, and where the cluster has settled.
+    pub facts: Facts<'a>,
+    pub notes: &'a [(Line, Note)],
+    pub policies: BTreeMap<Run, Policy>,
+    pub players: BTreeMap<Sub, Player<'a>>,
+    pub published: BTreeMap<JobId, Message<'a>>,
+    pub asked: BTreeMap<JobId, Message<'a>>,
+}
+
+pub struct Player<'a> {
+    pub sub: Sub,
+    pub node: Run,
+    pub role: Role,
+    pub began: Line,
+    pub drained: Line,
+    pub dropped: Line,
+    pub closed: Line,
+    /// Its messages and gaps, in their order.
+    pub sights: Vec<Sight<'a>>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Sight<'a> {
+    pub line: Line,
+    /// The node of the publisher, or of the asker.
+    pub from: Run,
+    pub what: Seen<'a>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Seen<'a> {
+    Job(JobId),
+    Gap(&'a Gap),
+}
+
+/// A published message, or a request.
+pub struct Message<'a> {
+    pub line: Line,
+    pub node: Run,
+    pub job: &'a Job,
+    pub key: Option<Key>,
+    pub members: usize,
+    pub seq: Option<Seq>,
+    pub receipts: Vec<Receipt<'a>>,
+    pub reports: Vec<Report<'a>>,
+    pub ends: Vec<(Line, &'a Outcome)>,
+}
+
+pub struct Receipt<'a> {
+    pub line: Line,
+    pub sub: Sub,
+    pub repeats: u32,
+    /// Where the job was finished, or the reply was sent or dropped.
+    pub finished: Line,
+    pub fill: Option<&'a Fill>,
+    pub was_closed: bool,
+}
+
+#[derive(Debug)]
+pub struct Report<'a> {
+    pub line: Line,
+    pub to: Run,
+    pub reason: &'a Undeliverable,
+}
+
+impl<'a> Message<'a> {
+    fn new(line: Line, node: Run, job: &'a Job, key: Option<Key>) -> Self {
+        Self {
+            line,
+            node,
+            job,
+            key,
+            members: 0,
+            seq: None,
+            receipts: Vec::new(),
+            reports: Vec::new(),
+            ends: Vec::new(),
+        }
+    }
+
+    /// Where a player has ceased to hold the message. A server holds a request no longer than its ask waits.
+    pub fn released(&self, receipt: &Receipt<'_>) -> Line {
+        let mut ends = self.ends.iter().filter(|(_, it)| !matches!(it, Outcome::Answered(_)));
+        ends.next().map_or(NEVER, |(line, _)| *line).min(receipt.finished)
+    }
+
+    fn number(&mut self, line: Line, node: Run, seq: Seq) -> Verdict {
+        let is_same = node == self.node && *self.seq.get_or_insert(seq) == seq;
+        demand!(is_same, "origin", "line {line}: job {:?} has another origin", self.job);
+        Ok(())
+    }
+}
+
+impl<'a> Record<'a> {
+    /// Fails if the history is not complete, or has messages that were never sent.
+    pub fn gather(log: &'a Log, notes: &'a [(Line, Note)]) -> Result<Self, Violation> {
+        let mut record = Self {
+            facts: Facts::gather(log)?,
+            notes,
+            policies: BTreeMap::new(),
+            players: BTreeMap::new(),
+            published: BTreeMap::new(),
+            asked: BTreeMap::new(),
+        };
+        for (line, entry) in log.entries() {
+            if let Entry::Step(Step::Act { node, act }) = *entry {
+                record.add_act(line, node, act);
+            }
+        }
+        notes.iter().try_for_each(|(line, note)| record.add_note(*line, note))?;
+        Ok(record)
+    }
+
+    fn add_act(&mut self, line: Line, node: Run, act: Act) {
+        match act {
+            Act::Open(policy) => _ = self.policies.insert(node, policy),
+            Act::Join { sub, role } => {
+                let player = Player {
+                    sub,
+                    node,
+                    role,
+                    began: line,
+                    drained: NEVER,
+                    dropped: NEVER,
+                    closed: NEVER,
+                    sights: Vec::new(),
+                };
+                self.players.insert(sub, player);
+            }
+            Act::Drop { sub } => self.player(sub).dropped = line.min(self.player(sub).dropped),
+            Act::Drain { sub } => self.player(sub).drained = line.min(self.player(sub).drained),
+            _ => {}
+        }
+    }
+
+    fn add_note(&mut self, line: Line, note: &'a Note) -> Verdict {
+        match *note {
+            Note::Published { node, ref job, key, members } => {
+                let message = Message { members, ..Message::new(line, node, job, key) };
+                self.published.insert(job.id, message);
+            }
+            Note::Asked { node, ref job, key } => {
+                self.asked.insert(job.id, Message::new(line, node, job, key));
+            }
+            Note::Numbered(it) => self.find(line, it.job)?.number(line, it.node, it.seq)?,
+            Note::Received { sub, ref job, position, repeats } => {
+                let message = self.find(line, job.id)?;
+                demand!(message.job == job, "equal values", "line {line}: job {job:?} differs");
+                if let Some(it) = position {
+                    message.number(line, it.node, it.seq)?;
+                }
+                let receipt =
+                    Receipt { line, sub, repeats, finished: NEVER, fill: None, was_closed: false };
+                message.receipts.push(receipt);
+                let sight = Sight { line, from: message.node, what: Seen::Job(job.id) };
+                self.player(sub).sights.push(sight);
+            }
+            Note::Finished { sub, job, repeats } => {
+                self.receipt(line, sub, job, repeats)?.finished = line;
+            }
+            Note::Replied { sub, job, ref fill, was_closed } => {
+                let receipt = self.receipt(line, sub, job, 0)?;
+                receipt.finished = line;
+                receipt.fill = fill.as_ref();
+                receipt.was_closed = was_closed;
+            }
+            Note::Undelivered { job, to, ref reason } => {
+                self.find(line, job)?.reports.push(Report { line, to, reason });
+            }
+            Note::Ended { job, ref outcome } => self.find(line, job)?.ends.push((line, outcome)),
+            Note::Gap { sub, ref gap } => {
+                let sight = Sight { line, from: gap.node.life(), what: Seen::Gap(gap) };
+                self.player(sub).sights.push(sight);
+            }
+            Note::Closed { sub } => self.player(sub).closed = line,
+            Note::Blocked { .. } | Note::Flushed { .. } | Note::Drained { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn player(&mut self, sub: Sub) -> &mut Player<'a> {
+        self.players.get_mut(&sub).unwrap()
+    }
+
+    fn find(&mut self, line: Line, job: JobId) -> Result<&mut Message<'a>, Violation> {
+        let message = self.published.get_mut(&job).or_else(|| self.asked.get_mut(&job));
+        demand!(message.is_some(), "equal values", "line {line}: job {job} was not accepted");
+        Ok(message.unwrap())
+    }
+
+    fn receipt(
+        &mut self,
+        line: Line,
+        sub: Sub,
+        job: JobId,
+        repeats: u32,
+    ) -> Result<&mut Receipt<'a>, Violation> {
+        let mut receipts = self.find(line, job)?.receipts.iter_mut();
+        let receipt =
+            receipts.find(|it| it.sub == sub && it.repeats == repeats && it.finished == NEVER);
+        demand!(receipt.is_some(), "equal values", "line {line}: job {job} was not received");
+        Ok(receipt.unwrap())
+    }
+}
+
+impl<'a> Record<'a> {
+    pub fn message(&self, job: JobId) -> &Message<'a> {
+        self.published.get(&job).unwrap_or_else(|| &self.asked[&job])
+    }
+
+    /// Returns the workers of a pool, the servers, or without a team the plain subscribers.
+    pub fn team(&self, team: Option<Team>) -> impl Iterator<Item = &Player<'a>> {
+        self.players.values().filter(move |it| it.role.part.team() == team)
+    }
+
+    pub fn pools(&self) -> BTreeSet<Team> {
+        let teams = self.players.values().filter_map(|it| it.role.part.team());
+        teams.filter(|team| *team != Team::Servers).collect()
+    }
+
+    pub fn receipts<'m>(
+        &'m self,
+        message: &'m Message<'a>,
+        team: Team,
+    ) -> impl Iterator<Item = &'m Receipt<'a>> {
+        let is_of_team = move |sub| self.players[&sub].role.part.team() == Some(team);
+        message.receipts.iter().filter(move |it| is_of_team(it.sub))
+    }
+
+    /// The virtual time between two lines.
+    pub fn ms(&self, from: Line, to: Line) -> u64 {
+        self.facts.log.time_ms(to).saturating_sub(self.facts.log.time_ms(from))
+    }
+
+    /// Where a player has stopped reading.
+    pub fn gone(&self, player: &Player<'_>) -> Line {
+        player.closed.min(player.dropped).min(self.facts.nodes[&player.node].exited)
+    }
+
+    /// Whether a player may have been known to a node at some time between two lines.
+    pub fn is_around(&self, player: &Player<'_>, from: Line, to: Line) -> bool {
+        player.began < to && *self.facts.window(from, to).start() < self.gone(player)
+    }
+
+    /// Where a player may have begun an end that does not wait for its messages.
+    pub fn aborted(&self, player: &Player<'_>) -> Line {
+        player.dropped.min(self.facts.nodes[&player.node].aborted).min(self.removed(player))
+    }
+
+    /// Where a publisher may have removed a subscriber as slow. One that is open in a settled cluster was not removed.
+    pub fn removed(&self, player: &Player<'_>) -> Line {
+        let gone = self.gone(player);
+        let since = player.began.max(*self.facts.window(gone, gone).start());
+        let removes =
+            |it: &Message<'_>| self.policies[&it.node].slow == Slow::Remove && it.line < gone;
+        let may_be = player.role.part.team().is_none() && self.published.values().any(removes);
+        if may_be { since } else { NEVER }
+    }
+
+    /// Where a player may have begun to end, in any way.
+    pub fn ending(&self, player: &Player<'_>) -> Line {
+        self.aborted(player).min(player.drained).min(self.facts.nodes[&player.node].ending)
+    }
+
+    /// Whether a node surely had a player all the time between two lines.
+    pub fn is_steady(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
+        if from < player.began || self.ending(player) <= to {
+            return false;
+        }
+        if at == player.node {
+            return true;
+        }
+
+        let settled = *self.facts.window(from, to).start();
+        let is_known = player.began.max(self.facts.nodes[&at].started) < settled;
+        let has_received =
+            |it: &Sight<'_>| it.from == at && it.line < from && matches!(it.what, Seen::Job(_));
+        (is_known || player.sights.iter().any(has_received)) && !self.facts.has_fault(from, to)
+    }
+
+    /// Whether the link between a node and a player may have ended with unfinished messages.
+    pub fn may_lose(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
+        self.is_around(player, from, to)
+            && (self.aborted(player) <= to || self.facts.may_break([at, player.node], from, to))
+    }
+
+    /// Whether a message itself gives this reason not to pass between two nodes.
+    pub fn deserves(&self, job: &Job, nodes: [Run; 2], reason: &Undeliverable) -> bool {
+        match reason {
+            Undeliverable::TooLarge { .. } => {
+                nodes.iter().any(|node| job.text.len() > self.facts.nodes[node].message_max)
+            }
+            Undeliverable::NotEncodable(_) => job.flaw.stops_encoding(),
+            Undeliverable::NotDecodable(_) => job.flaw.stops_decoding(),
+            _ => false,
+        }
+    }
+}

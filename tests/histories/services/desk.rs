@@ -1,0 +1,278 @@
+//! The topic and the service of one program. The methods are called inside the node's runtime.
+//!
+//! The program sends one message at a time, through one handle. So the log has the order of the sequence numbers.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use mainspring::node::{Node, Publisher, Service, Topic, Undelivered};
+use mainspring::{Broadcaster, Receiver};
+use tokio::sync::{Mutex, watch};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::player::{Player, Task};
+use super::{Act, Batch, Fill, Key, Note, Outcome, Part, Policy, Position, Role, Start, note};
+use crate::log::Line;
+use crate::message::{Flaw, Job};
+use crate::program::Ids;
+use crate::step::{Fault, Run, Settings, Sub};
+
+/// How long a send waits before the program cancels it, and the rest of its batch.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+pub struct Desk {
+    pub seats: BTreeMap<Sub, Seat>,
+    node: Run,
+    topic: Topic<Job>,
+    service: Service<Job, Fill>,
+    outlet: Arc<Mutex<Outlet>>,
+    /// A task holds the lock until its runtime ends.
+    undelivered: Arc<Mutex<Receiver<Undelivered<Job>>>>,
+}
+
+/// A player, as its program sees it.
+pub struct Seat {
+    pub role: Role,
+    pub is_draining: bool,
+    task: JoinHandle<()>,
+    is_stalled: watch::Sender<bool>,
+    drain: Drain,
+}
+
+/// Begins to drain a receiver, whatever the type of its items.
+type Drain = Box<dyn Fn() -> BoxFuture<'static, bool>>;
+
+enum Outlet {
+    Broadcaster(Broadcaster<Job>),
+    Publisher(Publisher<Job>),
+}
+
+impl Desk {
+    pub fn new(node: &Node, settings: Settings, policy: Policy) -> Self {
+        let options = || node.topic_options().message_max(settings.message_max);
+        let service = options().capacity(policy.waiting_max).open_service("orders").unwrap();
+        let topic = options()
+            .capacity(settings.capacity)
+            .slow(policy.slow)
+            .patience(Duration::from_millis(policy.patience_ms))
+            .retain(policy.retain)
+            .redeliver(policy.redeliver)
+            .open("work")
+            .unwrap();
+        let outlet = match policy.has_keys {
+            true => Outlet::Publisher(topic.publisher()),
+            false => Outlet::Broadcaster(topic.broadcaster()),
+        };
+
+        let undelivered = Arc::new(Mutex::new(topic.undelivered()));
+        let mut reports = undelivered.clone().try_lock_owned().unwrap();
+        tokio::spawn(async move {
+            while let Ok((_, report)) = reports.recv_async().await {
+                note_report(report);
+            }
+        });
+        Self {
+            seats: BTreeMap::new(),
+            node: node.id().life(),
+            topic,
+            service,
+            outlet: Arc::new(Mutex::new(outlet)),
+            undelivered,
+        }
+    }
+
+    /// Returns the players that have not ended.
+    pub fn open(&self) -> impl Iterator<Item = Sub> {
+        self.seats.iter().filter(|(_, seat)| !seat.task.is_finished()).map(|(sub, _)| *sub)
+    }
+
+    pub fn stall(&self, faults: &[Fault]) {
+        for (&sub, seat) in &self.seats {
+            let is_stalled = faults.contains(&Fault::Stall { sub });
+            seat.is_stalled.send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
+        }
+    }
+
+    /// Notes what has become undelivered at the end of the runtime.
+    pub fn read_reports(&self) {
+        let mut reports = self.undelivered.try_lock().unwrap();
+        while let Ok((_, report)) = reports.try_recv() {
+            note_report(report);
+        }
+    }
+
+    /// Begins an act. Returns the rest of it, which has to end.
+    pub fn begin(&mut self, line: Line, act: Act, ids: &Ids) -> Option<BoxFuture<'static, ()>> {
+        let node = self.node;
+        match act {
+            Act::Open(_) => unreachable!("the desk is open"),
+            Act::Join { sub, role } => {
+                let seat = self.join(sub, role, ids);
+                self.seats.insert(sub, seat);
+                None
+            }
+            Act::Drop { sub } => {
+                self.seats[&sub].task.abort();
+                None
+            }
+            Act::Drain { sub } => {
+                let seat = self.seats.get_mut(&sub).unwrap();
+                seat.is_draining = true;
+                let drained = (seat.drain)();
+                Some(drained.map(move |is_whole| note(Note::Drained { sub, is_whole })).boxed())
+            }
+            Act::Publish(batch) => {
+                Some(publish(node, self.topic.clone(), self.outlet.clone(), batch).boxed())
+            }
+            Act::Ask { batch, patience_ms } => {
+                Some(ask(node, self.service.clone(), batch, patience_ms).boxed())
+            }
+            Act::Flush => {
+                let flushed = self.topic.flush();
+                Some(flushed.map(move |()| note(Note::Flushed { node, called: line })).boxed())
+            }
+        }
+    }
+
+    fn join(&self, sub: Sub, role: Role, ids: &Ids) -> Seat {
+        let options = self.topic.subscribe_options();
+        let mut options = match role.part {
+            Part::Server { .. } => return self.serve(sub, role),
+            Part::Worker { pool } => options.pool(pool.to_string()).prefetch(role.prefetch),
+            Part::Subscriber(Start::Now) => options,
+            Part::Subscriber(Start::After(it)) => options.after(&ids[&it.node], it.seq),
+            Part::Subscriber(Start::Retained) => options.retained(),
+        };
+        if let Some(id) = role.id {
+            options = options.id(id.to_string());
+        }
+        let receiver = options.open_deliveries().unwrap();
+        let (topic, address) = (self.topic.clone(), receiver.address());
+        Seat::new(sub, role, receiver, Box::new(move || topic.drain(address.clone()).boxed()))
+    }
+
+    fn serve(&self, sub: Sub, role: Role) -> Seat {
+        let mut options = self.service.serve_options().prefetch(role.prefetch);
+        if let Some(id) = role.id {
+            options = options.id(id.to_string());
+        }
+        let receiver = options.open().unwrap();
+        let (service, address) = (self.service.clone(), receiver.address());
+        Seat::new(sub, role, receiver, Box::new(move || service.drain(address.clone()).boxed()))
+    }
+}
+
+impl Seat {
+    fn new(sub: Sub, role: Role, receiver: Receiver<impl Task>, drain: Drain) -> Self {
+        let is_stalled = watch::Sender::new(false);
+        let player = Player { sub, role, is_stalled: is_stalled.subscribe() };
+        let task = tokio::spawn(player.run(receiver));
+        Self { role, is_draining: false, task, is_stalled, drain }
+    }
+}
+
+impl Outlet {
+    /// Returns whether the message is accepted.
+    async fn send(&mut self, key: Option<Key>, job: Job) -> bool {
+        match (self, key) {
+            (Self::Broadcaster(it), _) => it.send_async(job).await.is_ok(),
+            (Self::Publisher(it), Some(key)) => it.send_keyed_async(&key, job).await.is_ok(),
+            (Self::Publisher(it), None) => it.send_async(job).await.is_ok(),
+        }
+    }
+}
+
+impl Batch {
+    fn next(self) -> (Option<Key>, Job) {
+        let job = match fastrand::u8(..3) {
+            0 => Job::new(self.odd_len, self.odd_flaw),
+            _ => Job::new(fastrand::usize(..40), Flaw::None),
+        };
+        (fastrand::choice(0..self.keys), job)
+    }
+
+    async fn pause(self) {
+        if self.pause_ms > 0 {
+            // Simulated time: this is the pace of the load, not a wait for an event.
+            sleep(Duration::from_millis(self.pause_ms)).await;
+        }
+    }
+}
+
+/// Sends the messages of a batch, until one is refused.
+async fn publish(node: Run, topic: Topic<Job>, outlet: Arc<Mutex<Outlet>>, batch: Batch) {
+    for nth in 1..=batch.count {
+        let mut outlet = outlet.lock().await;
+        let (key, job) = batch.next();
+        let key = key.filter(|_| matches!(*outlet, Outlet::Publisher(_)));
+
+        // A send takes effect in its last poll, and no other task runs during a poll.
+        let began = Instant::now();
+        let mut members = 0;
+        let mut was_alone = false;
+        let is_sent = {
+            let mut sending = pin!(timeout(PATIENCE, outlet.send(key, job.clone())));
+            let sent = poll_fn(|cx| {
+                members = topic.group().len();
+                was_alone |= members == 0;
+                sending.as_mut().poll(cx)
+            });
+            sent.await == Ok(true)
+        };
+        if !was_alone && !began.elapsed().is_zero() {
+            note(Note::Blocked { node, ms: began.elapsed().as_millis() as u64 });
+        }
+        if !is_sent {
+            return;
+        }
+
+        let id = job.id;
+        note(Note::Published { node, job, key, members });
+        if let Outlet::Broadcaster(broadcaster) = &mut *outlet
+            && nth == batch.count
+            && let Ok(seq) = broadcaster.stamped_async().await
+        {
+            note(Note::Numbered(Position { node, job: id, seq }));
+        }
+        drop(outlet);
+        batch.pause().await;
+    }
+}
+
+async fn ask(node: Run, service: Service<Job, Fill>, batch: Batch, patience_ms: Option<u64>) {
+    let mut open = JoinSet::new();
+    for _ in 0..batch.count {
+        let (key, job) = batch.next();
+        note(Note::Asked { node, job: job.clone(), key });
+        let id = job.id;
+        let ask = match key {
+            Some(key) => service.ask_keyed(&key, job),
+            None => service.ask(job),
+        };
+        open.spawn(async move {
+            let result = match patience_ms {
+                Some(ms) => timeout(Duration::from_millis(ms), ask).await.ok(),
+                None => Some(ask.await),
+            };
+            let outcome = match result {
+                Some(Ok(fill)) => Outcome::Answered(fill),
+                Some(Err(error)) => Outcome::Failed(error),
+                None => Outcome::Abandoned,
+            };
+            note(Note::Ended { job: id, outcome });
+        });
+        batch.pause().await;
+    }
+    open.join_all().await;
+}
+
+fn note_report(report: Undelivered<Job>) {
+    let Undelivered { message, node, reason, .. } = report;
+    note(Note::Undelivered { job: message.id, to: node.life(), reason });
+}

@@ -1,0 +1,216 @@
+//! Histories with requests, pools and feeds: their steps, and what their programs note in the log.
+//!
+//! Each node opens one topic and one service. The world, the network and the faults are those of all histories.
+//!
+//! | file | content |
+//! |---|---|
+//! | `desk` | a program's topic and service: publishes, asks, and begins roles |
+//! | `player` | a subscriber, a worker or a server |
+//! | `script` | the choice of the steps |
+
+mod desk;
+mod player;
+pub mod script;
+
+pub use desk::Desk;
+
+use mainspring::Seq;
+use mainspring::node::{AskError, Gap, Slow, Undeliverable};
+use serde::{Deserialize, Serialize};
+
+use crate::log::{self, Entry, Line};
+use crate::message::{Flaw, Job, JobId};
+use crate::step::{Run, Sub};
+
+pub type Key = u8;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Act {
+    /// Opens the topic and the service. It is the first act of a node.
+    Open(Policy),
+    Join {
+        sub: Sub,
+        role: Role,
+    },
+    /// Drops the receiver, and all that its player holds.
+    Drop {
+        sub: Sub,
+    },
+    Drain {
+        sub: Sub,
+    },
+    Publish(Batch),
+    /// The requests are open side by side. The program abandons each one after `patience_ms`.
+    Ask {
+        batch: Batch,
+        patience_ms: Option<u64>,
+    },
+    Flush,
+}
+
+/// The settings of the topic and of the service on one node.
+#[derive(Clone, Copy, Debug)]
+pub struct Policy {
+    pub slow: Slow,
+    pub patience_ms: u64,
+    pub retain: usize,
+    pub redeliver: u32,
+    /// The node sends through a `Publisher`. Otherwise it uses a broadcaster, which has no keys.
+    pub has_keys: bool,
+    /// How many asks may wait for a free server.
+    pub waiting_max: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Role {
+    pub part: Part,
+    pub id: Option<char>,
+    /// Applies to workers and servers.
+    pub prefetch: usize,
+    /// It receives all that it can get, before it has finished the earlier messages.
+    pub is_greedy: bool,
+    /// The longest time for one message.
+    pub work_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Part {
+    Subscriber(Start),
+    Worker {
+        pool: char,
+    },
+    /// A careless server drops some replies, and sends some answers that cannot arrive.
+    Server {
+        is_careless: bool,
+    },
+}
+
+/// Players that share their messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Team {
+    Pool(char),
+    Servers,
+}
+
+impl Part {
+    pub fn team(self) -> Option<Team> {
+        match self {
+            Self::Subscriber(_) => None,
+            Self::Worker { pool } => Some(Team::Pool(pool)),
+            Self::Server { .. } => Some(Team::Servers),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Start {
+    Now,
+    After(Position),
+    Retained,
+}
+
+/// A message, and its sequence number at its publisher.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Position {
+    pub node: Run,
+    pub job: JobId,
+    pub seq: Seq,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Batch {
+    pub count: usize,
+    pub pause_ms: u64,
+    /// How many different keys the messages have. With 0 they have none.
+    pub keys: Key,
+    /// The length and the flaw of a third of the messages. The others are short and sound.
+    pub odd_len: usize,
+    pub odd_flaw: Flaw,
+}
+
+/// The answer to a request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Fill {
+    pub request: JobId,
+    pub server: Sub,
+    /// Gives the answer its length and its flaw.
+    pub load: Job,
+}
+
+/// What the public API has told a program.
+#[derive(Clone, Debug)]
+pub enum Note {
+    Published {
+        node: Run,
+        job: Job,
+        key: Option<Key>,
+        /// How many plain subscribers and pools the topic had.
+        members: usize,
+    },
+    /// A send has waited so long while the topic had a subscriber.
+    Blocked {
+        node: Run,
+        ms: u64,
+    },
+    Numbered(Position),
+    Undelivered {
+        job: JobId,
+        to: Run,
+        reason: Undeliverable,
+    },
+    Flushed {
+        node: Run,
+        called: Line,
+    },
+    Asked {
+        node: Run,
+        job: Job,
+        key: Option<Key>,
+    },
+    Ended {
+        job: JobId,
+        outcome: Outcome,
+    },
+    /// A request has no position, and no repeats.
+    Received {
+        sub: Sub,
+        job: Job,
+        position: Option<Position>,
+        repeats: u32,
+    },
+    Finished {
+        sub: Sub,
+        job: JobId,
+        repeats: u32,
+    },
+    /// Without a `fill`, the server has dropped the reply.
+    Replied {
+        sub: Sub,
+        job: JobId,
+        fill: Option<Fill>,
+        was_closed: bool,
+    },
+    Gap {
+        sub: Sub,
+        gap: Gap,
+    },
+    /// The receiver has closed, and its player has finished all.
+    Closed {
+        sub: Sub,
+    },
+    Drained {
+        sub: Sub,
+        is_whole: bool,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub enum Outcome {
+    Answered(Fill),
+    Failed(AskError),
+    Abandoned,
+}
+
+fn note(note: Note) {
+    log::add(Entry::Note(note));
+}

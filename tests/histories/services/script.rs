@@ -1,0 +1,302 @@
+//! Chooses the steps of a history with requests, pools or feeds.
+//!
+//! The seeds take the themes in turn. A third of the histories have only planned changes, which excuse no repetition.
+
+use fastrand::Rng;
+use mainspring::node::Slow;
+
+use super::{Act, Batch, Note, Part, Policy, Role, Start};
+use crate::log::{self, Entry};
+use crate::message::Flaw;
+use crate::script::{self, LONG_CUT_MS};
+use crate::step::{AMPLE_MS, Call, Fault, Run, Step, Sub};
+
+const IDS: [char; 4] = ['p', 'q', 'r', 's'];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Theme {
+    Requests,
+    Pools,
+    Feeds,
+}
+
+/// Chooses a step of one kind for a node, if there is one.
+type Kind = fn(&mut Script, Run) -> Option<Step>;
+
+/// Each kind, the percentage of the histories that have it, and its weight there.
+const PLANNED: &[(Kind, u8, usize)] = &[
+    (Script::send, 100, 14),
+    (Script::join, 100, 6),
+    (|script, _| script.base.start(), 100, 2),
+    (|_, _| Some(Step::Settle), 70, 2),
+    (|script, node| Some(Step::Noise { node, ms: script.base.pick([20, 300]) }), 40, 2),
+    (|script, node| script.act(node, Act::Flush), 50, 2),
+    (Script::drain, 80, 3),
+    (Script::replace, 60, 2),
+    (Script::leave, 50, 1),
+    (Script::stall, 70, 3),
+];
+
+const UNPLANNED: &[(Kind, u8, usize)] = &[
+    (|script, node| Some(Step::Act { node, act: Act::Drop { sub: script.sub(node)? } }), 60, 3),
+    (Script::lose_busy, 70, 2),
+    (|script, node| script.base.leave(node), 30, 1),
+    (|_, node| Some(Step::DropNode { node }), 25, 1),
+    (|_, node| Some(Step::Kill { node }), 40, 1),
+    (|script, node| script.base.fault(Fault::Pause { node }), 20, 2),
+    (|script, node| script.base.cut(node), 35, 3),
+    (Script::cut_link, 15, 1),
+    (|script, node| script.base.fault(Fault::Move { node }), 15, 2),
+    (|script, node| script.base.lose(node), 20, 2),
+];
+
+struct Script {
+    base: script::Script,
+    theme: Theme,
+    /// What most nodes do about a slow subscriber.
+    slow: Slow,
+    pools: &'static [char],
+    next_sub: Sub,
+}
+
+/// Plays the history of a seed into the log.
+pub fn play(seed: u64) {
+    let mut rng = Rng::with_seed(seed);
+    // The nodes, the programs and the network draw from the generator of the thread.
+    fastrand::seed(rng.u64(..));
+    let unplanned = if (seed / 3).is_multiple_of(3) { &[] } else { UNPLANNED };
+    let chosen = PLANNED.iter().chain(unplanned).filter(|(_, percent, _)| rng.u8(..100) < *percent);
+    let kinds: Vec<_> = chosen.flat_map(|&(kind, _, weight)| vec![kind; weight]).collect();
+
+    let mut base = script::Script::new(rng);
+    let theme = [Theme::Requests, Theme::Pools, Theme::Feeds][seed as usize % 3];
+    let slow = match theme {
+        Theme::Feeds => base.pick([Slow::Wait, Slow::Skip, Slow::Skip, Slow::Remove]),
+        _ => Slow::Wait,
+    };
+    let pools = base.pick([&['x'][..], &['x', 'y']]);
+    let mut script = Script { base, theme, slow, pools, next_sub: 1 };
+
+    script.begin();
+    for _ in 0..script.base.rng.usize(15..60) {
+        let kind = script.base.pick(kinds.iter().copied());
+        script.take(kind);
+        if script.base.world.members().len() < 2 {
+            script.take(|script, _| script.base.start());
+            script.take(Script::join);
+        }
+        script.base.wait();
+    }
+    script.end();
+}
+
+impl Script {
+    fn begin(&mut self) {
+        for _ in 0..self.base.pick([2, 3, 3]) {
+            self.take(|script, _| script.base.start());
+        }
+        for _ in 0..self.base.rng.usize(1..6) {
+            self.take(Self::join);
+        }
+        if self.base.rng.u8(..4) > 0 {
+            self.base.world.take(Step::Settle);
+        }
+    }
+
+    /// After all faults, each node is served again, and all nodes can leave.
+    fn end(&mut self) {
+        self.base.world.take(Step::Settle);
+        for node in self.base.world.members() {
+            self.take_on(node, Self::send);
+        }
+        self.base.world.take(Step::Settle);
+
+        for node in self.base.world.members() {
+            self.take(Self::send);
+            self.base.wait();
+            self.take_on(node, Self::leave);
+        }
+        self.base.world.take(Step::Settle);
+    }
+
+    fn take(&mut self, kind: Kind) {
+        match self.base.node() {
+            Some(node) => self.take_on(node, kind),
+            None => self.take_on(0, |script, _| script.base.start()),
+        }
+    }
+
+    fn take_on(&mut self, node: Run, kind: Kind) {
+        if !self.base.world.is_stuck
+            && let Some(step) = kind(self, node)
+        {
+            self.base.world.take(step);
+        }
+    }
+
+    /// Returns the step of an act. A node opens its desk only now, so subscriptions of others may wait for that.
+    fn act(&mut self, node: Run, act: Act) -> Option<Step> {
+        let program = self.base.world.programs.get(&node)?;
+        if program.desk.is_none() {
+            program.is_member().then_some(())?;
+            let act = Act::Open(self.policy());
+            self.base.world.take(Step::Act { node, act });
+        }
+        Some(Step::Act { node, act })
+    }
+
+    fn policy(&mut self) -> Policy {
+        let is_feed = self.theme == Theme::Feeds;
+        let base = &mut self.base;
+        Policy {
+            slow: base.pick([self.slow, self.slow, self.slow, Slow::Wait]),
+            patience_ms: base.pick([4, 4, 50]),
+            retain: if is_feed { base.pick([0, 1, 8, 50, 1000]) } else { base.pick([0, 0, 8]) },
+            redeliver: base.pick([0, 1, 1, 2]),
+            has_keys: base.rng.u8(..6) < if is_feed { 2 } else { 5 },
+            waiting_max: base.pick([2, 16, 1024, 1024]),
+        }
+    }
+
+    fn sub(&mut self, node: Run) -> Option<Sub> {
+        let open: Vec<_> = self.base.world.programs[&node].desk.as_ref()?.open().collect();
+        self.base.rng.choice(open)
+    }
+
+    fn join(&mut self, node: Run) -> Option<Step> {
+        self.base.world.programs[&node].is_member().then_some(())?;
+        let pool = self.base.pick(self.pools.iter().copied());
+        let part = match (self.theme, self.base.rng.u8(..6)) {
+            (Theme::Requests, nth) => Part::Server { is_careless: nth == 0 },
+            (Theme::Pools, 1..) | (Theme::Feeds, 0) => Part::Worker { pool },
+            _ => Part::Subscriber(self.start()),
+        };
+        let ids = self.free_ids(part);
+        let role = Role {
+            part,
+            id: self.base.rng.choice(ids).filter(|_| self.base.rng.u8(..5) > 0),
+            prefetch: self.base.pick([1, 1, 2, 5, 64]),
+            is_greedy: self.base.rng.bool(),
+            work_ms: self.base.pick([0, 2, 10, 40]),
+        };
+        self.begin_role(node, role)
+    }
+
+    fn begin_role(&mut self, node: Run, role: Role) -> Option<Step> {
+        let sub = self.next_sub;
+        self.next_sub += 1;
+        self.act(node, Act::Join { sub, role })
+    }
+
+    /// Chooses where a subscriber begins: often after a message that some program has seen.
+    fn start(&mut self) -> Start {
+        let mut positions = log::select(|entry| match *entry {
+            Entry::Note(Note::Numbered(position)) => Some(position),
+            Entry::Note(Note::Received { position, .. }) => position,
+            _ => None,
+        });
+        let recent = positions.split_off(positions.len().saturating_sub(self.base.pick([3, 40])));
+        match self.base.rng.u8(..5) {
+            0 => Start::Retained,
+            1 => Start::Now,
+            _ => self.base.rng.choice(recent).map_or(Start::Now, Start::After),
+        }
+    }
+
+    /// Returns the ids that no rival has. A rival that is ending may still have it, as in a rolling restart.
+    fn free_ids(&self, part: Part) -> Vec<char> {
+        let programs = self.base.world.programs.values().filter(|it| it.is_member());
+        let desks = programs.filter_map(|it| it.desk.as_ref());
+        let seats = desks.flat_map(|desk| desk.open().map(|sub| &desk.seats[&sub]));
+        let rivals = seats.filter(|it| !it.is_draining && it.role.part.team() == part.team());
+        let taken: Vec<_> = rivals.filter_map(|it| it.role.id).collect();
+        IDS.into_iter().filter(|id| !taken.contains(id)).collect()
+    }
+
+    fn send(&mut self, node: Run) -> Option<Step> {
+        let base = &mut self.base;
+        let flaw = base.pick(base.flaws.clone());
+        let is_of_codec = flaw.stops_encoding() || flaw.stops_decoding();
+        let batch = Batch {
+            count: base.pick([1, 3, 3, 10, 10, 20, 60]),
+            pause_ms: base.pick([0, 0, 0, 1, 5, 50, 300]),
+            keys: base.pick([0, 0, 1, 3, 8]),
+            odd_len: base.pick(base.lens.clone()),
+            odd_flaw: if is_of_codec { flaw } else { Flaw::None },
+        };
+        let act = match self.theme {
+            Theme::Requests => {
+                let patience_ms = base.pick([None, None, None, Some(0), Some(15), Some(400)]);
+                Act::Ask { batch, patience_ms }
+            }
+            _ => Act::Publish(batch),
+        };
+        self.act(node, act)
+    }
+
+    fn drain(&mut self, node: Run) -> Option<Step> {
+        Some(Step::Act { node, act: Act::Drain { sub: self.sub(node)? } })
+    }
+
+    fn leave(&mut self, node: Run) -> Option<Step> {
+        let call = Call::Leave { within_ms: AMPLE_MS, exits: self.base.rng.bool() };
+        self.base.world.programs.contains_key(&node).then_some(Step::Call { node, call })
+    }
+
+    /// Drains a player, and begins its role again at once, on any node. Messages are under way before and after.
+    fn replace(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        let role = self.base.world.programs[&node].desk.as_ref()?.seats[&sub].role;
+        self.take(Self::send);
+        self.base.world.take(Step::Act { node, act: Act::Drain { sub } });
+
+        let node = self.base.node().filter(|it| self.base.world.programs[it].is_member())?;
+        let role = Role { id: role.id.filter(|id| self.free_ids(role.part).contains(id)), ..role };
+        let step = self.begin_role(node, role)?;
+        self.base.world.take(step);
+        self.base.wait();
+        let sender = self.base.node()?;
+        self.send(sender)
+    }
+
+    /// Drops players or kills their nodes, one after the other, while messages are under way.
+    fn lose_busy(&mut self, _: Run) -> Option<Step> {
+        for _ in 0..2 {
+            self.take(Self::join);
+        }
+        self.base.world.take(Step::Wait { ms: 50 });
+        self.take(Self::send);
+        for _ in 0..self.base.rng.usize(1..=3) {
+            self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..30) });
+            self.take(|script, node| {
+                let act = Act::Drop { sub: script.sub(node)? };
+                let kills = script.base.rng.u8(..8) == 0;
+                Some(if kills { Step::Kill { node } } else { Step::Act { node, act } })
+            });
+        }
+        None
+    }
+
+    /// Stops a player, and sends at once.
+    fn stall(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        let stall = self.base.fault(Fault::Stall { sub })?;
+        self.base.world.take(stall);
+        let sender = self.base.node()?;
+        self.send(sender)
+    }
+
+    /// Cuts one link for long. A third node keeps the two in the cluster.
+    fn cut_link(&mut self, node: Run) -> Option<Step> {
+        let mut others = self.base.world.members();
+        others.retain(|other| *other != node);
+        if others.len() < 2 {
+            return self.base.start();
+        }
+        let other = self.base.rng.choice(others);
+        let fault = Fault::Cut { node, other, both_ways: self.base.rng.bool() };
+        self.base.world.take(Step::Fault { fault, ms: LONG_CUT_MS });
+        self.take(Self::send);
+        Some(Step::Wait { ms: self.base.rng.u64(1..=LONG_CUT_MS) })
+    }
+}
