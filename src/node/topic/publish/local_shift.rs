@@ -75,7 +75,7 @@ impl<T: Message, U: Wrap<T>> LocalShift<T, U> {
                 biased;
                 placed = lane.place(ledger), if is_busy => placed.map(|()| false).ok_or(Ended::Dropped),
                 news = seat.news(!is_busy, &mut jobs) => news.map(|news| news.has_changed),
-                () = ledger.news(&subscription.progress), if ledger.is_open() => Ok(false),
+                () = ledger.news(&subscription.progress, 1), if ledger.is_open() => Ok(false),
             };
             jobs.drain(..).for_each(|job| self.give(job));
             self.book(news == Ok(true));

@@ -265,14 +265,15 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         self.ledger.take_news(&self.to.subscription.progress)
     }
 
-    /// Waits until there may be [news](Self::take_news) of the messages that are placed by now.
-    pub(super) fn news(&self) -> impl Future<Output = ()> + Send + use<T, U> {
-        self.ledger.news(&self.to.subscription.progress)
+    /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is
+    /// news when it has passed `count` of them, or all.
+    pub(super) fn news(&self, count: u64) -> impl Future<Output = ()> + Send + use<T, U> {
+        self.ledger.news(&self.to.subscription.progress, count)
     }
 
-    /// Whether the publisher waits for each outcome, because it limits what the subscriber holds.
-    pub(super) fn is_urgent(&self) -> bool {
-        self.to.subscription.is_worker()
+    /// Of a worker: after so many finished jobs its publisher has to hear of them, or the worker runs out of jobs.
+    pub(super) fn urgent_count(&self) -> Option<u64> {
+        self.to.subscription.plan.pool.as_ref().map(|pool| pool.prefetch.div_ceil(2) as u64)
     }
 
     /// Whether the present stream has yet to acknowledge a message.

@@ -341,7 +341,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
             link.seal().await;
             link.take_news();
             // A worker's link ends as soon as its jobs are finished.
-            if link.is_open() && !(link.is_urgent() && messages == Some(0)) {
+            if link.is_open() && !(self.to.subscription.is_worker() && messages == Some(0)) {
                 self.to.subscription.note_loss();
             }
             received = link.received();

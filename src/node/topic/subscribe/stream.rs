@@ -64,18 +64,16 @@ impl Stream {
         let mut is_wanted = false;
 
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
-        // For a worker it always does so.
+        // For a worker it also waits for the urgent news.
         let mut timer = pin!(tokio::time::sleep(LOOK));
         let mut is_timed = false;
         let mut news: Option<Pin<Box<_>>> = None;
         loop {
-            if !is_timed && news.is_none() && link.is_open() {
-                if link.is_urgent() {
-                    news = Some(Box::pin(link.news()));
-                } else {
+            if news.is_none() && link.is_open() {
+                if !std::mem::replace(&mut is_timed, true) {
                     timer.as_mut().reset((now() + LOOK).into());
-                    is_timed = true;
                 }
+                news = link.urgent_count().map(|count| Box::pin(link.news(count)));
             }
             let requests = tokio::select! {
                 biased;
@@ -96,9 +94,7 @@ impl Stream {
                 () = timer.as_mut(), if is_timed => {
                     is_timed = false;
                     let requests = link.take_news();
-                    if requests.is_empty() {
-                        news = Some(Box::pin(link.news()));
-                    }
+                    news = (requests.is_empty() && link.is_open()).then(|| Box::pin(link.news(1)));
                     requests
                 }
                 Some(()) = async { news.as_mut()?.await; Some(()) } => {

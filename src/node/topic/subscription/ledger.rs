@@ -81,13 +81,15 @@ impl Ledger {
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that have their numbers by now.
+    /// Progress is news when it has passed `count` of them, or all.
     pub(in crate::node::topic) fn news(
         &self,
         progress: &Progress,
+        count: u64,
     ) -> impl Future<Output = ()> + Send + use<> {
         let (first, changed) = match self {
             Self::Receipts(shared) => {
-                let first = shared.receipts.lock().first_unhandled().unwrap_or_default();
+                let first = shared.receipts.lock().last_of_unhandled(count).unwrap_or_default();
                 (Some(first), shared.changed.clone())
             }
             Self::Desk(desk) => {

@@ -139,8 +139,17 @@ impl Receipts {
         self.acknowledged < self.placed
     }
 
-    /// The number of the first message that the progress had not passed at the last look.
-    pub(super) fn first_unhandled(&self) -> Option<Seq> {
-        self.runs.front().map(|run| Seq::new(run.seq))
+    /// Of the messages that the progress had not passed at the last look: the number of the last of the first `count`.
+    pub(super) fn last_of_unhandled(&self, mut count: u64) -> Option<Seq> {
+        let mut last = None;
+        for run in &self.runs {
+            let len = run.len.min(count);
+            last = Some(Seq::new(run.seq + len - 1));
+            count -= len;
+            if count == 0 {
+                break;
+            }
+        }
+        last
     }
 }
