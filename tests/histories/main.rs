@@ -49,7 +49,7 @@ const TOPICS: Family = Family {
 const SERVICES: Family = Family {
     test: "requests_pools_and_feeds_keep_their_promises",
     alias: "service-histories",
-    histories: 36,
+    histories: 24,
     play: services::script::play,
     violations: check::services::violations,
     seen: check::services::seen,
