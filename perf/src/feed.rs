@@ -5,8 +5,8 @@
 //!      └───────▶ neighbour    a child process, which stops and resumes
 //! ```
 //!
-//! A delay lasts from when a message is due until it is received. So the time for which the
-//! publisher is blocked counts, too.
+//! A delay lasts from the beginning of a send until its message is received. So the time for which
+//! the publisher is blocked counts, and a late end of its sleep does not.
 
 use std::io::{self, Write};
 use std::process::{Child, Command, Stdio};
@@ -23,7 +23,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::failure::{Failure, Result};
 
 const TOPIC: &str = "ticks";
-/// The bytes of a message. It begins with its number.
+/// The bytes of a message. It begins with its number, and the time of its send.
 const SIZE: usize = 64;
 /// So many messages are due at the beginning of each millisecond.
 const BURST: u64 = 100;
@@ -65,7 +65,7 @@ pub(crate) fn run(rounds: usize, out: &mut impl Write) -> Result<()> {
     let method = format!(
         "A node publishes {BURST} messages of {SIZE} bytes each millisecond, for {:?}, to two other nodes on the \
          loopback interface. One of them stops for the first {:?}. A round's result is the worst delay at the other \
-         one, from when a message is due until it is received. The target with `Slow::Skip` is less than 10 ms.",
+         one, from the beginning of a send to the receipt. The target with `Slow::Skip` is less than 10 ms.",
         due(END_AT),
         due(RESUME_AT),
     );
@@ -140,6 +140,7 @@ fn publish(mut publisher: Publisher<Bytes>, began: Instant) {
 
         let mut tick = vec![0; SIZE];
         tick[..8].copy_from_slice(&number.to_le_bytes());
+        tick[8..24].copy_from_slice(&began.elapsed().as_nanos().to_le_bytes());
         if publisher.send(tick.into()).is_err() {
             return;
         }
@@ -166,9 +167,12 @@ fn read(
 
         match ticks.recv_timeout(Duration::from_millis(5)) {
             Ok((_, mut tick)) => {
+                let (number, sent) =
+                    (tick.get_u64_le(), Duration::from_nanos_u128(tick.get_u128_le()));
                 // If messages were skipped here, the first of them is delayed until now.
-                worst = worst.max(began.elapsed().saturating_sub(due(next)));
-                next = tick.get_u64_le() + 1;
+                let sent = if number == next { sent } else { due(next) };
+                worst = worst.max(began.elapsed().saturating_sub(sent));
+                next = number + 1;
             }
             Err(RecvTimeoutError::Timeout) if began.elapsed() < LIMIT => {}
             Err(RecvTimeoutError::Timeout) => return Err(Failure::Stalled(LIMIT)),

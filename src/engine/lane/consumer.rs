@@ -398,6 +398,12 @@ impl<T> MessageRef<'_, T> {
     pub(crate) fn key(&self) -> Option<u64> {
         self.consumer.lane.state().keys.get()?.get(self.consumer.head - 1)
     }
+
+    /// Returns how many of the next messages surely have no key: the rest of the run, if the lane has had none.
+    pub(crate) fn followers_without_key(&self) -> usize {
+        let Consumer { lane, head, granted, .. } = &*self.consumer;
+        if lane.state().keys.get().is_none() { (granted - head) as usize } else { 0 }
+    }
 }
 
 impl<T> Deref for MessageRef<'_, T> {

@@ -47,6 +47,12 @@ impl<T> Ref<'_, T> {
     pub(crate) fn key_hash(&self) -> Option<u64> {
         self.lent.key()
     }
+
+    /// Returns how many of the receiver's next messages surely have no key.
+    #[cfg(feature = "net")]
+    pub(crate) fn followers_without_key(&self) -> usize {
+        self.lent.followers_without_key()
+    }
 }
 
 impl<T> Deref for Ref<'_, T> {

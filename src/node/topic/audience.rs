@@ -9,37 +9,65 @@ use crate::Group;
 
 /// Counts the subscribers that have joined the topic's group, and have not begun to leave it.
 #[derive(Debug, Default)]
-pub(super) struct Audience(watch::Sender<usize>);
+pub(super) struct Audience(watch::Sender<Listeners>);
+
+#[derive(Debug, Default)]
+struct Listeners {
+    all: usize,
+    remote: usize,
+}
 
 /// Counts one subscriber. Its drop waits for the sends that rely on it.
 #[derive(Debug)]
-pub(super) struct Listener(watch::Sender<usize>);
+pub(super) struct Listener {
+    listeners: watch::Sender<Listeners>,
+    is_remote: bool,
+}
 
 impl Audience {
-    pub(super) fn add(&self) -> Listener {
-        self.0.send_modify(|count| *count += 1);
-        Listener(self.0.clone())
+    pub(super) fn add_local(&self) -> Listener {
+        self.add(false)
+    }
+
+    pub(super) fn add_remote(&self) -> Listener {
+        self.add(true)
+    }
+
+    fn add(&self, is_remote: bool) -> Listener {
+        self.0.send_modify(|count| {
+            count.all += 1;
+            count.remote += usize::from(is_remote);
+        });
+        Listener { listeners: self.0.clone(), is_remote }
     }
 
     /// The group refuses all sends. From now on a sender waits for no subscriber, so that it meets the refusal.
     pub(super) fn close(&self) {
-        self.0.send_modify(|count| *count += 1);
+        self.0.send_modify(|count| count.all += 1);
     }
 
     /// Returns a guard if there is a subscriber. No subscriber begins to leave while the guard lives.
-    pub(super) fn hold(&self) -> Option<impl Sized + '_> {
-        Some(self.0.borrow()).filter(|count| **count > 0)
+    pub(super) fn hold<'a, T: Send + 'static>(
+        &'a self,
+        group: &Group<T>,
+    ) -> Option<impl Sized + use<'a, T>> {
+        // The audience learns a moment later that a receiver of this node was dropped.
+        Some(self.0.borrow())
+            .filter(|count| count.remote > 0 || (count.all > 0 && !group.is_empty()))
     }
 
     /// Waits until there is a subscriber.
     pub(super) async fn arrival(&self) {
-        drop(self.0.subscribe().wait_for(|count| *count > 0).await);
+        drop(self.0.subscribe().wait_for(|count| count.all > 0).await);
     }
 }
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
+        self.listeners.send_modify(|count| {
+            count.all -= 1;
+            count.remote -= usize::from(self.is_remote);
+        });
     }
 }
 

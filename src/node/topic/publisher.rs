@@ -282,8 +282,7 @@ fn send<T: Message>(
     key: Option<u64>,
     value: T,
 ) -> Result<(), SendError<T>> {
-    // The audience learns a moment later that a receiver of this node was dropped.
-    match (permit, topic.audience.hold().filter(|_| !topic.group.is_empty())) {
+    match (permit, topic.audience.hold(&topic.group)) {
         (Ok(permit), Some(_guard)) => {
             key.inspect(|&key| permit.set_key(key));
             permit.send(value)

@@ -16,6 +16,7 @@ pub use job::AskError;
 pub(super) use job::{AnyFormat, Asker, Job, Responded, Response, Tag};
 pub(super) use schedule::Rank;
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -26,7 +27,7 @@ use tokio::sync::oneshot;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
 use crate::{Address, Clock, Progress, Seq};
-use schedule::{Duty, Schedule};
+use schedule::{Duty, Schedule, move_jobs};
 
 /// The most jobs that a worker may hold.
 pub(super) const PREFETCH_MAX: usize = 1 << 16;
@@ -169,10 +170,11 @@ impl<T> Pool<T> {
         })
     }
 
-    /// Adds jobs. The caller reports the orphans, and [settles](Self::settle) them.
-    pub(super) fn add(&self, jobs: impl Iterator<Item = Job<T>>) -> Orphans<T> {
+    /// Takes all `jobs`. The caller reports the orphans, and [settles](Self::settle) them.
+    pub(super) fn add(&self, jobs: &mut Vec<Job<T>>) -> Orphans<T> {
         self.change(|state| {
-            jobs.for_each(|job| _ = state.add(job));
+            state.open += jobs.len() as u64;
+            state.schedule.add_all(jobs);
             state.schedule.assign();
             state.take_orphans()
         })
@@ -188,7 +190,8 @@ impl<T> Pool<T> {
                 return Err(AskError::NoServer);
             }
             let has_space = state.schedule.waiting() < self.capacity;
-            let tag = state.add(job.take_if(|_| has_space).ok_or(AskError::Busy)?);
+            let tag = state.schedule.add(job.take_if(|_| has_space).ok_or(AskError::Busy)?);
+            state.open += 1;
             state.schedule.assign();
             Ok(tag)
         })
@@ -252,11 +255,6 @@ impl<T: Send + Sync + 'static> Pool<T> {
 }
 
 impl<T> State<T> {
-    fn add(&mut self, job: Job<T>) -> Tag {
-        self.open += 1;
-        self.schedule.add(job)
-    }
-
     fn settle(&mut self, tag: Tag) {
         self.open -= 1;
         // The drop of a flush ends its wait.
@@ -301,7 +299,7 @@ impl<T> Post<T> {
         &self,
         cx: &Context<'_>,
         max: usize,
-        jobs: &mut Vec<Job<T>>,
+        jobs: &mut VecDeque<Job<T>>,
     ) -> Poll<Result<News, Ended>> {
         let state = &mut *self.pool.state.lock();
         let worker = state.schedule.worker(self.worker).expect("only its seat removes a worker");
@@ -313,7 +311,7 @@ impl<T> Post<T> {
             worker.waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        jobs.extend(state.schedule.take(self.worker, max).into_iter().flatten());
+        move_jobs(&mut worker.assigned, max, jobs);
         Poll::Ready(Ok(News { has_changed, is_closed: state.is_closed }))
     }
 

@@ -12,14 +12,17 @@
 //! - All unfinished jobs of a key are with one worker, its *holder*. If the owner is another one, the next jobs of the
 //!   key are parked until the holder has finished. So a key stays in order when its owner changes.
 
+use std::collections::VecDeque;
 use std::collections::hash_map::{Entry, HashMap};
-use std::collections::{VecDeque, vec_deque};
 use std::task::Waker;
 
 use super::job::{Job, Tag};
 use crate::engine::key_hash::mix;
 use crate::node::reason::Ended;
 use crate::sync::WakeUps;
+
+/// A worker gets at most one of so many portions of its even share of the waiting jobs at once.
+const PORTIONS: usize = 4;
 
 /// Decides over a worker's keys. Of two workers with one id, that of the later process gets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,10 +167,15 @@ impl<T> Schedule<T> {
         tag
     }
 
-    /// Takes assigned jobs, `max` at most.
-    pub(super) fn take(&mut self, id: u64, max: usize) -> Option<vec_deque::Drain<'_, Job<T>>> {
-        let assigned = &mut self.worker(id)?.assigned;
-        Some(assigned.drain(..max.min(assigned.len())))
+    /// Takes all `jobs`. [`assign`](Self::assign) has to follow.
+    pub(super) fn add_all(&mut self, jobs: &mut Vec<Job<T>>) {
+        if jobs.iter().any(|job| job.tag.key.is_some()) {
+            return jobs.drain(..).for_each(|job| _ = self.add(job));
+        }
+        jobs.iter_mut().zip(self.added..).for_each(|(job, order)| job.tag.order = order);
+        self.added += jobs.len() as u64;
+        self.waiting += jobs.len();
+        self.unkeyed.extend(jobs.drain(..));
     }
 
     /// A worker is through with a job. [`assign`](Self::assign) has to follow.
@@ -215,7 +223,13 @@ impl<T> Schedule<T> {
             }
             let Some(index) = self.find_free(duty) else { break };
             self.turn = index + 1;
-            self.unkeyed.pop_front().into_iter().for_each(|job| self.give(index, job));
+
+            // Of many jobs, a worker gets several at once. The later and smaller portions even that out.
+            let portion = (self.unkeyed.len() / (PORTIONS * self.workers.len())).max(1);
+            let worker = &mut self.workers[index];
+            let count = portion.min(worker.prefetch - worker.held);
+            move_jobs(&mut self.unkeyed, count, &mut worker.assigned);
+            self.count_given(index, count);
         }
         if duty == Duty::Draining && self.waiting == 0 {
             self.tell_all();
@@ -241,18 +255,18 @@ impl<T> Schedule<T> {
             let holder = self.holders.entry(key).or_insert_with(new);
             if holder.worker == worker.id {
                 holder.jobs += 1;
-                self.give(index, job);
+                worker.assigned.push_back(job);
+                self.count_given(index, 1);
             } else {
                 holder.parked.push(job);
             }
         }
     }
 
-    fn give(&mut self, index: usize, job: Job<T>) {
+    fn count_given(&mut self, index: usize, jobs: usize) {
         let worker = &mut self.workers[index];
-        worker.held += 1;
-        worker.assigned.push_back(job);
-        self.waiting -= 1;
+        worker.held += jobs;
+        self.waiting -= jobs;
         self.wake_ups.add(worker.waker.take());
     }
 
@@ -293,5 +307,14 @@ impl<T> Schedule<T> {
         }
         self.assign();
         self.tell_all();
+    }
+}
+
+/// Moves the first jobs of one queue to the end of another one, `max` at most.
+pub(super) fn move_jobs<T>(from: &mut VecDeque<Job<T>>, max: usize, to: &mut VecDeque<Job<T>>) {
+    if from.len() <= max && to.is_empty() {
+        std::mem::swap(from, to);
+    } else {
+        to.extend(from.drain(..max.min(from.len())));
     }
 }

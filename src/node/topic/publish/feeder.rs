@@ -10,13 +10,13 @@ use tokio::time::timeout;
 
 use crate::engine::Role;
 use crate::node::codec::Message;
-use crate::node::topic::feed::Slow;
+use crate::node::topic::feed::{Slow, Visit};
 use crate::node::topic::loss::{Undeliverable, Undelivered};
 use crate::node::topic::pool::{Inlets, Job, Pool};
 use crate::node::topic::reports::{Reporter, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscription::share;
-use crate::{Receiver, RecvError, Ref, Seq, TryRecvError};
+use crate::{Receiver, RecvError, Seq, TryRecvError};
 
 /// How many jobs a feeder adds at once.
 const JOBS: usize = 1024;
@@ -125,7 +125,7 @@ impl<T: Message> Feeder<T> {
     async fn take(&mut self, max: usize) -> Result<(), RecvError> {
         let member = self.member.as_mut().ok_or(RecvError::Closed)?;
         match member.recv_ref_async().await {
-            Ok(message) => self.jobs.extend(to_job(&self.topic, &message)),
+            Ok(it) => self.jobs.extend(to_job(&self.topic, it.seq(), &*it, it.key_hash())),
             Err(RecvError::Notice) => {}
             Err(closed) => return Err(closed),
         }
@@ -134,11 +134,20 @@ impl<T: Message> Feeder<T> {
     }
 
     fn take_present(&mut self, max: usize) {
-        let Some(member) = &mut self.member else { return };
-        while self.jobs.len() < max {
-            let taken = member.try_recv_ref().map(|message| to_job(&self.topic, &message));
+        let Self { member: Some(member), topic, jobs, .. } = self else { return };
+        while jobs.len() < max {
+            let taken = member.try_recv_ref().map(|it| {
+                jobs.extend(to_job(topic, it.seq(), &*it, it.key_hash()));
+                it.followers_without_key()
+            });
             match taken {
-                Ok(job) => self.jobs.extend(job),
+                // A batch is faster, and has no keys.
+                Ok(followers) => {
+                    let count = followers.min(max - jobs.len());
+                    let keep: Visit<'_, T> =
+                        &mut |seq, it| jobs.extend(to_job(topic, seq, it, None));
+                    member.try_recv_batch_ref(count, keep).ok();
+                }
                 Err(TryRecvError::Notice) => drop(member.try_recv_event()),
                 Err(_) => break,
             }
@@ -146,7 +155,7 @@ impl<T: Message> Feeder<T> {
     }
 
     fn add_jobs(&mut self) {
-        self.topic.give_up_orphans(&self.pool, self.pool.add(self.jobs.drain(..)));
+        self.topic.give_up_orphans(&self.pool, self.pool.add(&mut self.jobs));
         self.mark_handled();
     }
 
@@ -158,12 +167,18 @@ impl<T: Message> Feeder<T> {
 }
 
 /// A message whose `clone` panics is only counted as undelivered.
-fn to_job<T: Message>(topic: &TopicState<T>, message: &Ref<'_, T>) -> Option<Job<T>> {
-    let copy = try_clone::<T>(message);
+#[inline]
+fn to_job<T: Message>(
+    topic: &TopicState<T>,
+    seq: Seq,
+    message: &T,
+    key: Option<u64>,
+) -> Option<Job<T>> {
+    let copy = try_clone(message);
     if copy.is_none() {
         topic.report([(None, None)].into_iter(), &topic.core.id, &Undeliverable::Skipped);
     }
-    Some(Job::new(copy?, Some(message.seq()), message.key_hash()))
+    Some(Job::new(copy?, Some(seq), key))
 }
 
 impl<T: Message> Drop for Feeder<T> {

@@ -67,7 +67,7 @@ impl<T: Message, U: Wrap<T>> LocalShift<T, U> {
     }
 
     pub(in crate::node::topic) async fn run(mut self) {
-        let mut jobs = Vec::new();
+        let mut jobs = VecDeque::new();
         let reason = loop {
             let Self { subscription, seat, ledger, lane, .. } = &mut self;
             let is_busy = lane.is_busy();

@@ -20,7 +20,7 @@ use crate::node::wire::PoolTerms;
 use crate::{Address, Receiver};
 
 /// How many jobs a seat takes at once.
-const JOBS: usize = 512;
+const JOBS: usize = 1024;
 
 pub(in crate::node::topic) struct Seat<T: Message> {
     topic: Arc<TopicState<T>>,
@@ -83,7 +83,11 @@ impl<T: Message> Seat<T> {
 
     /// Waits for news of the pool. If the worker `can_take` jobs, these are news, too, and are moved to `jobs`. The
     /// caller [holds](Self::hold) or [refuses](Self::refuse) each of them. Cancel safe.
-    pub(super) async fn news(&self, can_take: bool, jobs: &mut Vec<Job<T>>) -> Result<News, Ended> {
+    pub(super) async fn news(
+        &self,
+        can_take: bool,
+        jobs: &mut VecDeque<Job<T>>,
+    ) -> Result<News, Ended> {
         poll_fn(|cx| self.post.poll_news(cx, if can_take { JOBS } else { 0 }, jobs)).await
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The [seat](super::seat) owns the jobs. The shift turns them into the bytes of the link, and reads the outcomes.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -34,7 +35,7 @@ pub(in crate::node::topic) struct Shift<T: Message> {
     outgoing: Outgoing,
     joined_at: Seq,
     /// The jobs that were taken from the pool just now.
-    jobs: Vec<Job<T>>,
+    jobs: VecDeque<Job<T>>,
     /// Of a server.
     responses: Option<Responses>,
     /// What the drop reports as the reason.
@@ -90,7 +91,7 @@ impl<T: Message> Shift<T> {
             message_max,
             outgoing: Outgoing::new(joined_at),
             joined_at,
-            jobs: Vec::new(),
+            jobs: VecDeque::new(),
             responses,
             reason: Ended::Down,
         }

@@ -156,7 +156,7 @@ impl<T: Message> TopicState<T> {
             route,
             receiver: Reader::of(&mut receiver),
             follow: Mutex::new(follow),
-            listener: Mutex::new(Some(self.audience.add())),
+            listener: Mutex::new(Some(self.audience.add_local())),
         });
         locals.push(local.clone());
         drop(locals);

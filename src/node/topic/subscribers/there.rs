@@ -47,7 +47,7 @@ impl<T: Message> TopicState<T> {
         let share = share(id.as_deref(), &peer.id, request.subscription);
         let add_remote = |address, post| {
             let (remote, commands) =
-                Remote::new(peer.clone(), &request, address, post, self.audience.add());
+                Remote::new(peer.clone(), &request, address, post, self.audience.add_remote());
             remote.tell(Command::Attach { received, send, recv });
             remotes.push(remote.clone());
             (remote, commands)
