@@ -75,6 +75,10 @@ impl NodeId {
         self.life
     }
 
+    pub(super) fn is_earlier_run_of(&self, other: &Self) -> bool {
+        self.name == other.name && self.life < other.life
+    }
+
     pub(super) fn long_name(&self) -> Option<&str> {
         self.long_name.as_deref()
     }

@@ -292,6 +292,14 @@ impl<R> Answer<R> {
         Ok(self.finish(outcome)?)
     }
 
+    /// Drops the answer. `witness` is dropped, or woken, when the [`Reply`] has been sent or dropped, too.
+    #[cfg(feature = "net")]
+    pub(crate) fn abandon(self, witness: Waker) {
+        let oneshot = self.oneshot.clone();
+        drop(self);
+        oneshot.register_asker(witness);
+    }
+
     /// None if the time is up.
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         // The thread replaces the registration of a task.

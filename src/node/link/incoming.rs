@@ -1,7 +1,7 @@
 //! The subscriber's half of a link.
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, PART, PART_MAX,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, Malformed, PART, PART_MAX,
     REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
     take_sized, take_varint,
 };
@@ -44,6 +44,8 @@ pub enum Note<'a> {
     Confirmed(u64),
     /// Nothing waits for the answer to the message with this index any more.
     Abandoned(u64),
+    /// The publisher keeps as many messages as it may, and waits only a short time for their acknowledgement.
+    Full,
     /// A kind that asks nothing of this version.
     Other,
 }
@@ -154,6 +156,7 @@ impl Incoming {
             }
             CONFIRMED => Note::Confirmed(take_number(&mut body)?),
             ABANDONED => Note::Abandoned(take_number(&mut body)?),
+            FULL => Note::Full,
             _ => Note::Other,
         }))
     }

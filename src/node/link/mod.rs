@@ -31,6 +31,7 @@ const SKIPPED: u8 = 16;
 const CONFIRMED: u8 = 17;
 const NOT_UNDERSTOOD: u8 = 18;
 const ABANDONED: u8 = 19;
+const FULL: u8 = 20;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
@@ -64,12 +65,14 @@ impl Label {
     pub const BYTES_MAX: usize = 15;
 
     /// Appends the label.
+    #[inline]
     pub fn put(self, out: &mut Vec<u8>) {
         varint::put(out, self.seq.get());
         varint::put(out, self.repeats.into());
     }
 
     /// Takes the label from the beginning of a message.
+    #[inline]
     pub fn take(message: &mut &[u8]) -> Result<Self, Malformed> {
         let seq = Seq::new(take_number(message)?);
         let repeats = take_number(message)?.try_into().map_err(|_| Malformed)?;
@@ -96,6 +99,7 @@ fn take_sized<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
 }
 
 /// Takes the number with which a body begins.
+#[inline]
 fn take_number(body: &mut &[u8]) -> Result<u64, Malformed> {
     take_varint(body)?.ok_or(Malformed)
 }

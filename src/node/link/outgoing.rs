@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, Malformed, NOT_UNDERSTOOD, PART,
-    REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, Malformed, NOT_UNDERSTOOD,
+    PART, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
     take_sized, take_varint,
 };
 use crate::Seq;
@@ -211,6 +211,11 @@ impl Outgoing {
     /// Tells a server that nothing waits for an answer any more. Another stream does not repeat that.
     pub fn push_abandoned(&mut self, index: u64) {
         self.to_write.push_back(note(ABANDONED, index));
+    }
+
+    /// Tells a subscriber that a late acknowledgement would make it count as slow.
+    pub fn push_full(&mut self) {
+        self.to_write.push_back(note(FULL, self.sent));
     }
 
     /// Tells a server that it can forget its responses up to the one with this index.

@@ -315,6 +315,7 @@ impl<T: Message> Topic<T> {
                     |it: &&Arc<Remote<T>>| Arc::ptr_eq(&it.peer, peer) && it.is_member();
                 let running = stats.topic(&state.name).map_or(0, |topic| topic.subscriptions);
                 remotes.iter().filter(is_of_peer).count() == running
+                    || state.strangers.lock().contains(&peer.id)
             },
         )
     }

@@ -307,6 +307,7 @@ fn new_topic<T: Message>(
             source,
             remotes: Mutex::default(),
             past_links: Mutex::default(),
+            strangers: Mutex::default(),
             earlier: Mutex::default(),
             locals: Mutex::default(),
             pools: Mutex::default(),

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use crate::sync::drop_catching;
 use crate::{Address, Engine, Receiver, Sender, TrySendError};
 
 /// How many values a lane holds. Another lane follows a full one.
@@ -16,6 +17,12 @@ const UNREAD_MAX: u64 = 1 << 20;
 #[inline]
 pub(super) fn try_clone<T: Clone>(value: &T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(|| value.clone())).ok()
+}
+
+/// Drops a value of the program's type. A panic of its destructor ends no task.
+#[inline]
+pub(super) fn discard<T>(value: T) {
+    drop_catching(value, &mut None);
 }
 
 pub(super) struct Reports<T: Send + 'static> {
@@ -85,20 +92,23 @@ impl<T: Send + 'static> Reader<T> {
     fn send(&mut self, values: impl ExactSizeIterator<Item = Option<T>>) {
         let mut missed = values.len() as u64;
         if self.address.unread() < UNREAD_MAX {
-            values.flatten().for_each(|value| missed -= u64::from(self.push(value)));
+            values.flatten().for_each(|value| {
+                missed -= u64::from(push(&mut self.sender, &self.address, value));
+            });
         }
         self.address.add_missed(missed);
     }
+}
 
-    fn push(&mut self, value: T) -> bool {
-        match self.sender.try_send(value) {
-            Err(TrySendError::Full(value)) => {
-                // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.
-                self.sender = self.sender.clone();
-                self.address.assign_sent();
-                self.sender.try_send(value).is_ok()
-            }
-            sent => sent.is_ok(),
+/// Sends a value without waiting: another lane follows a full one. Returns false if the receiver has gone.
+pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, to: &Address<T>, value: T) -> bool {
+    match sender.try_send(value) {
+        Err(TrySendError::Full(value)) => {
+            // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.
+            *sender = sender.clone();
+            to.assign_sent();
+            sender.try_send(value).is_ok()
         }
+        sent => sent.is_ok(),
     }
 }

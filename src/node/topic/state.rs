@@ -43,6 +43,8 @@ pub(super) struct TopicState<T: Message> {
     pub(super) remotes: Mutex<Vec<Arc<Remote<T>>>>,
     /// Their last links that have ended. A subscriber without a connection asks later.
     pub(super) past_links: Mutex<VecDeque<PastLink>>,
+    /// The last nodes that take this topic for a service, or this service for a topic.
+    pub(super) strangers: Mutex<VecDeque<NodeId>>,
     /// What was sent to those that have ended. It changes only under the lock of `remotes`.
     pub(super) earlier: Mutex<Earlier>,
     /// Subscribers on this node.

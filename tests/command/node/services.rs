@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -187,9 +188,18 @@ fn a_program_without_an_answer_is_an_error_and_the_server_goes_on() {
 #[test]
 fn a_program_that_cannot_start_is_an_error() {
     let user = User::new();
-    let mut server = user.serve(&[], &["./missing"]);
+    for program in ["./missing", "tr a-z A-Z", "/"] {
+        let output = user.command(&["serve", "s", "--exec", program]).output().unwrap();
+        assert_eq!(output.status.code(), Some(2));
+        assert!(text(&output.stderr).contains("there is no program"));
+    }
+
+    let script = user.path("script");
+    fs::write(&script, "#!/missing\n").unwrap();
+    fs::set_permissions(&script, PermissionsExt::from_mode(0o700)).unwrap();
+    let mut server = user.serve(&[], &[script.to_str().unwrap()]);
     assert_failed(&user.ask(&["hello", "-w1"], ""), 1, MAY_HAVE_RUN);
-    assert!(said(&mut server).any(|line| line.contains("./missing cannot start: ")));
+    assert!(said(&mut server).any(|line| line.contains("script cannot start: ")));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use mainspring::node::{Ended, Gap, Node, ReachedError, Slow, Topic, Undeliverable};
 use mainspring::{Event, Receiver, Seq};
 
-use super::{far_and_near, next};
+use super::{QUICK_KEY, STUCK_KEY, far_and_near, next};
 use crate::support::{LONG, Nodes, done, messages_of, pair, read_to_end, start};
 
 /// So many ticks are far more than a subscriber may hold.
@@ -99,13 +99,19 @@ fn a_removed_subscriber_blocks_nothing_and_closes_after_a_gap() {
 }
 
 #[test]
-fn a_full_pool_is_skipped() {
+fn a_full_pool_skips_only_the_jobs_of_its_stuck_worker() {
     far_and_near(|here, there| {
         let topic = ticks(here, Slow::Skip);
         let mut undelivered = topic.undelivered();
-        let _stopped = ticks(there, Slow::Skip).subscribe_options().pool("a").open().unwrap();
+        let worker =
+            |id| ticks(there, Slow::Skip).subscribe_options().pool("a").id(id).open().unwrap();
+        let (_stuck, mut quick) = (worker("stuck"), worker("quick"));
+        done(topic.wait_for_subscribers(2)).unwrap();
+
         let mut publisher = topic.publisher();
-        (0..TICKS).for_each(|number| publisher.send_timeout(tick(number), LONG).unwrap());
+        (0..TICKS).for_each(|number| publisher.send_keyed(&STUCK_KEY, tick(number)).unwrap());
+        publisher.send_keyed(&QUICK_KEY, tick(0)).unwrap();
+        assert_eq!(next(&mut quick), tick(0));
         assert_eq!(next(&mut undelivered).reason, Undeliverable::Skipped);
     });
 }
@@ -187,9 +193,8 @@ fn a_number_of_an_earlier_run_is_a_gap_and_the_later_run_begins_with_its_first_m
 
     let numbers = reader.topic::<u32>("numbers").unwrap();
     let mut late = numbers.subscribe_options().after(&earlier, Seq::new(500)).open().unwrap();
-    let got = [next_or_gap(&mut late), next_or_gap(&mut late)];
-    assert!(got.contains(&Ok(1)));
-    assert!(got.iter().any(|it| it.as_ref().is_err_and(|gap| gap.node == earlier)));
+    assert_eq!(next_or_gap(&mut late).unwrap_err().node, earlier);
+    assert_eq!(next_or_gap(&mut late), Ok(1));
 }
 
 #[test]
@@ -206,4 +211,18 @@ fn retained_messages_outlast_the_handles_of_their_topic() {
     let mut late =
         there.topic::<u32>("numbers").unwrap().subscribe_options().retained().open().unwrap();
     assert_eq!((next_or_gap(&mut late), next_or_gap(&mut late)), (Ok(3), Ok(4)));
+}
+
+#[test]
+fn a_subscriber_keeps_the_messages_of_its_own_node_after_the_end() {
+    let (here, _there) = pair();
+    let topic = here.topic_options().capacity(8).open::<u32>("numbers").unwrap();
+    let mut late_reader = topic.subscribe_options().open_deliveries().unwrap();
+    // Half of them are in the subscriber's lane, and half still in the group.
+    topic.broadcaster().send_batch(0..16).unwrap();
+    assert!(done(here.leave(LONG)));
+    drop(here);
+
+    assert!(read_to_end(&mut late_reader).into_iter().map(|it| it.message).eq(0..16));
+    assert_eq!(late_reader.missed(), 0);
 }

@@ -52,7 +52,7 @@ fn a_worker_that_returns_under_its_id_gets_its_keys_back_and_no_other_key_moves(
             };
             let tell = tell.clone();
             thread::spawn(move || {
-                inbox.messages().for_each(|(_, key)| tell.send((key, id)).unwrap())
+                inbox.messages().for_each(|(_, key)| tell.send((key, id)).unwrap());
             });
             node
         };
@@ -130,7 +130,7 @@ fn keys_stay_in_order_while_workers_come_and_go() {
     let mut workers = std::collections::VecDeque::from([run(0), run(1)]);
     let mut publisher = here.topic::<u32>("jobs").unwrap().publisher();
     thread::spawn(move || {
-        (0..JOBS).for_each(|job| publisher.send_keyed(&(job % 16), job).unwrap())
+        (0..JOBS).for_each(|job| publisher.send_keyed(&(job % 16), job).unwrap());
     });
 
     let mut expected: Vec<_> = (0..16).collect();

@@ -10,6 +10,10 @@ use mainspring::node::Node;
 
 use super::support::{LONG, pair};
 
+/// A key of the id "stuck", and one of the id "quick", if there are only these two.
+const STUCK_KEY: u8 = 0;
+const QUICK_KEY: u8 = 2;
+
 /// Runs a test with a publisher's node and a subscriber's node: first two nodes, then one.
 fn far_and_near(test: impl Fn(&Node, &Node)) {
     let (here, there) = pair();

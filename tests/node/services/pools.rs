@@ -3,11 +3,11 @@
 use std::thread;
 
 use mainspring::Receiver;
-use mainspring::node::{Delivery, Ended, Node, TopicError, Undeliverable};
+use mainspring::node::{Delivery, Ended, Event, Node, TopicError, Undeliverable};
 use mainspring::supervise::{Child, Kept, Supervisor};
 
 use super::{far_and_near, next};
-use crate::support::{LONG, done, messages_of, pair, read_to_end};
+use crate::support::{LONG, done, messages_of, pair, read_to_end, wait_for};
 
 fn worker(node: &Node, pool: &str, prefetch: usize) -> Receiver<Delivery<u32>> {
     let jobs = node.topic::<u32>("jobs").unwrap();
@@ -89,6 +89,23 @@ fn a_job_of_lost_workers_is_repeated_and_then_undelivered() {
 }
 
 #[test]
+fn a_job_that_ends_each_of_its_workers_costs_no_other_job() {
+    far_and_near(|here, there| {
+        let jobs = here.topic::<u32>("jobs").unwrap();
+        let (mut undelivered, mut publisher) = (jobs.undelivered(), jobs.publisher());
+        let workers = [(); 4].map(|()| worker(there, "a", 64));
+        done(jobs.wait_for_subscribers(4)).unwrap();
+        (0..200).for_each(|job| publisher.send(job).unwrap());
+        for mut inbox in workers {
+            thread::spawn(move || inbox.messages().any(|(_, job)| job.message == 50));
+        }
+
+        done(jobs.flush());
+        assert_eq!(messages_of(&mut undelivered), [50]);
+    });
+}
+
+#[test]
 fn the_jobs_of_a_pool_that_loses_its_last_worker_are_undelivered() {
     far_and_near(|here, there| {
         let jobs = here.topic_options().capacity(16).open::<u32>("jobs").unwrap();
@@ -100,6 +117,7 @@ fn the_jobs_of_a_pool_that_loses_its_last_worker_are_undelivered() {
         assert_eq!((next(&mut inbox).message, next(&mut inbox).message), (0, 1));
 
         let name = jobs.subscribers().remove(0).address;
+        assert!(here.engine().sender(&name).is_err());
         drop(inbox);
         done(jobs.flush());
         let mut lost = messages_of(&mut undelivered);
@@ -137,6 +155,10 @@ fn a_removed_worker_closes_and_another_one_gets_its_jobs() {
 
         assert!(jobs.remove(&jobs.slowest().unwrap().address));
         assert_eq!(next(&mut other).repeats, 1);
+        if here.id() != there.id() {
+            let end = wait_for(&mut here.events(), |it| matches!(it, Event::Unsubscribed { .. }));
+            assert!(matches!(end, Event::Unsubscribed { undelivered: 0, .. }));
+        }
         assert!(read_to_end(&mut stuck).is_empty());
     });
 }

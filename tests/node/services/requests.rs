@@ -10,7 +10,7 @@ use mainspring::node::{
 };
 use mainspring::{Engine, Receiver, Reply};
 
-use super::{far_and_near, next};
+use super::{QUICK_KEY, STUCK_KEY, far_and_near, next};
 use crate::support::{LONG, Nodes, behind_relay, done, pair, wait_for};
 
 type Inbox<Q, A> = Receiver<(Q, Reply<A>)>;
@@ -32,7 +32,7 @@ fn threads_share_a_service_and_each_gets_its_own_answers() {
     far_and_near(|here, there| {
         let (service, mut inbox) = connect::<u64, u64>(here, there, 8);
         thread::spawn(move || {
-            inbox.messages().for_each(|(_, (it, reply))| reply.send(it * it).unwrap())
+            inbox.messages().for_each(|(_, (it, reply))| reply.send(it * it).unwrap());
         });
         thread::scope(|scope| {
             for first in [0, 1000, 2000] {
@@ -145,10 +145,64 @@ fn open_requests_are_bounded_and_abandoned_ones_leave_nothing() {
         // The stuck server still has its one request.
         assert_eq!(service.ask(5).within(Duration::from_millis(20)).wait(), timeout(false));
         let ask = service.ask(6);
+        drop(reply);
         let (request, reply) = next(&mut inbox);
         reply.send(request).unwrap();
         assert_eq!(ask.within(LONG).wait(), Ok(6));
     });
+}
+
+#[test]
+fn an_abandoned_request_is_released_with_its_reply_whatever_else_the_server_does() {
+    far_and_near(|here, there| {
+        let (service, mut inbox) = connect::<u8, u8>(here, there, 2);
+        inbox.stage(); // its progress stands still, as that of a `Kept` with a long request
+        let _long = service.ask(0);
+        let _held = next(&mut inbox);
+        for number in 1..5 {
+            let ask = service.ask(number);
+            let (request, mut reply) = next(&mut inbox);
+            drop(ask);
+            smol::block_on(reply.closed());
+            assert_eq!(reply.send(request).unwrap_err().value, number);
+        }
+    });
+}
+
+#[test]
+fn a_time_limit_also_ends_a_request_that_nothing_awaits() {
+    far_and_near(|here, there| {
+        let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+        let _first = service.ask(1);
+        let (_, reply) = next(&mut inbox);
+        let unawaited = service.ask(2).within(Duration::from_millis(1));
+        // The timers end in order.
+        let later = smol::block_on(service.ask(3).within(Duration::from_millis(50)));
+        assert_eq!(later, Err(AskError::Timeout { may_have_run: false }));
+
+        drop(reply);
+        let _last = service.ask(4);
+        assert_eq!(next(&mut inbox).0, 4);
+        assert_eq!(unawaited.wait(), Err(AskError::Timeout { may_have_run: false }));
+    });
+}
+
+#[test]
+fn a_stuck_server_makes_only_its_own_keys_busy() {
+    let (here, there) = pair();
+    let service = here.topic_options().capacity(2).open_service::<u8, u8>("s").unwrap();
+    let serve = |id| {
+        there.service::<u8, u8>("s").unwrap().serve_options().id(id).prefetch(1).open().unwrap()
+    };
+    let (_stuck, mut inbox) = (serve("stuck"), serve("quick"));
+    thread::spawn(move || inbox.messages().for_each(|(_, (it, reply))| reply.send(it).unwrap()));
+    done(service.wait_for_servers(2)).unwrap();
+
+    // The ids decide over the keys.
+    let _open = [(); 3].map(|()| service.ask_keyed(&STUCK_KEY, 0));
+    assert_eq!(service.ask_keyed(&STUCK_KEY, 0).within(LONG).wait(), Err(AskError::Busy));
+    assert_eq!(service.ask_keyed(&QUICK_KEY, 1).within(LONG).wait(), Ok(1));
+    assert_eq!(service.ask(2).within(LONG).wait(), Ok(2));
 }
 
 #[test]
@@ -189,7 +243,7 @@ fn a_leaving_server_answers_what_it_was_sent_and_a_leaving_asker_gets_its_answer
         let asks: Vec<_> = (0..100).map(|number| service.ask(number)).collect();
         let left = if server_leaves { there.leave(LONG) } else { here.leave(LONG) };
         thread::spawn(move || {
-            inbox.messages().for_each(|(_, (it, reply))| reply.send(it).unwrap())
+            inbox.messages().for_each(|(_, (it, reply))| reply.send(it).unwrap());
         });
 
         for (number, ask) in (0..).zip(asks) {
@@ -245,7 +299,7 @@ fn a_broken_connection_loses_no_answer_and_repeats_no_request() {
 #[test]
 fn a_name_is_a_topic_or_a_service() {
     let (here, there) = pair();
-    let _service = here.service::<u8, u8>("s").unwrap();
+    let service = here.service::<u8, u8>("s").unwrap();
     assert_eq!(here.topic::<u8>("s").unwrap_err(), TopicError::OtherType);
     assert_eq!(here.service::<u8, u16>("s").unwrap_err(), TopicError::OtherType);
     let skipping = here.topic_options().slow(Slow::Skip).open_service::<u8, u8>("other");
@@ -254,6 +308,7 @@ fn a_name_is_a_topic_or_a_service() {
     let _subscriber = there.topic::<u8>("s").unwrap().subscribe().unwrap();
     let _topic = here.topic::<u8>("t").unwrap();
     let _server = there.service::<u8, u8>("t").unwrap().serve().unwrap();
+    done(service.wait_for_running_servers(LONG / 2)).unwrap();
     for node in [&here, &there] {
         let mut events = node.events();
         for _ in ["s", "t"] {

@@ -3,16 +3,19 @@
 //! One thread writes and reads without blocking, so the program may do both in any order. The program has a process
 //! group of its own. So Ctrl-C lets it finish, and a kill also ends its children.
 
-use std::ffi::OsString;
-use std::fmt;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use std::{env, fmt};
 
 use bytes::Bytes;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{Access, access};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -49,6 +52,16 @@ struct Pipes<'a> {
     unwritten: &'a [u8],
     output: Option<ChildStdout>,
     answer: Vec<u8>,
+}
+
+/// Returns whether a path, or a name in `PATH`, is that of a file that may be run.
+pub(super) fn is_program(name: &OsStr) -> bool {
+    let may_run = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if name.as_bytes().contains(&b'/') {
+        return may_run(Path::new(name));
+    }
+    // Without the variable, the system has folders of its own.
+    env::var_os("PATH").is_none_or(|all| env::split_paths(&all).any(|it| may_run(&it.join(name))))
 }
 
 impl Program {

@@ -13,7 +13,7 @@ use mainspring::{Engine, Receiver, Reply};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::program::Program;
+use super::program::{Program, is_program};
 use crate::command::node::connection::{ConnectionArgs, runtime};
 use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
 use crate::command::node::error::Error;
@@ -69,8 +69,8 @@ The asker gets an error if the program cannot start, ends with another code than
 than 1 MiB. The cause is a warning here, and the server goes on. No part of a request reaches the
 command line or the environment of the program.
 
-After a signal the server takes no new request, and finishes those that it has. It kills the programs
-that still run after --grace.
+After a signal the server finishes the requests that it has. The last server of a service also takes
+those that wait at their askers by then. It kills the programs that still run after --grace.
 
 Examples:
   mainspring serve upper --exec tr a-z A-Z              for `mainspring ask upper hello`
@@ -85,6 +85,9 @@ Exit codes:
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    if !is_program(&args.exec[0]) {
+        return Err(Error::Usage(format!("--exec: there is no program {:?}", args.exec[0])));
+    }
     let runtime = runtime()?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;

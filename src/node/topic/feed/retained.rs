@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::engine::Role;
 use crate::node::codec::Message;
+use crate::node::topic::reports::discard;
 use crate::{Group, Receiver, RecvError, Seq};
 
 pub(in crate::node::topic) struct Retained<T: Message>(Mutex<Log<T>>);
@@ -92,9 +93,10 @@ impl<T: Message> Retained<T> {
 impl<T: Message> Log<T> {
     fn push(&mut self, seq: Seq, message: T) {
         if self.messages.len() == self.messages_max
-            && let Some((oldest, _)) = self.messages.pop_front()
+            && let Some((oldest, message)) = self.messages.pop_front()
         {
             self.dropped = oldest;
+            discard(message);
         }
         self.messages.push_back((seq, Arc::new(message)));
     }

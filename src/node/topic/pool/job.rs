@@ -29,11 +29,18 @@ pub(in crate::node::topic) struct Tag {
     pub(super) order: u64,
     /// The hash of the key.
     pub(super) key: Option<u64>,
+    pub(super) is_repeated: bool,
 }
 
 impl<T> Job<T> {
     pub(in crate::node::topic) fn new(message: T, seq: Option<Seq>, key: Option<u64>) -> Self {
-        Self { message, seq, repeats: 0, asker: None, tag: Tag { order: 0, key } }
+        Self {
+            message,
+            seq,
+            repeats: 0,
+            asker: None,
+            tag: Tag { order: 0, key, is_repeated: false },
+        }
     }
 }
 
@@ -94,7 +101,8 @@ impl Response {
 pub enum AskError {
     /// The service has no server, or its last one has gone before it got the request.
     NoServer,
-    /// As many requests wait for a free server as the service's [capacity](crate::node::TopicOptions::capacity) allows.
+    /// As many requests wait for the key's server, or for any one, as the service's
+    /// [capacity](crate::node::TopicOptions::capacity) allows.
     Busy,
     /// This node has left before a server got the request.
     Left,
@@ -145,8 +153,11 @@ impl fmt::Display for AskError {
             Self::Left => f.write_str("this node has left"),
             Self::Undeliverable(reason) => reason.fmt(f),
             Self::Timeout { .. } => f.write_str("no answer in time"),
+            Self::Lost { node, reason: Ended::Dropped } => {
+                write!(f, "the server on {node} has ended")
+            }
             Self::Lost { node, reason } => write!(f, "the server on {node} is lost: {reason}"),
-            Self::Unanswered { node } => write!(f, "the server on {node} gives no answer"),
+            Self::Unanswered { node } => write!(f, "the server on {node} has given the request up"),
             Self::BadAnswer { node, reason } => write!(f, "bad answer from {node}: {reason}"),
         }?;
         f.write_str(match self.may_have_run() {

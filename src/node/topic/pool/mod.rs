@@ -180,6 +180,22 @@ impl<T> Pool<T> {
         })
     }
 
+    /// Takes the `jobs` that would wait behind less than half of the capacity. So a stuck worker costs only its own.
+    pub(super) fn add_some(&self, jobs: &mut Vec<Job<T>>) -> Orphans<T> {
+        self.change(|state| {
+            for job in std::mem::take(jobs) {
+                if state.schedule.ahead_of(job.tag) < self.capacity.div_ceil(2) {
+                    state.open += 1;
+                    state.schedule.add(job);
+                    state.schedule.assign();
+                } else {
+                    jobs.push(job);
+                }
+            }
+            state.take_orphans()
+        })
+    }
+
     /// Takes a request, if a server is active and there is space. Otherwise it stays in `job`.
     pub(super) fn ask(&self, job: &mut Option<Job<T>>) -> Result<Tag, AskError> {
         self.change(|state| {
@@ -189,8 +205,8 @@ impl<T> Pool<T> {
             if state.schedule.count_active() == 0 {
                 return Err(AskError::NoServer);
             }
-            let has_space = state.schedule.waiting() < self.capacity;
-            let tag = state.schedule.add(job.take_if(|_| has_space).ok_or(AskError::Busy)?);
+            let job = job.take_if(|job| state.schedule.ahead_of(job.tag) < self.capacity);
+            let tag = state.schedule.add(job.ok_or(AskError::Busy)?);
             state.open += 1;
             state.schedule.assign();
             Ok(tag)
@@ -202,7 +218,7 @@ impl<T> Pool<T> {
         self.change(|state| {
             let job = state.schedule.withdraw(tag);
             match job {
-                Some(_) => state.settle(tag),
+                Some(_) => state.settle(&[tag]),
                 None => state.schedule.tell_all(),
             }
             state.schedule.assign();
@@ -212,8 +228,7 @@ impl<T> Pool<T> {
 
     /// These orphans are reported.
     pub(super) fn settle(&self, tags: &[Tag]) {
-        let mut state = self.state.lock();
-        tags.iter().for_each(|&tag| state.settle(tag));
+        self.state.lock().settle(tags);
     }
 
     /// Waits until the jobs that the pool has now are finished or reported.
@@ -255,11 +270,11 @@ impl<T: Send + Sync + 'static> Pool<T> {
 }
 
 impl<T> State<T> {
-    fn settle(&mut self, tag: Tag) {
-        self.open -= 1;
+    fn settle(&mut self, tags: &[Tag]) {
+        self.open -= tags.len() as u64;
         // The drop of a flush ends its wait.
         self.flushes.retain_mut(|flush| {
-            flush.open -= u64::from(tag.order < flush.before);
+            flush.open -= tags.iter().filter(|tag| tag.order < flush.before).count() as u64;
             flush.open > 0
         });
     }
@@ -316,12 +331,10 @@ impl<T> Post<T> {
     }
 
     /// These jobs of the worker are finished, or reported.
-    pub(super) fn finish(&self, tags: impl Iterator<Item = Tag>) {
+    pub(super) fn finish(&self, tags: &[Tag]) {
         self.pool.change(|state| {
-            for tag in tags {
-                state.schedule.finish(self.worker, tag);
-                state.settle(tag);
-            }
+            state.schedule.finish(self.worker, tags);
+            state.settle(tags);
             state.schedule.assign();
         });
     }

@@ -11,6 +11,7 @@
 //! - A job with a key goes to the key's *owner*: the worker with the greatest weight for it, as in a group.
 //! - All unfinished jobs of a key are with one worker, its *holder*. If the owner is another one, the next jobs of the
 //!   key are parked until the holder has finished. So a key stays in order when its owner changes.
+//! - A worker holds one repeated job at a time. A job that ends each of its workers then uses up only its own repeats.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::{Entry, HashMap};
@@ -49,12 +50,19 @@ pub(super) struct Worker<T> {
     prefetch: usize,
     /// How many jobs are assigned or taken, and not finished.
     pub(super) held: usize,
+    holds_repeated: bool,
     pub(super) assigned: VecDeque<Job<T>>,
     /// The jobs whose keys it owns, until it has credit.
     keyed: VecDeque<Job<T>>,
     /// Something other than its assigned jobs has changed since its seat last looked.
     pub(super) has_news: bool,
     pub(super) waker: Option<Waker>,
+}
+
+impl<T> Worker<T> {
+    fn has_credit_for(&self, tag: Tag) -> bool {
+        self.held < self.prefetch && !(tag.is_repeated && self.holds_repeated)
+    }
 }
 
 struct Holder<T> {
@@ -119,6 +127,7 @@ impl<T> Schedule<T> {
             rank,
             prefetch,
             held: 0,
+            holds_repeated: false,
             assigned: VecDeque::new(),
             keyed: VecDeque::new(),
             has_news: false,
@@ -140,6 +149,7 @@ impl<T> Schedule<T> {
 
     /// Removes a worker. Other workers get the jobs that it had not taken, and the `returned` ones.
     pub(super) fn remove(&mut self, id: u64, mut returned: Vec<Job<T>>) {
+        returned.iter_mut().for_each(|job| job.tag.is_repeated = true);
         for worker in self.workers.extract_if(.., |worker| worker.id == id) {
             returned.extend(worker.assigned.into_iter().chain(worker.keyed));
         }
@@ -167,6 +177,12 @@ impl<T> Schedule<T> {
         tag
     }
 
+    /// Returns how many jobs a new one with this tag would wait behind.
+    pub(super) fn ahead_of(&mut self, tag: Tag) -> usize {
+        let holder = tag.key.and_then(|key| self.holders.get(&key));
+        holder.map_or(0, |holder| holder.parked.len()) + self.queue_for(tag).len()
+    }
+
     /// Takes all `jobs`. [`assign`](Self::assign) has to follow.
     pub(super) fn add_all(&mut self, jobs: &mut Vec<Job<T>>) {
         if jobs.iter().any(|job| job.tag.key.is_some()) {
@@ -178,14 +194,19 @@ impl<T> Schedule<T> {
         self.unkeyed.extend(jobs.drain(..));
     }
 
-    /// A worker is through with a job. [`assign`](Self::assign) has to follow.
-    pub(super) fn finish(&mut self, id: u64, tag: Tag) {
+    /// A worker is through with these jobs. [`assign`](Self::assign) has to follow.
+    pub(super) fn finish(&mut self, id: u64, tags: &[Tag]) {
         if let Some(worker) = self.worker(id) {
-            worker.held -= 1;
+            worker.held -= tags.len();
+            worker.holds_repeated =
+                worker.holds_repeated && !tags.iter().any(|tag| tag.is_repeated);
         }
-        let Some(Entry::Occupied(mut holder)) = tag.key.map(|key| self.holders.entry(key)) else {
-            return;
-        };
+        tags.iter().filter_map(|tag| tag.key).for_each(|key| self.release(key));
+    }
+
+    /// The holder of a key has one job fewer.
+    fn release(&mut self, key: u64) {
+        let Entry::Occupied(mut holder) = self.holders.entry(key) else { return };
         holder.get_mut().jobs -= 1;
         if holder.get().jobs == 0 {
             // The parked jobs are the oldest of their key.
@@ -208,7 +229,7 @@ impl<T> Schedule<T> {
         }
         let mut workers = self.workers.iter_mut();
         let (id, job) = workers.find_map(|it| Some((it.id, take(&mut it.assigned)?)))?;
-        self.finish(id, tag);
+        self.finish(id, &[tag]);
         Some(job)
     }
 
@@ -216,20 +237,12 @@ impl<T> Schedule<T> {
     pub(super) fn assign(&mut self) {
         let duty = self.preferred_duty();
         loop {
-            let before = self.unkeyed.front().map_or(u64::MAX, |job| job.tag.order);
+            let next = self.unkeyed.front().map(|job| job.tag);
+            let before = next.map_or(u64::MAX, |tag| tag.order);
             (0..self.workers.len()).for_each(|index| self.assign_keyed(index, before));
-            if self.unkeyed.is_empty() {
-                break;
-            }
-            let Some(index) = self.find_free(duty) else { break };
+            let Some(index) = next.and_then(|tag| self.find_free(duty, tag)) else { break };
             self.turn = index + 1;
-
-            // Of many jobs, a worker gets several at once. The later and smaller portions even that out.
-            let portion = (self.unkeyed.len() / (PORTIONS * self.workers.len())).max(1);
-            let worker = &mut self.workers[index];
-            let count = portion.min(worker.prefetch - worker.held);
-            move_jobs(&mut self.unkeyed, count, &mut worker.assigned);
-            self.count_given(index, count);
+            self.assign_unkeyed(index);
         }
         if duty == Duty::Draining && self.waiting == 0 {
             self.tell_all();
@@ -244,17 +257,33 @@ impl<T> Schedule<T> {
         }
     }
 
+    /// Of many jobs, a worker gets several at once. The later and smaller portions even that out.
+    fn assign_unkeyed(&mut self, index: usize) {
+        let portion = self.unkeyed.len() / (PORTIONS * self.workers.len());
+        let worker = &mut self.workers[index];
+        let jobs = self.unkeyed.iter().take(portion.min(worker.prefetch - worker.held));
+        let count = jobs.take_while(|job| !job.tag.is_repeated).count().max(1);
+
+        worker.holds_repeated |= self.unkeyed[0].tag.is_repeated;
+        move_jobs(&mut self.unkeyed, count, &mut worker.assigned);
+        self.count_given(index, count);
+    }
+
     /// Assigns the jobs of a worker's keys that are older than `before`.
     fn assign_keyed(&mut self, index: usize, before: u64) {
         while let worker = &mut self.workers[index]
-            && worker.held < worker.prefetch
-            && let Some(job) = worker.keyed.pop_front_if(|job| job.tag.order < before)
+            && worker
+                .keyed
+                .front()
+                .is_some_and(|job| job.tag.order < before && worker.has_credit_for(job.tag))
+            && let Some(job) = worker.keyed.pop_front()
         {
             let key = job.tag.key.expect("the queue has only jobs with keys");
             let new = || Holder { worker: worker.id, jobs: 0, parked: Vec::new() };
             let holder = self.holders.entry(key).or_insert_with(new);
             if holder.worker == worker.id {
                 holder.jobs += 1;
+                worker.holds_repeated |= job.tag.is_repeated;
                 worker.assigned.push_back(job);
                 self.count_given(index, 1);
             } else {
@@ -275,12 +304,12 @@ impl<T> Schedule<T> {
         if self.count_active() > 0 { Duty::Active } else { Duty::Draining }
     }
 
-    fn find_free(&self, duty: Duty) -> Option<usize> {
+    fn find_free(&self, duty: Duty, tag: Tag) -> Option<usize> {
         let count = self.workers.len();
         let first = self.turn.min(count);
         let free = (first..count).chain(0..first).filter(|&index| {
             let worker = &self.workers[index];
-            worker.duty == duty && worker.held < worker.prefetch
+            worker.duty == duty && worker.has_credit_for(tag)
         });
         free.min_by_key(|&index| self.workers[index].held)
     }

@@ -136,6 +136,12 @@ impl<T: Message> Account<T> {
         if tells_clock {
             self.push_wanted_clock();
         }
+
+        let open = &mut self.open;
+        let may_skip = open.topic.settings.slow != Slow::Wait;
+        if may_skip && open.is_full() && open.remote.peer.abilities.has_services() {
+            open.outgoing.push_full();
+        }
         Ok(())
     }
 

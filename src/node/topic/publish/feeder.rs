@@ -106,7 +106,7 @@ impl<T: Message> Feeder<T> {
         }
     }
 
-    /// Reports the messages that come until the pool has space again.
+    /// Until the pool has space again, reports the messages whose workers are far behind.
     async fn skip(&mut self) -> Result<(), RecvError> {
         let pool = self.pool.clone();
         loop {
@@ -115,6 +115,7 @@ impl<T: Message> Feeder<T> {
                 () = pool.half_free() => return Ok(()),
                 taken = self.take(JOBS) => taken?,
             }
+            self.topic.give_up_orphans(&pool, pool.add_some(&mut self.jobs));
             let skipped = self.jobs.drain(..).map(|job| (job.seq, Some(job.message)));
             self.topic.report(skipped, &self.topic.core.id, &Undeliverable::Skipped);
             self.mark_handled();

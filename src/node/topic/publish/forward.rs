@@ -13,43 +13,56 @@ use crate::node::link::Label;
 use crate::node::reason::Ended;
 use crate::node::topic::feed::{Slow, Visit};
 use crate::node::topic::loss::{Gap, Undeliverable};
-use crate::node::topic::reports::try_clone;
+use crate::node::topic::reports::{push, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscription::{Subscription, Wrap};
-use crate::{Address, Receiver, RecvError, Sender, Seq};
+use crate::{Address, Receiver, RecvError, Sender, Seq, Ticket};
 
 /// How many messages are forwarded at once.
 const MESSAGES: usize = 256;
 
 pub(in crate::node::topic) struct Forwarder<T: Message, U: Wrap<T>> {
-    pub(in crate::node::topic) topic: Arc<TopicState<T>>,
-    pub(in crate::node::topic) subscription: Arc<Subscription>,
-    pub(in crate::node::topic) member: Receiver<T>,
-    pub(in crate::node::topic) sender: Sender<U>,
-    pub(in crate::node::topic) address: Address<U>,
+    topic: Arc<TopicState<T>>,
+    subscription: Arc<Subscription>,
+    member: Receiver<T>,
+    sender: Sender<U>,
+    address: Address<U>,
+    /// The messages that were taken from the group just now.
+    batch: Vec<(Seq, Option<T>)>,
+    /// How many messages the subscriber lacks, and has yet to be told of.
+    skipped: u64,
 }
 
 impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
-    /// Ends with the subscription, which removes the member from the group, or with the receiver.
-    pub(in crate::node::topic) async fn run(mut self) {
-        let mut batch = Vec::new();
-        while self.wait_for_space().await.is_some() && self.forward(&mut batch).await.is_some() {}
+    pub(in crate::node::topic) fn new(
+        topic: Arc<TopicState<T>>,
+        subscription: Arc<Subscription>,
+        member: Receiver<T>,
+        (sender, address): (Sender<U>, Address<U>),
+    ) -> Self {
+        Self { topic, subscription, member, sender, address, batch: Vec::new(), skipped: 0 }
     }
 
-    /// Sends as many messages as the lane takes at once.
-    async fn forward(&mut self, batch: &mut Vec<U>) -> Option<()> {
-        let Self { topic, member, sender, address, .. } = self;
-        let space = (sender.capacity() - sender.len()).clamp(1, MESSAGES);
-        let wrap: Visit<'_, T> = &mut |seq, message: &T| match try_clone(message) {
-            Some(copy) => {
-                batch.push(U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, copy));
+    /// Ends with the subscription, which removes the member from the group, or with the receiver.
+    pub(in crate::node::topic) async fn run(mut self) {
+        while self.wait_for_space().await.is_some() {
+            let space = (self.sender.capacity() - self.sender.len()).clamp(1, MESSAGES);
+            if take(&mut self.member, space, &mut self.batch).await.is_none() {
+                break;
             }
-            None => address.add_missed(1),
-        };
-        match member.recv_batch_ref_async(space, wrap).await {
-            Ok(_) => sender.send_batch_async(batch.drain(..)).await.ok().map(drop),
-            Err(RecvError::Notice) => member.try_recv_event().ok().map(drop),
-            Err(RecvError::Closed) => None,
+            self.forward();
+        }
+    }
+
+    /// Sends the batch. A message whose `clone` has panicked is counted as missed.
+    fn forward(&mut self) {
+        let Self { topic, sender, address, batch, .. } = self;
+        for (seq, message) in batch.drain(..) {
+            let wrapped =
+                message.map(|it| U::wrap(&topic.core.id, Label { seq, repeats: 0 }, None, it));
+            if !wrapped.is_some_and(|it| push(sender, address, it)) {
+                address.add_missed(1);
+            }
         }
     }
 
@@ -74,57 +87,81 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
         if is_in_time || (is_numbered && sender.len() <= sender.capacity() / 2) {
             return Some(());
         }
-        self.skip().await
-    }
 
-    /// Skips messages until the subscriber has handled what it has, or removes it. Then tells it of the gap.
-    async fn skip(&mut self) -> Option<()> {
-        let Self { topic, subscription, member, sender, address } = self;
-        let is_removal = topic.settings.slow == Slow::Remove;
-        let reason =
-            if is_removal { Undeliverable::Ended(Ended::Removed) } else { Undeliverable::Skipped };
-        let (mut count, mut skipped) = (0, Vec::new());
-        {
-            let mut caught_up = pin!(async {
-                let last = sender.stamped_async().await.unwrap_or_default();
-                subscription.progress.reached(last).await.ok();
-            });
-            while !is_removal || count == 0 {
-                let has_reader = topic.undelivered.has_receiver();
-                let keep: Visit<'_, T> = &mut |seq: Seq, it: &T| {
-                    skipped.push((Some(seq), has_reader.then(|| try_clone(it)).flatten()));
-                };
-                tokio::select! {
-                    biased;
-                    () = &mut caught_up => break,
-                    taken = member.recv_batch_ref_async(MESSAGES, keep) => if taken.is_err() { break },
-                }
-                if let (Some((Some(first), _)), Some((Some(last), _))) =
-                    (skipped.first(), skipped.last())
-                {
-                    subscription.own.add_gap(*first..=*last);
-                }
-                count += skipped.len() as u64;
-                topic.report(skipped.drain(..), &topic.core.id, &reason);
+        self.skip().await;
+        if self.skipped > 0 {
+            if self.topic.settings.slow == Slow::Remove {
+                self.topic.end_subscription(self.address.id(), Ended::Removed);
             }
-        }
-
-        if count > 0 {
-            if is_removal {
-                topic.end_subscription(address.id(), Ended::Removed);
-            }
-            sender.stamped_async().await.ok();
-            let gap =
-                Gap { node: topic.core.id.clone(), count: Some(count), reason, was_silent: false };
-            topic.tell_gap(address, gap)?.await.ok()?;
+            self.sender.stamped_async().await.ok();
+            self.tell_gap()?.await.ok()?;
         }
         Some(())
+    }
+
+    /// Skips messages until the subscriber has handled what it has, or until there is a reason to remove it.
+    async fn skip(&mut self) {
+        let reason = self.reason();
+        let Self { topic, subscription, member, sender, batch, skipped, .. } = self;
+        let mut caught_up = pin!(async {
+            let last = sender.stamped_async().await.unwrap_or_default();
+            subscription.progress.reached(last).await.ok();
+        });
+        while topic.settings.slow != Slow::Remove || *skipped == 0 {
+            tokio::select! {
+                biased;
+                () = &mut caught_up => return,
+                taken = take(member, MESSAGES, batch) => if taken.is_none() { return },
+            }
+            if let (Some((first, _)), Some((last, _))) = (batch.first(), batch.last()) {
+                subscription.own.add_gap(*first..=*last);
+            }
+            *skipped += batch.len() as u64;
+            topic.report(batch.drain(..).map(|(seq, it)| (Some(seq), it)), &topic.core.id, &reason);
+        }
+    }
+
+    fn reason(&self) -> Undeliverable {
+        match self.topic.settings.slow {
+            Slow::Remove => Undeliverable::Ended(Ended::Removed),
+            _ => Undeliverable::Skipped,
+        }
+    }
+
+    fn tell_gap(&mut self) -> Option<Ticket> {
+        let (node, count) = (self.topic.core.id.clone(), Some(std::mem::take(&mut self.skipped)));
+        self.topic
+            .tell_gap(&self.address, Gap { node, count, reason: self.reason(), was_silent: false })
+    }
+}
+
+/// Waits for messages, and adds copies of `max` at most to the batch. None if the member has closed. Cancel safe.
+async fn take<T: Message>(
+    member: &mut Receiver<T>,
+    max: usize,
+    batch: &mut Vec<(Seq, Option<T>)>,
+) -> Option<()> {
+    let keep: Visit<'_, T> = &mut |seq, message| batch.push((seq, try_clone(message)));
+    match member.recv_batch_ref_async(max, keep).await {
+        Ok(_) => Some(()),
+        Err(RecvError::Notice) => member.try_recv_event().ok().map(drop),
+        Err(RecvError::Closed) => None,
     }
 }
 
 impl<T: Message, U: Wrap<T>> Drop for Forwarder<T, U> {
+    /// The task may be cancelled with the node's runtime. The subscriber still gets what was sent to it.
     fn drop(&mut self) {
-        // The member has unread messages if the task was cancelled with its runtime.
+        if self.skipped > 0 {
+            self.address.assign_sent();
+            drop(self.tell_gap());
+            self.address.assign_sent();
+        }
+        if !self.address.has_left() {
+            let mut keep = |seq, message: &T| self.batch.push((seq, try_clone(message)));
+            while self.member.try_recv_batch_ref(MESSAGES, &mut keep as Visit<'_, T>).is_ok() {}
+            self.forward();
+        }
         self.address.add_missed(self.member.missed() + self.member.len() as u64);
     }
 }

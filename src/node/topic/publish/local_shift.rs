@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::seat::Seat;
+use crate::Sender;
 use crate::node::codec::Message;
 use crate::node::link::{Label, Request};
 use crate::node::reason::Ended;
@@ -14,7 +15,6 @@ use crate::node::topic::pool::Job;
 use crate::node::topic::reports::try_clone;
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscription::{Ledger, Subscription, Wrap};
-use crate::{Sender, Seq};
 
 pub(in crate::node::topic) struct LocalShift<T: Message, U: Wrap<T>> {
     topic: Arc<TopicState<T>>,
@@ -30,7 +30,6 @@ struct Lane<U: Send + 'static> {
     unsent: VecDeque<U>,
     /// How many messages the run has that waits for its numbers.
     run: Option<u64>,
-    last: Seq,
 }
 
 impl<U: Send + 'static> Lane<U> {
@@ -45,8 +44,8 @@ impl<U: Send + 'static> Lane<U> {
             ledger.begin_run();
             self.run = Some(permit.send_run(std::iter::from_fn(|| self.unsent.pop_front()))?);
         }
-        self.last = self.sender.stamped_async().await.ok()?;
-        ledger.end_run(self.run.take()?, self.last);
+        let last = self.sender.stamped_async().await.ok()?;
+        ledger.end_run(self.run.take()?, last);
         Some(())
     }
 }
@@ -62,7 +61,7 @@ impl<T: Message, U: Wrap<T>> LocalShift<T, U> {
             true => Ledger::of_server(&topic.core.engine, None),
             false => subscription.new_receipts(true),
         };
-        let lane = Lane { sender, unsent: VecDeque::new(), run: None, last: Seq::ZERO };
+        let lane = Lane { sender, unsent: VecDeque::new(), run: None };
         Self { topic, subscription, seat, ledger, lane }
     }
 
@@ -88,7 +87,7 @@ impl<T: Message, U: Wrap<T>> LocalShift<T, U> {
         if self.seat.unfinished() > 0 {
             self.subscription.note_loss();
         }
-        self.seat.close(reason);
+        self.seat.end(reason);
     }
 
     fn give(&mut self, job: Job<T>) {
@@ -108,16 +107,12 @@ impl<T: Message, U: Wrap<T>> LocalShift<T, U> {
 
     /// Tells the seat what the worker has finished, and a server what is abandoned if the pool `has_changed`.
     fn book(&mut self, has_changed: bool) {
-        let Self { subscription, seat, ledger, lane, .. } = self;
+        let Self { subscription, seat, ledger, .. } = self;
         if let Some(desk) = ledger.desk() {
             if has_changed {
-                seat.find_abandoned();
+                seat.find_abandoned().into_iter().for_each(|index| desk.abandon(index));
             }
-            // A request has to have its number first.
-            if !lane.is_busy() {
-                seat.abandoned().iter().for_each(|&index| desk.abandon(index, lane.last));
-            }
-            for (index, response) in desk.take_responses(subscription.progress.handled()) {
+            for (index, response) in desk.take_responses() {
                 seat.respond(index, response);
             }
         } else {

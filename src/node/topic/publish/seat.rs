@@ -1,6 +1,6 @@
 //! `Seat`: the place of one worker in a pool. It owns the jobs that the worker has taken.
 //!
-//! Only the drop of a seat removes its worker. So a task that returns early, panics or is cancelled gives back what
+//! The drop of a seat removes its worker, too. So a task that returns early, panics or is cancelled gives back what
 //! is unfinished: a job goes to another worker or is undelivered, and a request ends with an error.
 
 use std::collections::VecDeque;
@@ -8,16 +8,16 @@ use std::future::poll_fn;
 use std::sync::Arc;
 
 use super::feeder::open_inlet;
+use crate::Address;
 use crate::node::codec::Message;
 use crate::node::identity::NodeId;
 use crate::node::link::Request;
 use crate::node::reason::Ended;
 use crate::node::topic::loss::{Undeliverable, Undelivered};
 use crate::node::topic::pool::{AskError, Asker, Job, News, Post, Rank, Responded, Response, Tag};
-use crate::node::topic::reports::Reporter;
+use crate::node::topic::reports::{Reporter, discard};
 use crate::node::topic::state::TopicState;
 use crate::node::wire::PoolTerms;
-use crate::{Address, Receiver};
 
 /// How many jobs a seat takes at once.
 const JOBS: usize = 1024;
@@ -29,17 +29,14 @@ pub(in crate::node::topic) struct Seat<T: Message> {
     pub(in crate::node::topic) post: Post<T>,
     /// The worker's node.
     node: NodeId,
-    /// Gets no messages. Its address names the worker among the topic's subscribers.
-    name: Receiver<T>,
+    /// Names the worker among the topic's subscribers. Its receiver has gone, so it refuses senders.
+    name: Address<T>,
     /// The unfinished jobs, each with its index among those of this worker.
     held: VecDeque<(u64, Job<T>)>,
     given: u64,
     /// The jobs of which the pool has yet to hear that they are finished.
     finished: Vec<Tag>,
-    /// The indices of the held requests that are known to be abandoned.
-    abandoned: Vec<u64>,
-    /// What the drop reports as the reason.
-    reason: Ended,
+    has_ended: bool,
 }
 
 impl<T: Message> Seat<T> {
@@ -51,8 +48,8 @@ impl<T: Message> Seat<T> {
         rank: Rank,
     ) -> Self {
         let name = topic.core.engine.options().name(format!("{} at {node}", topic.name));
-        let name = name.inbox(1).receiver().expect("the size is valid");
-        let post = Post { pool: topic.pool(&terms.name), worker: name.address().id() };
+        let name = name.inbox(1).receiver().expect("the size is valid").address();
+        let post = Post { pool: topic.pool(&terms.name), worker: name.id() };
 
         let mut inlets = post.pool.inlets.lock();
         let before = post.pool.count_active();
@@ -72,13 +69,12 @@ impl<T: Message> Seat<T> {
             held: VecDeque::new(),
             given: 0,
             finished: Vec::new(),
-            abandoned: Vec::new(),
-            reason: Ended::Down,
+            has_ended: false,
         }
     }
 
     pub(in crate::node::topic) fn address(&self) -> Address<T> {
-        self.name.address()
+        self.name.clone()
     }
 
     /// Waits for news of the pool. If the worker `can_take` jobs, these are news, too, and are moved to `jobs`. The
@@ -116,12 +112,11 @@ impl<T: Message> Seat<T> {
     pub(super) fn handle_request(&mut self, request: &Request) {
         match *request {
             Request::Acknowledged(jobs) => {
-                while let Some((_, job)) = self.held.pop_front_if(|(index, _)| *index < jobs) {
-                    self.finished.push(job.tag);
-                }
+                let count = self.held.partition_point(|(index, _)| *index < jobs);
+                self.finished.extend(self.held.drain(..count).map(|(_, job)| tag_of(job)));
             }
             Request::Finished(index) => {
-                let tag = self.release(index).map(|job| job.tag);
+                let tag = self.release(index).map(tag_of);
                 self.finished.extend(tag);
             }
             Request::Rejected(index, ref cause) => {
@@ -135,9 +130,9 @@ impl<T: Message> Seat<T> {
 
     /// Passes a response to its asker. Another stream may have brought it before.
     pub(super) fn respond(&mut self, index: u64, response: Response) {
-        let Some(Job { asker, tag, .. }) = self.release(index) else { return };
+        let Some(Job { asker, tag, message, .. }) = self.release(index) else { return };
+        discard(message);
         self.finished.push(tag);
-        self.abandoned.retain(|known| *known != index);
         if let Some(asker) = asker {
             // The ask may be abandoned.
             drop(asker.send(Ok(Responded { server: self.node.clone(), response })));
@@ -153,35 +148,28 @@ impl<T: Message> Seat<T> {
     pub(super) fn find_abandoned(&mut self) -> Vec<u64> {
         let is_closed = |asker: &mut Asker| asker.is_closed();
         let held = self.held.iter_mut();
-        let found = held.filter_map(|(index, job)| job.asker.take_if(is_closed).map(|_| *index));
-        let found: Vec<_> = found.collect();
-        self.abandoned.extend(&found);
-        found
+        held.filter_map(|(index, job)| job.asker.take_if(is_closed).map(|_| *index)).collect()
     }
 
-    /// Returns the indices of all held requests that are known to be abandoned.
-    pub(super) fn abandoned(&self) -> &[u64] {
-        &self.abandoned
+    /// Returns the indices of all requests of a server that are known to be abandoned.
+    pub(super) fn abandoned(&self) -> impl Iterator<Item = u64> {
+        self.held.iter().filter(|(_, job)| job.asker.is_none()).map(|(index, _)| *index)
     }
 
     /// Tells the pool which jobs are finished, so that the worker has credit again.
     pub(super) fn update(&mut self) {
         if !self.finished.is_empty() {
-            self.post.finish(self.finished.drain(..));
+            self.post.finish(&self.finished);
+            self.finished.clear();
         }
     }
 
-    /// Drops the seat, for this reason.
-    pub(super) fn close(mut self, reason: Ended) {
-        self.reason = reason;
-    }
-}
-
-impl<T: Message> Drop for Seat<T> {
-    fn drop(&mut self) {
-        let Self { topic, post, node, held, finished, reason, .. } = self;
+    /// Removes the worker, for this reason. Returns how many jobs are given up with it.
+    pub(super) fn end(&mut self, reason: Ended) -> u64 {
+        self.has_ended = true;
+        let Self { topic, post, node, held, finished, .. } = self;
         // First this: the worker gets no further job, and no key moves twice.
-        topic.change_workers(&post.pool, || post.end(*reason));
+        topic.change_workers(&post.pool, || post.end(reason));
 
         let repeats_max = if topic.is_service() { 0 } else { topic.settings.repeats_max };
         let unfinished = held.drain(..).map(|(_, job)| job);
@@ -189,11 +177,30 @@ impl<T: Message> Drop for Seat<T> {
             unfinished.partition(|job| job.repeats < repeats_max);
         returned.iter_mut().for_each(|job| job.repeats += 1);
 
+        let lost_count = lost.len();
         finished.extend(lost.iter().map(|job| job.tag));
-        let error = AskError::Lost { node: node.clone(), reason: *reason };
-        topic.give_up(lost, node, &Undeliverable::Ended(*reason), &error);
-        post.finish(finished.drain(..));
+        let error = AskError::Lost { node: node.clone(), reason };
+        topic.give_up(lost, node, &Undeliverable::Ended(reason), &error);
+        post.finish(finished);
 
-        topic.give_up_orphans(&post.pool, post.leave(node.clone(), *reason, returned));
+        let orphans = post.leave(node.clone(), reason, returned);
+        let orphan_count = orphans.as_ref().map_or(0, |(jobs, ..)| jobs.len());
+        topic.give_up_orphans(&post.pool, orphans);
+        (lost_count + orphan_count) as u64
+    }
+}
+
+/// Drops a finished job.
+#[inline]
+fn tag_of<T>(job: Job<T>) -> Tag {
+    discard(job.message);
+    job.tag
+}
+
+impl<T: Message> Drop for Seat<T> {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.end(Ended::Down);
+        }
     }
 }

@@ -28,8 +28,7 @@ const RESPONSE_EXTRA: usize = 1 << 10;
 pub(in crate::node::topic) struct Shift<T: Message> {
     topic: Arc<TopicState<T>>,
     remote: Arc<Remote<T>>,
-    /// None only in the drop.
-    seat: Option<Seat<T>>,
+    seat: Seat<T>,
     format: Format<T>,
     message_max: usize,
     outgoing: Outgoing,
@@ -86,7 +85,7 @@ impl<T: Message> Shift<T> {
         Self {
             topic,
             remote,
-            seat: Some(seat),
+            seat,
             format,
             message_max,
             outgoing: Outgoing::new(joined_at),
@@ -99,10 +98,7 @@ impl<T: Message> Shift<T> {
 
     /// Makes a chunk of the jobs that were taken.
     fn push_jobs(&mut self) {
-        let Self { seat: Some(seat), format, message_max, outgoing, joined_at, jobs, .. } = self
-        else {
-            return;
-        };
+        let Self { seat, format, message_max, outgoing, joined_at, jobs, .. } = self;
         for job in jobs.drain(..) {
             let number = Seq::new(joined_at.get() + seat.given() + 1);
             let pushed = outgoing.push(number, |out| {
@@ -118,7 +114,7 @@ impl<T: Message> Shift<T> {
     }
 
     fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
-        let Self { seat: Some(seat), outgoing, responses, .. } = self else { return Ok(()) };
+        let Self { seat, outgoing, responses, .. } = self;
         outgoing.handle_request(request)?;
         match (request, responses) {
             (Request::Part(part), Some(responses)) => responses.add_part(part)?,
@@ -152,12 +148,13 @@ impl<T: Message> Books<T> for Shift<T> {
         let is_full = self.outgoing.kept_bytes() >= self.topic.core.limits.unhandled_bytes;
         // A server says nothing of a request before its response, so only the prefetch limits its link.
         let can_take = !self.outgoing.has_unwritten() && (!is_full || self.responses.is_some());
-        let seat = self.seat.as_ref().ok_or(Halt::Closed)?;
-        let news = seat.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
+        let news = self.seat.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
 
         self.push_jobs();
-        if let (true, Some(seat)) = (news.has_changed, &mut self.seat) {
-            seat.find_abandoned().into_iter().for_each(|index| self.outgoing.push_abandoned(index));
+        if news.has_changed {
+            for index in self.seat.find_abandoned() {
+                self.outgoing.push_abandoned(index);
+            }
         }
         if news.is_closed { Err(Halt::Closed) } else { Ok(()) }
     }
@@ -170,9 +167,7 @@ impl<T: Message> Books<T> for Shift<T> {
         self.outgoing.resume(received)?;
         if let Some(responses) = &mut self.responses {
             responses.partial.clear();
-        }
-        for &index in self.seat.iter().flat_map(Seat::abandoned) {
-            self.outgoing.push_abandoned(index);
+            self.seat.abandoned().for_each(|index| self.outgoing.push_abandoned(index));
         }
         Ok(())
     }
@@ -184,14 +179,12 @@ impl<T: Message> Books<T> for Shift<T> {
     }
 
     fn update(&mut self) {
-        if let Some(seat) = &mut self.seat {
-            seat.update();
-            self.remote.count(seat.given(), seat.given() - seat.unfinished());
-        }
+        self.seat.update();
+        self.remote.count(self.seat.given(), self.seat.given() - self.seat.unfinished());
     }
 
     fn is_empty(&self) -> bool {
-        self.seat.as_ref().is_none_or(|seat| seat.post.is_through())
+        self.seat.post.is_through()
     }
 
     fn close(mut self, reason: Ended) {
@@ -201,13 +194,10 @@ impl<T: Message> Books<T> for Shift<T> {
 
 impl<T: Message> Drop for Shift<T> {
     fn drop(&mut self) {
-        let Some(mut seat) = self.seat.take() else { return };
         self.remote.stop_listening();
-        self.jobs.drain(..).for_each(|job| seat.hold(job));
-        let unfinished = seat.unfinished();
-        seat.close(self.reason);
-
-        let end = LinkEnd { reason: self.reason, messages: Some(unfinished) };
-        self.topic.forget(&self.remote, end, unfinished);
+        self.jobs.drain(..).for_each(|job| self.seat.hold(job));
+        let end = LinkEnd { reason: self.reason, messages: Some(self.seat.unfinished()) };
+        let undelivered = self.seat.end(self.reason);
+        self.topic.forget(&self.remote, end, undelivered);
     }
 }

@@ -4,12 +4,13 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 
+use crate::engine::now;
 use crate::node::codec::{Format, Message};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AskError, Job, Pool, Responded, Response, Tag};
@@ -40,7 +41,25 @@ trait AnyPool: Send + Sync {
 
 impl<Q: Message> AnyPool for Pool<Q> {
     fn withdraw(&self, tag: Tag) -> bool {
-        self.abandon(tag).is_some()
+        let Some(asker) = self.abandon(tag).and_then(|job| job.asker) else { return false };
+        // The ask may have gone.
+        drop(asker.send(Err(AskError::Timeout { may_have_run: false })));
+        true
+    }
+}
+
+/// Withdraws a request at its time limit, if nothing has polled the ask by then.
+struct Expiry {
+    pool: Arc<dyn AnyPool>,
+    tag: Tag,
+    due: Instant,
+}
+
+impl Wake for Expiry {
+    fn wake(self: Arc<Self>) {
+        if self.due <= now() {
+            self.pool.withdraw(self.tag);
+        }
     }
 }
 
@@ -62,7 +81,14 @@ impl<A> Ask<A> {
     ///
     /// Without a limit, a request waits for as long as its server holds it.
     pub fn within(mut self, limit: Duration) -> Self {
-        self.limit = Some(Sleep::after(limit));
+        let due = now().checked_add(limit);
+        let sleep = self.limit.insert(Sleep::after(limit));
+        if let (Some((pool, tag)), Some(due)) = (self.open.clone(), due) {
+            let expiry = Waker::from(Arc::new(Expiry { pool, tag, due }));
+            if Pin::new(sleep).poll(&mut Context::from_waker(&expiry)).is_ready() {
+                expiry.wake();
+            }
+        }
         self
     }
 

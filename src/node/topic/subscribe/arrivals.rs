@@ -46,6 +46,8 @@ pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
     /// How many bytes have arrived since the link last looked what is handled.
     new_bytes: usize,
     has_rejected: bool,
+    /// The publisher waits for the acknowledgement of what has arrived.
+    is_awaited: bool,
 }
 
 #[derive(Clone)]
@@ -96,6 +98,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             last: Seq::ZERO,
             new_bytes: 0,
             has_rejected: false,
+            is_awaited: false,
         }
     }
 
@@ -182,8 +185,9 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             }
             Some(Note::Confirmed(number)) => self.ledger.confirm(number),
             Some(Note::Abandoned(index)) => {
-                self.ledger.desk().into_iter().for_each(|desk| desk.abandon(index, self.last));
+                self.ledger.desk().into_iter().for_each(|desk| desk.abandon(index));
             }
+            Some(Note::Full) => self.is_awaited = true,
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
         }
@@ -262,7 +266,9 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Looks what the subscriber has handled. Returns the requests that tell the publisher.
     pub(super) fn take_news(&mut self) -> Vec<u8> {
         self.new_bytes = 0;
-        self.ledger.take_news(&self.to.subscription.progress)
+        let news = self.ledger.take_news(&self.to.subscription.progress);
+        self.is_awaited = self.is_awaited && self.is_open();
+        news
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is
@@ -271,9 +277,12 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         self.ledger.news(&self.to.subscription.progress, count)
     }
 
-    /// Of a worker: after so many finished jobs its publisher has to hear of them, or the worker runs out of jobs.
+    /// After how many handled messages the publisher has to hear at once. Otherwise a worker would run out of jobs,
+    /// or a subscriber count as slow.
     pub(super) fn urgent_count(&self) -> Option<u64> {
-        self.to.subscription.plan.pool.as_ref().map(|pool| pool.prefetch.div_ceil(2) as u64)
+        let half =
+            self.to.subscription.plan.pool.as_ref().map(|pool| pool.prefetch.div_ceil(2) as u64);
+        half.or_else(|| self.is_awaited.then_some(u64::MAX))
     }
 
     /// Whether the present stream has yet to acknowledge a message.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::node::codec::{Agreed, Format, Message};
+use crate::node::identity::NodeId;
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
 use crate::node::topic::state::TopicState;
@@ -55,6 +56,15 @@ impl<T: Message, U: Wrap<T>> Destination<T, U> {
     /// Sends a gap to the subscriber. None if its receiver has gone. A server is told nothing: the asker is.
     pub(super) fn tell(&self, gap: Gap) -> Option<Ticket> {
         if self.topic.is_service() { None } else { self.topic.tell_gap(&self.address, gap) }
+    }
+
+    /// Tells the subscriber of its starting numbers whose runs are over, before the first message of the later `run`.
+    pub(super) async fn tell_of_earlier_runs(&self, run: &NodeId) {
+        for gap in self.subscription.take_missing(|node| node.is_earlier_run_of(run)) {
+            if let Some(ticket) = self.tell(gap) {
+                ticket.await.ok();
+            }
+        }
     }
 
     /// Sends a gap between two links, unless the subscriber knows of it.

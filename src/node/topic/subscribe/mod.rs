@@ -86,6 +86,7 @@ const BROKEN: Outcome = Outcome::Stopped(Stop::Broken);
 impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
     async fn run(mut self) {
         self.from.origin.frontier.set_standing(Standing::Asking);
+        self.to.tell_of_earlier_runs(&self.from.peer.id).await;
         let Some(reason) = self.follow_links().await else { return };
         let Destination { topic, subscription, address, .. } = &*self.to;
         let node = self.from.peer.id.clone();

@@ -64,7 +64,7 @@ impl Stream {
         let mut is_wanted = false;
 
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
-        // For a worker it also waits for the urgent news.
+        // It always waits for urgent news.
         let mut timer = pin!(tokio::time::sleep(LOOK));
         let mut is_timed = false;
         let mut news: Option<Pin<Box<_>>> = None;

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::engine::Role;
 use crate::node::codec::Message;
-use crate::node::identity::random;
+use crate::node::identity::{NodeId, random};
 use crate::node::link::Label;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
@@ -92,6 +92,10 @@ impl<T: Message> TopicState<T> {
         let address = receiver.address();
         let mut sender = self.core.engine.sender(&address).ok()?;
         let subscription = Subscription::of(id, plan, &mut receiver);
+        for gap in subscription.take_missing(|node| node.is_earlier_run_of(&self.core.id)) {
+            drop(self.tell_gap(&address, gap));
+            address.assign_sent();
+        }
         if let Some(start) = start {
             self.tell_too_old(&subscription, &address, start, &replay);
         }
@@ -103,7 +107,7 @@ impl<T: Message> TopicState<T> {
 
         let route = Route::Forwarder(Reader::of(&mut member));
         let receiver = self.add_local(subscription.clone(), receiver, member.address(), route)?;
-        let forwarder = Forwarder { topic: self.clone(), subscription, member, sender, address };
+        let forwarder = Forwarder::new(self.clone(), subscription, member, (sender, address));
         self.core.tasks.spawn_detached(forwarder.run());
         Some(receiver)
     }
@@ -188,16 +192,14 @@ impl<T: Message> TopicState<T> {
         subscription: &Subscription,
         address: &Address<U>,
     ) {
-        let starts = subscription.plan.starts.iter().map(|(node, _)| node);
-        let mut nodes: Vec<_> = starts.filter(|node| **node != self.core.id).collect();
-        if nodes.iter().any(|node| !subscription.has_met(node) && !self.core.peers.is_past(node)) {
+        let is_other = |node: &NodeId| *node != self.core.id;
+        let may_come =
+            |node| is_other(node) && !subscription.has_met(node) && !self.core.peers.is_past(node);
+        if subscription.plan.starts.iter().any(|(node, _)| may_come(node)) {
             tokio::time::sleep(SEARCH).await;
         }
-        // The task of a link tells the rest.
-        nodes.retain(|node| !subscription.has_met(node));
-        for node in nodes.into_iter().cloned() {
-            let reason = Undeliverable::Ended(Ended::Down);
-            drop(self.tell_gap(address, Gap { node, count: None, reason, was_silent: false }));
+        for gap in subscription.take_missing(is_other) {
+            drop(self.tell_gap(address, gap));
         }
     }
 }

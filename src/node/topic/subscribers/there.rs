@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::Seq;
 use crate::node::codec::{Format, Message};
 use crate::node::event::Event;
+use crate::node::peers::remember;
 use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::topic::feed::Input;
@@ -80,11 +81,12 @@ impl<T: Message> TopicState<T> {
     /// Finds the format for a subscriber, and that for the answers of a server.
     fn agree(
         &self,
-        Arrived { request, terms, .. }: &Arrived,
+        Arrived { peer, request, terms, .. }: &Arrived,
     ) -> Result<(Format<T>, Option<Responses>), Refusal> {
         let wishes = terms.as_ref().map(|terms| &terms.wishes);
         let of_server = wishes.and_then(|wishes| wishes.pool.as_ref().and(wishes.answers.as_ref()));
         if of_server.is_some() != self.is_service() {
+            remember(&mut self.strangers.lock(), peer.id.clone());
             return Err(Refusal::Service { topic: self.name.clone() });
         }
         if let (Some(expected), Some(found)) = (&self.settings.schema, &request.schema)

@@ -2,12 +2,10 @@
 //!
 //! ```text
 //!   reply ──▶ open ──the Reply is sent or dropped──▶ responded ──the asker's node confirms──▶ forgotten
-//!              │                                         ▲
-//!              └──▶ abandoned ──the server has passed it─┘
 //! ```
 //!
-//! The desk keeps the `Answer` of each request. An abandoned request keeps its place in the prefetch until the server
-//! has read past it. So requests that time out cannot pile up at a stuck server.
+//! The desk keeps the `Answer` of each request, and drops it to close the reply of an abandoned one. Such a request
+//! stays open until the server has let go of that reply. So requests that time out cannot pile up at a stuck server.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -21,7 +19,7 @@ use crate::node::codec::{Agreed, Format, Message};
 use crate::node::link::Incoming;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::Response;
-use crate::{Answer, Engine, Reply, Seq, TryAnswerError};
+use crate::{Answer, Engine, Reply, TryAnswerError};
 
 pub(in crate::node::topic) struct Desk {
     engine: Engine,
@@ -30,8 +28,8 @@ pub(in crate::node::topic) struct Desk {
     /// How many requests have come.
     requests: u64,
     open: BTreeMap<u64, Open>,
-    /// Each with the number that the server's progress has to reach.
-    abandoned: VecDeque<(Seq, u64)>,
+    /// How many abandoned requests still have their replies.
+    abandoned: usize,
     responses: Vec<(u64, Response)>,
     /// The responses that were written to a stream, and are not confirmed.
     written: VecDeque<(u64, Vec<u8>)>,
@@ -49,6 +47,8 @@ struct Open {
 #[derive(Default)]
 pub(super) struct Signal {
     woken: Mutex<Vec<u64>>,
+    /// The abandoned requests whose replies have gone.
+    released: Mutex<Vec<u64>>,
     pub(super) changed: Arc<Notify>,
 }
 
@@ -64,12 +64,35 @@ impl Wake for AnswerWaker {
     }
 }
 
+/// Is dropped with the reply of an abandoned request.
+struct Witness(AnswerWaker);
+
+impl Wake for Witness {
+    fn wake(self: Arc<Self>) {
+        drop(self);
+    }
+}
+
+impl Drop for Witness {
+    fn drop(&mut self) {
+        let AnswerWaker { signal, index } = &self.0;
+        signal.released.lock().push(*index);
+        signal.changed.notify_one();
+    }
+}
+
 trait AnyAnswer: Send + Sync {
+    fn abandon(self: Box<Self>, witness: Waker);
+
     /// Returns the response if there is one. If not, it wakes the waker.
     fn respond(&mut self, waker: &Waker, encoder: Option<&Agreed>) -> Option<Response>;
 }
 
 impl<A: Message> AnyAnswer for Answer<A> {
+    fn abandon(self: Box<Self>, witness: Waker) {
+        Self::abandon(*self, witness);
+    }
+
     fn respond(&mut self, waker: &Waker, encoder: Option<&Agreed>) -> Option<Response> {
         // A poll alone may yield although the answer is there. The last look of a link must find it.
         let answer = match self.try_take() {
@@ -103,7 +126,7 @@ impl Desk {
             encoder,
             requests: 0,
             open: BTreeMap::new(),
-            abandoned: VecDeque::new(),
+            abandoned: 0,
             responses: Vec::new(),
             written: VecDeque::new(),
             is_resumed: false,
@@ -132,10 +155,13 @@ impl Desk {
         self.requests - 1
     }
 
-    /// Closes the reply of a request. The request has a number up to `last`.
-    pub(in crate::node::topic) fn abandon(&mut self, index: u64, last: Seq) {
-        if self.open.remove(&index).is_some() {
-            self.abandoned.push_back((last, index));
+    /// Closes the reply of a request.
+    pub(in crate::node::topic) fn abandon(&mut self, index: u64) {
+        if let Some(Open { answer, .. }) = self.open.remove(&index) {
+            self.abandoned += 1;
+            answer.abandon(
+                Arc::new(Witness(AnswerWaker { signal: self.signal.clone(), index })).into(),
+            );
         }
     }
 
@@ -148,20 +174,21 @@ impl Desk {
         }
     }
 
-    /// Takes the new responses. The server has handled everything up to `progress`.
-    pub(in crate::node::topic) fn take_responses(&mut self, progress: Seq) -> Vec<(u64, Response)> {
+    /// Takes the new responses.
+    pub(in crate::node::topic) fn take_responses(&mut self) -> Vec<(u64, Response)> {
         let woken = std::mem::take(&mut *self.signal.woken.lock());
         woken.into_iter().for_each(|index| self.look_at(index));
-        while let Some((_, index)) = self.abandoned.pop_front_if(|(seq, _)| *seq <= progress) {
+        for index in std::mem::take(&mut *self.signal.released.lock()) {
+            self.abandoned -= 1;
             self.responses.push((index, Response::Unanswered));
         }
         std::mem::take(&mut self.responses)
     }
 
     /// Returns the bytes of the responses that the present stream has not carried.
-    pub(super) fn take_news(&mut self, progress: Seq) -> Vec<u8> {
+    pub(super) fn take_news(&mut self) -> Vec<u8> {
         let first = if std::mem::take(&mut self.is_resumed) { 0 } else { self.written.len() };
-        let responses = self.take_responses(progress).into_iter();
+        let responses = self.take_responses().into_iter();
         self.written.extend(responses.map(|(index, response)| (index, response.into_wire())));
 
         let mut news = Vec::new();
@@ -185,16 +212,11 @@ impl Desk {
 
     /// Whether the present stream has yet to carry a response.
     pub(super) fn is_open(&self) -> bool {
-        self.has_news() || !self.open.is_empty() || !self.abandoned.is_empty()
+        self.has_news() || !self.open.is_empty() || self.abandoned > 0
     }
 
     /// Whether there is something to tell without a further wait.
     pub(super) fn has_news(&self) -> bool {
         self.is_resumed || !self.responses.is_empty()
-    }
-
-    /// The number that the server's progress has to reach to release the oldest abandoned request.
-    pub(super) fn first_abandoned(&self) -> Option<Seq> {
-        self.abandoned.front().map(|(seq, _)| *seq)
     }
 }

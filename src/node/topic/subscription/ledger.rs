@@ -76,7 +76,7 @@ impl Ledger {
         let progress = progress.handled();
         match self {
             Self::Receipts(shared) => shared.receipts.lock().take_news(progress),
-            Self::Desk(desk) => desk.take_news(progress),
+            Self::Desk(desk) => desk.take_news(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Ledger {
                 (Some(first), shared.changed.clone())
             }
             Self::Desk(desk) => {
-                let first = desk.has_news().then_some(Seq::ZERO).or_else(|| desk.first_abandoned());
+                let first = desk.has_news().then_some(Seq::ZERO);
                 (first, desk.signal.changed.clone())
             }
         };

@@ -28,7 +28,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::loss::Undeliverable;
+use super::loss::{Gap, Undeliverable};
 use crate::engine::Outcome;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
@@ -47,7 +47,7 @@ pub(super) struct Subscription {
     /// Only the tasks of its links hold receivers of this.
     phase: watch::Sender<Phase>,
     origins: Mutex<HashMap<NodeId, Arc<Origin>>>,
-    /// The nodes with a starting number at which a task has subscribed.
+    /// The nodes with a starting number at which a task has subscribed, or whose absence was told.
     met: Mutex<Vec<NodeId>>,
     /// The links whose publishers are told of single outcomes.
     observers: Mutex<Vec<Weak<SharedReceipts>>>,
@@ -195,6 +195,19 @@ impl Subscription {
     /// Whether a task has subscribed at this node, which has a starting number.
     pub(super) fn has_met(&self, node: &NodeId) -> bool {
         self.met.lock().contains(node)
+    }
+
+    /// Returns a gap for each node with a starting number that `is_over` and was never met. Each gap comes once.
+    pub(super) fn take_missing(&self, is_over: impl Fn(&NodeId) -> bool) -> Vec<Gap> {
+        let (mut met, mut gaps) = (self.met.lock(), Vec::new());
+        for (node, _) in &self.plan.starts {
+            if is_over(node) && !met.contains(node) {
+                met.push(node.clone());
+                let reason = Undeliverable::Ended(Ended::Down);
+                gaps.push(Gap { node: node.clone(), count: None, reason, was_silent: false });
+            }
+        }
+        gaps
     }
 
     pub(super) fn origin(&self, node: &NodeId) -> Option<Arc<Origin>> {

@@ -39,9 +39,7 @@ impl Plan {
             return Some(exact(*after));
         }
         // All messages of a later run come after the starting number.
-        let is_earlier_run =
-            |(named, _): &(NodeId, _)| named.name == node.name && named.life < node.life;
-        if self.starts.iter().any(is_earlier_run) {
+        if self.starts.iter().any(|(named, _)| named.is_earlier_run_of(node)) {
             return Some(exact(Seq::ZERO));
         }
         self.wants_retained.then_some(Start { after: Seq::ZERO, is_exact: false })
