@@ -24,6 +24,7 @@ const MESSAGES: usize = 256;
 pub(in crate::node::topic) struct Forwarder<T: Message, U: Wrap<T>> {
     topic: Arc<TopicState<T>>,
     subscription: Arc<Subscription>,
+    /// A stage: a message has its new number before it counts as handled. `reached` relies on that.
     member: Receiver<T>,
     sender: Sender<U>,
     address: Address<U>,
@@ -37,9 +38,10 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
     pub(in crate::node::topic) fn new(
         topic: Arc<TopicState<T>>,
         subscription: Arc<Subscription>,
-        member: Receiver<T>,
+        mut member: Receiver<T>,
         (sender, address): (Sender<U>, Address<U>),
     ) -> Self {
+        member.stage();
         Self { topic, subscription, member, sender, address, batch: Vec::new(), skipped: 0 }
     }
 
@@ -68,10 +70,10 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
 
     /// Waits until the lane has a free slot, or deals with a slow subscriber.
     async fn wait_for_space(&mut self) -> Option<()> {
-        let Self { topic, subscription, sender, .. } = self;
-        // A message has its new number before it counts as handled: `reached` relies on that.
+        let Self { topic, subscription, member, sender, .. } = self;
         if topic.settings.slow == Slow::Wait {
             sender.stamped_async().await.ok();
+            member.handled(Seq::MAX);
             return sender.reserve_async().await.ok().map(drop);
         }
 
@@ -79,6 +81,7 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
         let caught_up = async {
             let last = sender.stamped_async().await.unwrap_or_default();
             is_numbered = true;
+            member.handled(Seq::MAX);
             if sender.len() == sender.capacity() {
                 subscription.progress.reached(last).await.ok();
             }
@@ -96,6 +99,7 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
             self.sender.stamped_async().await.ok();
             self.tell_gap()?.await.ok()?;
         }
+        self.member.handled(Seq::MAX);
         Some(())
     }
 
@@ -161,6 +165,7 @@ impl<T: Message, U: Wrap<T>> Drop for Forwarder<T, U> {
             let mut keep = |seq, message: &T| self.batch.push((seq, try_clone(message)));
             while self.member.try_recv_batch_ref(MESSAGES, &mut keep as Visit<'_, T>).is_ok() {}
             self.forward();
+            self.member.handled(Seq::MAX);
         }
         self.address.add_missed(self.member.missed() + self.member.len() as u64);
     }
