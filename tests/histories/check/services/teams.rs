@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use super::record::{Player, Record, Seen};
+use super::record::{Message, Player, Receipt, Record, Seen};
 use crate::log::Line;
-use crate::services::{Key, Team};
+use crate::services::{Key, Outcome, Team};
 use crate::step::{Run, Sub};
 
 /// What keys know of a player: its id, or only the subscription if it has none.
@@ -36,8 +36,7 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
 
 /// Returns the most messages of one node that a player has held at once, and where.
 pub fn most_held(record: &Record<'_>, player: &Player<'_>) -> (usize, Line) {
-    // For each node, the lines at which the held messages are released.
-    let mut held = BTreeMap::<Run, Vec<Line>>::new();
+    let mut held = BTreeMap::<Run, Vec<(&Message<'_>, &Receipt<'_>)>>::new();
     let mut most = (0, 0);
     for sight in &player.sights {
         let held = held.entry(sight.from).or_default();
@@ -45,8 +44,19 @@ pub fn most_held(record: &Record<'_>, player: &Player<'_>) -> (usize, Line) {
             Seen::Job(job) => {
                 let message = record.message(job);
                 let receipts = message.receipts.iter().filter(|it| it.line == sight.line);
-                held.extend(receipts.map(|it| message.released(it)));
-                held.retain(|released| *released > sight.line);
+                held.extend(receipts.map(|receipt| (message, receipt)));
+                held.retain(|(message, receipt)| {
+                    // An abandoned request counts until its reply has gone, or its link has.
+                    let is_abandoned = matches!(*message.ends, [(_, Outcome::Abandoned)]);
+                    let may_break =
+                        record.facts.may_break([sight.from, player.node], receipt.line, sight.line);
+                    let released = if is_abandoned && !may_break {
+                        receipt.finished
+                    } else {
+                        message.released(receipt)
+                    };
+                    released > sight.line
+                });
                 most = most.max((held.len(), sight.line));
             }
             // The link has ended, and a new one knows nothing of these messages.
