@@ -59,7 +59,6 @@ impl Owner {
 
 /// What a member is to the group's owner. A group without an owner has only subscribers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only topics own groups"))]
 pub(crate) enum Role {
     Subscriber,
     /// A subscriber that goes on from the recorder's messages. It gets all that have no sequence numbers yet.
