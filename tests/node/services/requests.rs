@@ -88,13 +88,16 @@ fn no_server_is_an_error_at_once_also_after_the_last_one() {
 fn an_answer_that_was_sent_outlasts_its_server() {
     far_and_near(|here, there| {
         for number in 0..20 {
-            let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+            // A name of its own: the last server may still be on its way out.
+            let name = number.to_string();
+            let mut inbox = there.service::<u8, u8>(&name).unwrap().serve().unwrap();
+            let service = here.service::<u8, u8>(&name).unwrap();
+            done(service.wait_for_servers(1)).unwrap();
+
             let ask = service.ask(number);
             next(&mut inbox).1.send(number).unwrap();
             drop(inbox);
             assert_eq!(ask.within(LONG).wait(), Ok(number));
-            // Ends when the server has gone.
-            service.ask(0).within(LONG).wait().unwrap_err();
         }
     });
 }
