@@ -67,6 +67,10 @@ impl<T: Send + 'static> EventReader<T> {
         if self.fast_path_uses.is_none() || !self.runs.supports_fast_path() {
             return None;
         }
+        // The last look may have begun a run, and returned nothing of it. The fast path would overwrite that run.
+        if self.runs.has_more() {
+            return find(self);
+        }
         for _ in 0..FAST_PATH_POLLS {
             if self.runs.is_fast_path_worthwhile() {
                 self.take_fast_path();
