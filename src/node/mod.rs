@@ -328,8 +328,9 @@ impl Node {
     /// 2. The topics refuse further messages, and the subscribers of this node close.
     /// 3. The subscribers on other nodes handle what was sent on this one.
     ///
-    /// Messages of this node to its own subscribers are never undelivered: the receivers keep them after the end.
-    /// Step 1 waits for that work while it moves on at least once a second.
+    /// The plain subscribers of this node keep its messages after the end, unless they were skipped or removed. Step 1
+    /// waits for that work while it moves on at least once a second. Step 3 also waits for the workers and servers of
+    /// this node, and for its open requests.
     ///
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///
