@@ -2,7 +2,7 @@
 //! every message in one order. An actor ends with its last handle.
 
 #[expect(dead_code, reason = "`main`")]
-#[path = "../actor.rs"]
+#[path = "../tasks/actor.rs"]
 mod example;
 
 use crate::support::to_the_end;

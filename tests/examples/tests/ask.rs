@@ -2,7 +2,7 @@
 //! returns an error.
 
 #[expect(dead_code, reason = "`main`")]
-#[path = "../ask.rs"]
+#[path = "../plain/ask.rs"]
 mod example;
 
 use std::thread;

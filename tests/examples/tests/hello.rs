@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-const PROGRAM: &str = include_str!("../hello.rs");
+const PROGRAM: &str = include_str!("../plain/hello.rs");
 
 #[test]
 fn the_readme_has_this_program() {

@@ -1,7 +1,7 @@
 //! The market-data example: its checks hold, and they find quotes that are out of order.
 
 #[expect(dead_code, reason = "`main` and what it needs")]
-#[path = "../market_data.rs"]
+#[path = "../plain/market_data.rs"]
 mod example;
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The membership example: two members on the loopback interface find each other, and one leaves.
 
 #[expect(dead_code, reason = "`main` and what it needs")]
-#[path = "../membership.rs"]
+#[path = "../plain/membership.rs"]
 mod example;
 
 use std::cell::Cell;

@@ -26,7 +26,9 @@ fn the_programs_of_the_manual_find_each_other() {
 #[test]
 fn the_manual_has_these_programs() {
     let page = include_str!("../../../docs/node.md");
-    for program in [include_str!("../node/publish.rs"), include_str!("../node/subscribe.rs")] {
+    for program in
+        [include_str!("../plain/node_publish.rs"), include_str!("../plain/node_subscribe.rs")]
+    {
         let program = &program[program.find("use ").unwrap()..];
         assert!(page.contains(program.trim_end()));
         assert!(program.lines().count() <= 20);

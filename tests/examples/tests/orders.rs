@@ -216,5 +216,5 @@ fn each_order_has_one_outcome_through_a_panic_a_kill_a_new_shard_and_sigterm() {
 
 #[test]
 fn the_example_is_short() {
-    assert!(include_str!("../node/orders.rs").lines().count() <= 150);
+    assert!(include_str!("../tasks/orders.rs").lines().count() <= 150);
 }

@@ -1,7 +1,7 @@
 //! The replay example: a seed decides the whole run, the sum stays the same, and a broken auditor is found.
 
 #[expect(dead_code, reason = "`main`")]
-#[path = "../replay.rs"]
+#[path = "../plain/replay.rs"]
 mod example;
 
 use std::collections::BTreeSet;

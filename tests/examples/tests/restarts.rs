@@ -1,7 +1,7 @@
 //! The example of restarts accounts for every job, and its check notices when a job is not accounted for.
 
 #[expect(dead_code, reason = "`main`")]
-#[path = "../restarts.rs"]
+#[path = "../plain/restarts.rs"]
 mod example;
 
 use std::time::Duration;

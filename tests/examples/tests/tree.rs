@@ -38,7 +38,9 @@ fn the_programs_of_the_manual_and_their_router_start_in_any_order() {
 #[test]
 fn the_manual_has_these_programs() {
     let page = include_str!("../../../docs/trees.md");
-    for program in [include_str!("../tree/observe.rs"), include_str!("../tree/expose.rs")] {
+    for program in
+        [include_str!("../tasks/tree_observe.rs"), include_str!("../tasks/tree_expose.rs")]
+    {
         assert!(page.contains(program[program.find("use ").unwrap()..].trim_end()));
     }
 }

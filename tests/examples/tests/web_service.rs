@@ -2,7 +2,7 @@
 //! nothing.
 
 #[expect(dead_code, reason = "`main`")]
-#[path = "../web_service.rs"]
+#[path = "../web/web_service.rs"]
 mod example;
 
 use std::collections::BTreeSet;

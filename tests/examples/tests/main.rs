@@ -1,0 +1,24 @@
+//! The examples, tried: each is a module of its tests.
+
+#[expect(dead_code, unused_imports, reason = "the tests of the engine need more of it")]
+#[path = "../../engine/support/mod.rs"]
+mod support;
+
+#[cfg(feature = "websocket")]
+#[path = "../../ports/mod.rs"]
+mod ports;
+
+mod actor;
+mod ask;
+mod hello;
+mod market_data;
+mod membership;
+#[cfg(feature = "net")]
+mod node;
+#[cfg(all(feature = "net", feature = "object", unix))]
+mod orders;
+mod replay;
+mod restarts;
+#[cfg(feature = "websocket")]
+mod tree;
+mod web_service;
