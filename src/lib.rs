@@ -95,7 +95,9 @@ mod sync;
 
 mod base;
 mod engine;
-#[cfg(feature = "ffi")]
+// The exported functions would make the unit tests compile every layer that they reach. `tests/header.rs` runs the unit
+// test of this module.
+#[cfg(all(feature = "ffi", not(test)))]
 mod ffi;
 mod guide;
 

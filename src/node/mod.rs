@@ -47,6 +47,8 @@ pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};
 pub use stats::{NodeStats, PeerStats, SubscriberStats, TopicStats};
+#[doc(hidden)] // for tests
+pub use topic::dry_run;
 pub use topic::{
     Ask, AskError, Delivery, Gap, Publisher, ReachedError, Received, ServeOptions, Service, Slow,
     SubscribeOptions, Subscriber, Topic, TopicError, TopicOptions, Undeliverable, Undelivered,

@@ -381,9 +381,12 @@ fn progress_shows_published_states() {
                 let (mut noise, mut sink) = engine.channel::<u32>();
                 let stop = stop.clone();
                 thread::spawn(move || while sink.recv().is_ok() {});
-                thread::spawn(
-                    move || while stop.load(SeqCst) == 0 && noise.send_stamped(0).is_ok() {},
-                )
+                thread::spawn(move || {
+                    while stop.load(SeqCst) == 0 {
+                        (0..8).for_each(|_| _ = noise.send_stamped(0).unwrap());
+                        thread::yield_now(); // or each round waits for the end of a time slice
+                    }
+                })
             })
             .collect();
         let worker = thread::spawn(move || {

@@ -141,11 +141,11 @@ fn a_cut_that_outlasts_the_suspicion_ends_the_subscription_and_begins_another() 
 fn a_publisher_that_starts_again_is_another_one() {
     let nodes = Nodes::new();
     let there = nodes.start("there", &[]);
-    let mut receiver = there.topic::<u64>("messages").unwrap().subscribe_with_origin().unwrap();
+    let mut receiver = there.topic::<u32>("messages").unwrap().subscribe_with_origin().unwrap();
     let mut lives = Vec::new();
     for round in 0..3 {
         let here = nodes.start("here", &[there.address()]);
-        let topic = here.topic::<u64>("messages").unwrap();
+        let topic = here.topic::<u32>("messages").unwrap();
         assert!(topic.wait_for_subscribers(1).wait_timeout(LONG).is_some());
         let mut sender = topic.broadcaster();
         for number in 0..10 {
@@ -158,7 +158,7 @@ fn a_publisher_that_starts_again_is_another_one() {
         lives.push(here.id().clone());
     }
     assert!(lives.is_sorted());
-    let remote = there.topic::<u64>("messages").unwrap();
+    let remote = there.topic::<u32>("messages").unwrap();
     let reached = remote.reached(&receiver, &lives[0], Seq::new(1 << 40)).wait_timeout(LONG);
     assert_eq!(reached, Some(Err(ReachedError::NoNode)));
 }

@@ -51,9 +51,9 @@ fn outcome(node: &Node) -> Option<Refusal> {
 
 /// Sends numbers before and after each step. All arrive once and in order, and none is reported.
 fn assert_lossless(from: &Node, to: &Node, steps: &[&dyn Fn()]) {
-    let (topic, mut receiver) = connect::<usize>(from, to);
+    let (topic, mut receiver) = connect::<u32>(from, to);
     let mut publisher = topic.publisher();
-    for (index, step) in steps.iter().enumerate() {
+    for (index, step) in (0..).zip(steps) {
         let numbers = 200 * index..200 * (index + 1);
         for number in numbers.clone() {
             if number % 200 == 100 {

@@ -27,7 +27,7 @@ fn subscriptions_take_no_place_at_a_node_that_lacks_their_topics() {
     let nodes = Nodes::new();
     let start = |name, join| start(nodes.builder(name, join).subscriptions_max(1));
     let collector = start("collector", &[]);
-    let open = |node: &Node, number: usize| node.topic::<usize>(&number.to_string()).unwrap();
+    let open = |node: &Node, number: usize| node.topic::<u32>(&number.to_string()).unwrap();
     let mut receivers: Vec<_> =
         (0..TOPICS).map(|it| open(&collector, it).subscribe().unwrap()).collect();
     let address = [collector.address()];

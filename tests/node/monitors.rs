@@ -81,7 +81,7 @@ fn links_receivers_and_cascades_get_the_reason_once() {
     std::thread::spawn(move || smol::block_on(work));
 
     // The node frees unused topics and unused monitors in the same look.
-    drop(here.topic::<u8>("unused"));
+    drop(here.topic::<u32>("unused"));
     eventually(|| here.stats().topics.is_empty());
 
     let reason = Reason::error("disk full");

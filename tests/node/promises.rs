@@ -46,7 +46,7 @@ fn equal_keys_reach_the_same_subscriber_from_every_node() {
     let nodes = Nodes::new();
     let first = nodes.start("a", &[]);
     let second = nodes.start("b", &[first.address()]);
-    let topics = [&first, &second].map(|node| node.topic::<(u8, String)>("work").unwrap());
+    let topics = [&first, &second].map(|node| node.topic::<(u32, u64)>("work").unwrap());
     let mut receivers: Vec<_> =
         topics.iter().cycle().take(5).map(|topic| topic.subscribe().unwrap()).collect();
     for (from, topic) in topics.iter().enumerate() {
@@ -58,11 +58,10 @@ fn equal_keys_reach_the_same_subscriber_from_every_node() {
         let mut out = engine.outbox();
         let work = out.add_group(topic.group()).unwrap();
         for key in 0..100 {
-            let key = format!("key {key}");
-            out.send_keyed(work, &key, (from as u8, key.clone())).unwrap();
+            out.send_keyed(work, &format!("key {key}"), (from as u32, key)).unwrap();
         }
     }
-    let mut owners: BTreeMap<String, Vec<(usize, u8)>> = BTreeMap::new();
+    let mut owners: BTreeMap<u64, Vec<(usize, u32)>> = BTreeMap::new();
     let mut got = 0;
     while got < 200 {
         for (index, receiver) in receivers.iter_mut().enumerate() {

@@ -216,20 +216,29 @@ fn with_panic_abort_errors_are_restarted_and_a_panic_ends_the_process() {
             let child = Child::thread("a", |cx| cx.last_end().map_or(Err("once"), |end| panic!("{end}")));
             Supervisor::builder("root").child(child).start_blocking().unwrap().ended().wait();
         }"#;
-    let library = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let manifest = format!(
-        "workspace = {{}}
-        package = {{ name = 'aborts', edition = '2024' }}
-        dependencies.mainspring.path = {library:?}
-        profile.dev = {{ panic = 'abort', debug = 0 }}"
-    );
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("aborts");
-    fs::create_dir_all(folder.join("src")).unwrap();
-    fs::write(folder.join("src/main.rs"), PROGRAM).unwrap();
-    fs::write(folder.join("Cargo.toml"), manifest).unwrap();
-    fs::copy(library.join("Cargo.lock"), folder.join("Cargo.lock")).unwrap();
-    let arguments = ["run", "--offline", "--target-dir", "target"];
-    let output = Command::new(env!("CARGO")).args(arguments).current_dir(folder).output().unwrap();
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("aborts");
+    let source = program.with_extension("rs");
+    fs::write(&source, PROGRAM).unwrap();
+
+    // The last crate decides what a panic does, so the program can link the library that cargo has just built. The
+    // folder may also have older builds, and those of other compilers.
+    let builds = std::env::current_exe().unwrap().with_file_name("");
+    let mut libraries: Vec<_> =
+        fs::read_dir(&builds).unwrap().map(|it| it.unwrap().path()).collect();
+    libraries.retain(|path| {
+        let name = path.file_name().unwrap().to_string_lossy();
+        name.starts_with("libmainspring-") && name.ends_with(".rlib")
+    });
+    libraries.sort_by_key(|path| path.metadata().unwrap().modified().unwrap());
+    let is_linked = libraries.iter().rev().any(|library| {
+        let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+        rustc.args(["--edition=2024", "-Cpanic=abort", "-L"]).arg(&builds);
+        rustc.arg(format!("--extern=mainspring={}", library.display()));
+        rustc.arg(&source).arg("-o").arg(&program).status().unwrap().success()
+    });
+    assert!(is_linked, "the program links none of {libraries:?}");
+
+    let output = Command::new(program).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(said.contains("failed: once") && !output.status.success(), "{said}");
     #[cfg(unix)]

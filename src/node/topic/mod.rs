@@ -40,7 +40,7 @@ mod subscription;
 
 pub use feed::Slow;
 pub use loss::{Gap, Undeliverable, Undelivered};
-pub use options::{TopicError, TopicOptions};
+pub use options::{TopicError, TopicOptions, dry_run};
 pub use pool::AskError;
 pub use publisher::Publisher;
 pub use service::{Ask, ServeOptions, Service};

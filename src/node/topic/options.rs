@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::Topic;
 use super::audience::{Audience, Census};
 use super::feed::{Retained, Slow};
+use super::loss::Undeliverable;
 use super::reports::Reports;
 use super::state::{Settings, TopicState};
 use crate::Group;
@@ -189,7 +190,7 @@ impl<'a> TopicOptions<'a> {
     /// # let (here, there) = (start()?, start()?);
     /// use mainspring::node::Json;
     ///
-    /// let mut points = there.topic_options().open_with::<(i32, i32)>("points", Json)?.subscribe()?;
+    /// let mut points = there.topic_options().open_with::<(u32, u32)>("points", Json)?.subscribe()?;
     /// here.topic_options().open_with("points", Json)?.publisher().send([3, 4])?; // the same JSON
     /// assert_eq!(points.recv()?.1, (3, 4));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -364,3 +365,25 @@ impl fmt::Display for TopicError {
 }
 
 impl std::error::Error for TopicError {}
+
+/// Returns what a subscriber of the type `B` would get for this message, if both topics have the default settings.
+///
+/// It is for the project's own tests, and not stable. A whole topic takes about two seconds to compile for each type
+/// of message, and the tests of the codecs need dozens of types.
+///
+/// # Errors
+///
+/// The reason with which the publisher would get the message back.
+pub fn dry_run<A: Message, B: Message>(message: &A) -> Result<B, Undeliverable> {
+    const AGREE: &str = "two ends without a codec always agree";
+    let (publisher, subscriber) = (Encoding::<A>::automatic(), Encoding::<B>::automatic());
+    let sending = publisher.sending(Some(&subscriber.offer())).expect(AGREE);
+    let receiving = subscriber.receiving(Some(&publisher.offer())).expect(AGREE);
+
+    let mut bytes = Vec::new();
+    let encoded = sending.encode(message, MESSAGE_MAX, &mut bytes);
+    encoded.map_err(|error| Undeliverable::not_encoded(*error))?;
+
+    let mut reason = String::new();
+    receiving.decode(&bytes, |refusal| reason = refusal).ok_or(Undeliverable::NotDecodable(reason))
+}

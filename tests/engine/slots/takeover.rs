@@ -59,6 +59,7 @@ fn hand_overs(engine: &Engine, count: u64) {
                 if is_over {
                     return seen;
                 }
+                thread::yield_now(); // each hand-over waits for a new thread to run
             }
         }
     });

@@ -4,7 +4,7 @@ use mainspring::node::{DEPTH_MAX, Message, Node, Topic, TopicError, Undeliverabl
 use serde::{Deserialize, Deserializer, Serializer};
 use serde_json::{Value, json};
 
-use super::support::{Pair, messages};
+use super::support::{Ends, Pair, messages};
 
 fn nest<T>(levels: usize, innermost: T, wrap: impl Fn(Box<T>) -> T) -> T {
     (0..levels).fold(innermost, |inner, _| wrap(Box::new(inner)))
@@ -136,6 +136,6 @@ fn an_error_or_a_panic_of_the_type_costs_one_message() {
 
 #[test]
 fn a_reason_does_not_repeat_a_large_message() {
-    let reason = Pair::new().link::<String, u8>().send("\u{20ac}".repeat(SMALL)).unwrap_err();
+    let reason = Pair::new().link::<String, u32>().send("\u{20ac}".repeat(SMALL)).unwrap_err();
     assert!(matches!(&reason, Undeliverable::NotDecodable(text) if text.len() <= 500), "{reason}");
 }

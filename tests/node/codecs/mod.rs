@@ -2,7 +2,7 @@
 //!
 //! | File | Subject |
 //! |---|---|
-//! | `support` | a topic between two nodes, and what becomes of one message |
+//! | `support` | what becomes of one message, between two nodes or in a dry run |
 //! | `same_type`, `other_type` | the automatic format, with one type and with two |
 //! | `limits` | depth, size, and user code that fails |
 //! | `named` | postcard, JSON, a user's codec, and plain bytes |

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mainspring::node::{Codec, Event, Json, Message, Node, Postcard, Refusal, Topic, TopicError};
 use serde_json::{Value, json};
 
-use super::support::{Pair, messages};
+use super::support::{Ends, Pair, messages};
 use crate::support::wait_for;
 
 messages! {
@@ -153,6 +153,6 @@ fn without_a_codec_bytes_meet_only_texts_and_bytes() {
     pair.converts(vec![255_u8; 200], Bytes::from(vec![255; 200]));
     pair.keeps([Bytes::new(), Bytes::from_static(&[0, 1])]);
     pair.refuses::<String>(Bytes::from_static(&[255]), "utf-8");
-    pair.refuses::<u8>(Bytes::from_static(&[1]), "with a codec");
+    pair.refuses::<u32>(Bytes::from_static(&[1]), "with a codec");
     pair.refuses::<Bytes>(STOCK, "with a codec");
 }

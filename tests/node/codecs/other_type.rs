@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::support::{Pair, messages};
+use super::support::{DryRun, Ends, messages};
 
 /// Sends each case to a subscriber of another type, which gets a value or refuses it with these words.
 ///
-/// The cases are the variants of one topic, because each type of topic takes long to compile.
+/// The cases are the variants of one topic, so that they share one pair of types.
 macro_rules! cases {
     ($($name:ident: $from:ty => $to:ty, $sent:expr => $expected:expr;)*) => {{
         messages! {
@@ -17,8 +17,7 @@ macro_rules! cases {
 
             enum Read { $($name($to)),* }
         }
-        let pair = Pair::new();
-        let mut link = pair.link::<Sent, Read>();
+        let mut link = DryRun.link::<Sent, Read>();
         $(
             let expected: Result<$to, &str> = $expected;
             match expected {
@@ -60,9 +59,8 @@ fn a_type_gains_a_field_with_a_default_in_both_directions() {
     let newer = Newer { x: 1, tags: vec![("a".into(), 7)], y: 2, z: Some(0.1) };
     let upgraded = Newer { x: 1, tags: Vec::new(), y: 2, z: None };
 
-    let pair = Pair::new();
-    pair.converts(older.clone(), (everywhere(upgraded), First { x: 0 }));
-    pair.converts((everywhere(newer), First { x: 1 }), older);
+    DryRun.converts(older.clone(), (everywhere(upgraded), First { x: 0 }));
+    DryRun.converts((everywhere(newer), First { x: 1 }), older);
 }
 
 /// In postcard, each subscriber here would read the bytes without an error.
@@ -73,12 +71,11 @@ fn the_same_layout_makes_no_same_type() {
 
         struct Size { width: u8, height: u8 }
     }
-    let pair = Pair::new();
-    pair.converts(POINT, Reordered { y: 2, x: 1 });
-    pair.refuses::<Size>(POINT, "missing field `width`");
-    pair.refuses::<Point>((1_u8, 2_u8), "sequence");
-    pair.refuses::<(u8, u8)>(POINT, "map");
-    pair.converts(100_i32, 100_u32);
+    DryRun.converts(POINT, Reordered { y: 2, x: 1 });
+    DryRun.refuses::<Size>(POINT, "missing field `width`");
+    DryRun.refuses::<Point>((1_u8, 2_u8), "sequence");
+    DryRun.refuses::<(u8, u8)>(POINT, "map");
+    DryRun.converts(100_i32, 100_u32);
 }
 
 #[test]
@@ -88,12 +85,11 @@ fn variants_are_matched_by_name() {
 
         enum Newer { Sell(u8), Buy(u8), Hold }
     }
-    let pair = Pair::new();
-    pair.converts(Older::Buy(1), Newer::Buy(1));
-    let mut link = pair.link::<Newer, Older>();
+    DryRun.converts(Older::Buy(1), Newer::Buy(1));
+    let mut link = DryRun.link::<Newer, Older>();
     link.refuses(Newer::Hold, "unknown variant `Hold`");
     assert_eq!(link.send(Newer::Buy(2)), Ok(Older::Buy(2)));
-    pair.refuses::<Newer>(0_u32, "name of a variant");
+    DryRun.refuses::<Newer>(0_u32, "name of a variant");
 }
 
 #[test]

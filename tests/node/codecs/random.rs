@@ -10,7 +10,7 @@ use serde::de::{Deserialize, Deserializer, SeqAccess, Visitor};
 use serde_json::{Value, json};
 
 use super::named::with;
-use super::support::{Pair, messages};
+use super::support::{DryRun, Ends, Pair, messages};
 
 messages! {
     enum Tree {
@@ -86,7 +86,7 @@ fn tree(rng: &mut Rng, levels: usize) -> Tree {
 fn random_values_arrive_equal() {
     let pair = Pair::new();
     let mut same = pair.link::<Vec<Tree>, Vec<Tree>>();
-    let mut other = pair.link::<Vec<Tree>, Option<Vec<Tree>>>();
+    let mut other = DryRun.link::<Vec<Tree>, Option<Vec<Tree>>>();
     for seed in 0..300 {
         let trees: Vec<_> = several(&mut Rng::with_seed(seed), |rng| tree(rng, 6));
         assert_eq!(same.send(trees.clone()), Ok(trees.clone()), "seed {seed}");

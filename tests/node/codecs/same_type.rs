@@ -12,7 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::support::{Pair, messages};
+use super::support::{DryRun, Ends, messages};
 
 messages! {
     struct Point { x: i32, y: i32 }
@@ -26,11 +26,11 @@ messages! {
 
 /// A value in postcard, in CBOR, and in serde's buffer. A `Value` beside it keeps a message out of postcard.
 #[track_caller]
-fn keeps_everywhere<T>(pair: &Pair, value: T)
+fn keeps_everywhere<T>(value: T)
 where
     T: mainspring::node::Message + std::fmt::Debug + PartialEq,
 {
-    pair.keeps([
+    DryRun.keeps([
         (value.clone(), None, None),
         (value.clone(), Some(Value::Null), Some(Buffered::Only { value })),
     ]);
@@ -38,7 +38,7 @@ where
 
 #[test]
 fn json_values_arrive_equal() {
-    Pair::new().keeps([
+    DryRun.keeps([
         Value::Null,
         json!([]),
         json!({}),
@@ -50,13 +50,13 @@ fn json_values_arrive_equal() {
 #[test]
 fn enums_arrive_equal_with_any_tagging() {
     macro_rules! check {
-        ($pair:ident, $(#[$tagging:meta])? $(, $tuple:ident)?) => {{
+        ($(#[$tagging:meta])? $(, $tuple:ident)?) => {{
             messages! {
                 $(#[$tagging])?
                 enum Shape { Empty, Dot(Point), Circle { radius: f32 }, $($tuple(u8, String))? }
             }
             let dot = Shape::Dot(Point { x: -1, y: 2 });
-            $pair.keeps([
+            DryRun.keeps([
                 Shape::Empty,
                 dot,
                 Shape::Circle { radius: 0.1 },
@@ -64,11 +64,10 @@ fn enums_arrive_equal_with_any_tagging() {
             ]);
         }};
     }
-    let pair = Pair::new();
-    check!(pair, , Label);
-    check!(pair, #[serde(tag = "kind")]);
-    check!(pair, #[serde(tag = "kind", content = "data")], Label);
-    check!(pair, #[serde(untagged)], Label);
+    check!(, Label);
+    check!(#[serde(tag = "kind")]);
+    check!(#[serde(tag = "kind", content = "data")], Label);
+    check!(#[serde(untagged)], Label);
 }
 
 #[test]
@@ -77,12 +76,11 @@ fn an_ambiguous_untagged_variant_is_refused() {
         #[serde(untagged)]
         enum Amount { Small(u8), Large(u64), Name(String), Unit(String) }
     }
-    let pair = Pair::new();
-    let mut link = pair.link::<Amount, Amount>();
+    let mut link = DryRun.link::<Amount, Amount>();
     link.refuses(Amount::Large(3), "another value");
     link.refuses(Amount::Unit("kg".into()), "another value");
     assert_eq!(link.send(Amount::Large(300)), Ok(Amount::Large(300)));
-    pair.refuses::<Vec<Amount>>(vec![Amount::Large(3)], "another value");
+    DryRun.refuses::<Vec<Amount>>(vec![Amount::Large(3)], "another value");
 }
 
 #[test]
@@ -98,7 +96,7 @@ fn flattened_fields_arrive_equal() {
     }
     let entry = |rest| Entry { id: u64::MAX, place: Point { x: 1, y: -1 }, rest };
     let rest = (0..20).map(|index| (format!("key {index}"), json!([index]))).collect();
-    Pair::new().keeps([entry(HashMap::new()), entry(rest)]);
+    DryRun.keeps([entry(HashMap::new()), entry(rest)]);
 }
 
 #[test]
@@ -116,7 +114,7 @@ fn a_skipped_field_does_not_shift_the_others() {
     let readings = [None, Some(None), Some(Some(1))].into_iter().flat_map(|offset| {
         [vec![], vec![1, 0]].map(|samples| Reading { offset, sensor: 1, samples, level: 0 })
     });
-    Pair::new().keeps(readings);
+    DryRun.keeps(readings);
 }
 
 #[test]
@@ -138,11 +136,11 @@ fn a_field_that_never_travels_arrives_as_its_default() {
 
         enum Step { #[serde(skip)] Local, First(u8), Second(u8) }
     }
-    let pair = Pair::new();
-    pair.converts(Job { cache: 1, shown: vec![2], id: 3 }, Job { cache: 0, shown: vec![], id: 3 });
-    pair.converts(Login { password: 1, id: 2 }, Login { password: 0, id: 2 });
-    pair.keeps([Step::First(1), Step::Second(2)]);
-    pair.refuses::<Step>(Step::Local, "Step::Local");
+    DryRun
+        .converts(Job { cache: 1, shown: vec![2], id: 3 }, Job { cache: 0, shown: vec![], id: 3 });
+    DryRun.converts(Login { password: 1, id: 2 }, Login { password: 0, id: 2 });
+    DryRun.keeps([Step::First(1), Step::Second(2)]);
+    DryRun.refuses::<Step>(Step::Local, "Step::Local");
 }
 
 #[test]
@@ -158,9 +156,8 @@ fn renamed_fields_and_aliases_arrive_equal() {
 
         enum Level { #[serde(alias = "Least")] Low(u8), High(i8) }
     }
-    let pair = Pair::new();
-    pair.keeps([User { user_id: 200, age: -3 }]);
-    pair.keeps([Level::Low(200), Level::High(-3)]);
+    DryRun.keeps([User { user_id: 200, age: -3 }]);
+    DryRun.keeps([Level::Low(200), Level::High(-3)]);
 }
 
 /// Postcard has no names, so these types work in it.
@@ -181,14 +178,13 @@ fn a_type_that_reads_other_names_than_it_writes_arrives_equal() {
         #[serde(rename_all(serialize = "lowercase"))]
         enum State { Open, #[serde(other)] Unknown }
     }
-    let pair = Pair::new();
     let account = |note| Account { id: 1, credit_limit: Some(500), note };
-    pair.keeps([account(Some(1))]);
-    pair.keeps([Required { id: 1 }]);
-    pair.keeps([State::Open, State::Unknown]);
+    DryRun.keeps([account(Some(1))]);
+    DryRun.keeps([Required { id: 1 }]);
+    DryRun.keeps([State::Open, State::Unknown]);
 
     // Postcard cannot skip the note, and CBOR would lose the limit.
-    pair.refuses::<Account>(account(None), "another value");
+    DryRun.refuses::<Account>(account(None), "another value");
 }
 
 #[test]
@@ -202,7 +198,7 @@ fn a_type_that_reads_another_form_than_it_writes_arrives_equal() {
             (size.width, size.height)
         }
     }
-    Pair::new().keeps([Size { width: 3, height: -4 }]);
+    DryRun.keeps([Size { width: 3, height: -4 }]);
 }
 
 #[test]
@@ -214,20 +210,18 @@ fn a_type_that_refuses_the_samples_arrives_equal() {
     messages! {
         struct Even(#[serde(deserialize_with = "even")] u8);
     }
-    let pair = Pair::new();
-    pair.keeps([(Even(2), -7_i32)]);
+    DryRun.keeps([(Even(2), -7_i32)]);
 
     // The samples reach neither second element, so the two shapes are the same.
-    pair.converts((Even(2), 7_i32), (Even(2), 7_u32));
+    DryRun.converts((Even(2), 7_i32), (Even(2), 7_u32));
 }
 
 #[test]
 fn nested_options_and_units_stay_apart() {
-    let pair = Pair::new();
-    keeps_everywhere(&pair, [None, Some(None), Some(Some(None)), Some(Some(Some(0_u8)))]);
-    keeps_everywhere(&pair, (Some(()), None::<()>, Some(Marker), vec![(); 3]));
-    pair.keeps([None, Some(Value::Null)]);
-    pair.keeps([()]);
+    keeps_everywhere([None, Some(None), Some(Some(None)), Some(Some(Some(0_u8)))]);
+    keeps_everywhere((Some(()), None::<()>, Some(Marker), vec![(); 3]));
+    DryRun.keeps([None, Some(Value::Null)]);
+    DryRun.keeps([()]);
 }
 
 #[test]
@@ -235,16 +229,14 @@ fn the_widest_integers_arrive_equal() {
     let edge = i128::from(u64::MAX);
     let numbers =
         ([0, u128::MAX], [i128::MIN, -edge - 2, -edge - 1, -1, edge, edge + 1, i128::MAX]);
-    let pair = Pair::new();
-    pair.keeps([(numbers, None), (numbers, Some(Value::Null))]);
-    pair.refuses::<Buffered<u128>>(Buffered::Only { value: u128::MAX }, "u128");
+    DryRun.keeps([(numbers, None), (numbers, Some(Value::Null))]);
+    DryRun.refuses::<Buffered<u128>>(Buffered::Only { value: u128::MAX }, "u128");
 }
 
 #[test]
 fn floats_keep_their_bits() {
     type Floats = (f32, f64);
-    let pair = Pair::new();
-    let mut link = pair.link::<_, (Floats, Option<Buffered<Floats>>)>();
+    let mut link = DryRun.link::<_, (Floats, Option<Buffered<Floats>>)>();
     let bits = |(narrow, wide): Floats| (narrow.to_bits(), wide.to_bits());
     for floats in [
         (f32::NAN, f64::NAN),
@@ -269,11 +261,10 @@ fn a_map_may_have_any_key() {
         #[derive(Eq, Hash)]
         enum Key { Any, Id(i64), Range { from: u8, to: u8 } }
     }
-    let pair = Pair::new();
     let keys = [Key::Any, Key::Id(-1), Key::Range { from: 1, to: 2 }];
-    keeps_everywhere(&pair, HashMap::from(keys.map(|key| (key, ()))));
+    keeps_everywhere(HashMap::from(keys.map(|key| (key, ()))));
     let keys = [(None, vec![true], 'a'), (Some(None::<u8>), vec![], '\u{1f600}')];
-    keeps_everywhere(&pair, BTreeMap::from(keys.map(|key| (key, HashSet::from([1, 2, 3])))));
+    keeps_everywhere(BTreeMap::from(keys.map(|key| (key, HashSet::from([1, 2, 3])))));
 }
 
 #[test]
@@ -285,16 +276,14 @@ fn types_with_a_form_for_humans_arrive_equal() {
     }
     let addresses = ["127.0.0.1:80", "[::1]:443"].map(|text| text.parse::<SocketAddr>().unwrap());
     let peer = Peer { ip: addresses[1].ip(), addresses };
-    let pair = Pair::new();
-    keeps_everywhere(&pair, peer.clone());
-    pair.keeps([Flat { peer }]);
+    keeps_everywhere(peer.clone());
+    DryRun.keeps([Flat { peer }]);
 }
 
 #[test]
 fn types_of_the_standard_library_arrive_equal() {
-    let pair = Pair::new();
     let times = (Duration::MAX, SystemTime::UNIX_EPOCH + Duration::new(1 << 31, 7));
     let texts = (PathBuf::from("a/b"), CString::from(c"text"), Bytes::from_static(&[0, 255]));
     let others = (NonZeroU8::MAX, 1..4_u8, Bound::Excluded(1_u8), Err::<u8, _>(-1_i8));
-    keeps_everywhere(&pair, (times, texts, others));
+    keeps_everywhere((times, texts, others));
 }

@@ -1,10 +1,10 @@
-//! A topic between two nodes, and what becomes of one message.
+//! What becomes of one message: on a topic between two nodes, or in a dry run of its two ends.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use mainspring::node::{Gap, Message, Node, Topic, TopicError, Undeliverable, Undelivered};
-use mainspring::{Event, Receiver};
+use mainspring::Event;
+use mainspring::node::{Gap, Message, Node, Topic, TopicError, Undeliverable, dry_run};
 
 use crate::support::{LONG, done, pair};
 
@@ -17,11 +17,62 @@ macro_rules! messages {
 }
 pub(super) use messages;
 
+/// A publisher and a subscriber, which can have any two types.
+pub(super) trait Ends {
+    /// Links two topics with the default settings.
+    fn link<A: Message, B: Message>(&self) -> Link<A, B>;
+
+    /// Asserts that each message arrives equal at a subscriber of its own type.
+    #[track_caller]
+    fn keeps<T: Message + Debug + PartialEq>(&self, all: impl IntoIterator<Item = T>) {
+        let mut link = self.link::<T, T>();
+        for message in all {
+            assert_eq!(link.send(message.clone()), Ok(message));
+        }
+    }
+
+    #[track_caller]
+    fn converts<A: Message, B: Message + Debug + PartialEq>(&self, sent: A, read: B) {
+        assert_eq!(self.link().send(sent), Ok(read));
+    }
+
+    /// Asserts that a subscriber of the type `B` does not get the message, for a reason with these words.
+    #[track_caller]
+    fn refuses<B: Message + Debug>(&self, sent: impl Message, words: &str) {
+        self.link::<_, B>().refuses(sent, words);
+    }
+}
+
+/// The codecs of both ends, without the topics around them, which take long to compile for each type.
+pub(super) struct DryRun;
+
+impl Ends for DryRun {
+    fn link<A: Message, B: Message>(&self) -> Link<A, B> {
+        Link(Box::new(|message| dry_run(&message)))
+    }
+}
+
 /// Two nodes, with a new topic for each pair of types.
 pub(super) struct Pair {
     pub(super) here: Node,
     pub(super) there: Node,
     topics: AtomicUsize,
+}
+
+impl Ends for Pair {
+    /// The link also asserts that a dry run of each message ends as the message does.
+    fn link<A: Message, B: Message>(&self) -> Link<A, B> {
+        let mut link = self.link_with(Node::topic::<A>, Node::topic::<B>);
+        Link(Box::new(move |message| {
+            let predicted = dry_run::<A, B>(&message).err();
+            let outcome = link.send(message);
+            // A long reason is cut short on the wire.
+            let [told, predicted] = [outcome.as_ref().err(), predicted.as_ref()]
+                .map(|reason| reason.map(|reason| format!("{:.100}", reason.to_string())));
+            assert_eq!(told, predicted);
+            outcome
+        }))
+    }
 }
 
 impl Pair {
@@ -30,10 +81,7 @@ impl Pair {
         Self { here, there, topics: AtomicUsize::new(0) }
     }
 
-    pub(super) fn link<A: Message, B: Message>(&self) -> Link<A, B> {
-        self.link_with(Node::topic, Node::topic)
-    }
-
+    /// The link asserts that both ends learn of each loss.
     pub(super) fn link_with<A: Message, B: Message>(
         &self,
         publisher: impl FnOnce(&Node, &str) -> Result<Topic<A>, TopicError>,
@@ -41,53 +89,32 @@ impl Pair {
     ) -> Link<A, B> {
         let name = format!("topic {}", self.topics.fetch_add(1, Relaxed));
         let topic = publisher(&self.here, &name).unwrap();
-        let receiver = subscriber(&self.there, &name).unwrap().subscribe().unwrap();
+        let mut receiver = subscriber(&self.there, &name).unwrap().subscribe().unwrap();
         done(topic.wait_for_subscribers(1)).unwrap();
-        Link { undelivered: topic.undelivered(), topic, receiver }
-    }
+        let mut undelivered = topic.undelivered();
 
-    /// Asserts that each message arrives equal at a subscriber of its own type.
-    #[track_caller]
-    pub(super) fn keeps<T: Message + Debug + PartialEq>(&self, all: impl IntoIterator<Item = T>) {
-        let mut link = self.link::<T, T>();
-        for message in all {
-            assert_eq!(link.send(message.clone()), Ok(message));
-        }
-    }
-
-    #[track_caller]
-    pub(super) fn converts<A: Message, B: Message + Debug + PartialEq>(&self, sent: A, read: B) {
-        assert_eq!(self.link().send(sent), Ok(read));
-    }
-
-    /// Asserts that a subscriber of the type `B` does not get the message, for a reason with these words.
-    #[track_caller]
-    pub(super) fn refuses<B: Message + Debug>(&self, sent: impl Message, words: &str) {
-        self.link::<_, B>().refuses(sent, words);
-    }
-}
-
-pub(super) struct Link<A: Message, B: Message> {
-    topic: Topic<A>,
-    undelivered: Receiver<Undelivered<A>>,
-    receiver: Receiver<B>,
-}
-
-impl<A: Message, B: Message> Link<A, B> {
-    /// Returns what the subscriber gets, or the publisher's reason. Both ends must learn of a loss.
-    #[track_caller]
-    pub(super) fn send(&mut self, message: A) -> Result<B, Undeliverable> {
-        assert!(self.topic.broadcaster().send(message).is_ok());
-        loop {
-            match self.receiver.recv_event_timeout(LONG).expect("a message or a gap") {
-                Event::Message(_, message) => return Ok(message),
-                Event::Notice(_, notice) => {
-                    assert_eq!(notice.get::<Gap>().expect("a gap").count, Some(1));
-                    return Err(self.undelivered.recv_timeout(LONG).expect("a report").1.reason);
+        Link(Box::new(move |message| {
+            assert!(topic.broadcaster().send(message).is_ok());
+            loop {
+                match receiver.recv_event_timeout(LONG).expect("a message or a gap") {
+                    Event::Message(_, message) => return Ok(message),
+                    Event::Notice(_, notice) => {
+                        assert_eq!(notice.get::<Gap>().expect("a gap").count, Some(1));
+                        return Err(undelivered.recv_timeout(LONG).expect("a report").1.reason);
+                    }
+                    _ => {}
                 }
-                _ => {}
             }
-        }
+        }))
+    }
+}
+
+pub(super) struct Link<A, B>(Box<dyn FnMut(A) -> Result<B, Undeliverable>>);
+
+impl<A, B> Link<A, B> {
+    /// Returns what the subscriber gets, or the publisher's reason.
+    pub(super) fn send(&mut self, message: A) -> Result<B, Undeliverable> {
+        self.0(message)
     }
 
     #[track_caller]

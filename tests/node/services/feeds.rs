@@ -158,10 +158,10 @@ fn a_replay_that_fills_the_link_is_not_skipped() {
 fn a_number_that_is_too_old_is_told() {
     for retain in [0, 3] {
         far_and_near(|here, there| {
-            let topic = here.topic_options().retain(retain).open::<usize>("numbers").unwrap();
+            let topic = here.topic_options().retain(retain).open::<u32>("numbers").unwrap();
             let mut feed = topic.broadcaster();
             let seqs: Vec<_> = (0..10).map(|number| feed.send_stamped(number).unwrap()).collect();
-            let numbers = there.topic::<usize>("numbers").unwrap();
+            let numbers = there.topic::<u32>("numbers").unwrap();
             let after = |seq| numbers.subscribe_options().after(here.id(), seq).open().unwrap();
             let (mut too_old, mut oldest) = (after(seqs[8 - retain]), after(seqs[9 - retain]));
             let mut future = after(Seq::MAX);
@@ -169,7 +169,7 @@ fn a_number_that_is_too_old_is_told() {
             feed.send(10).unwrap();
 
             assert_eq!(next_or_gap(&mut too_old).unwrap_err().reason, Undeliverable::TooOld);
-            for number in 10 - retain..=10 {
+            for number in 10 - retain as u32..=10 {
                 assert_eq!(
                     (next_or_gap(&mut too_old), next_or_gap(&mut oldest)),
                     (Ok(number), Ok(number))

@@ -194,7 +194,7 @@ fn bad_options_are_refused() {
     assert_eq!(options().prefetch(1).open().unwrap_err(), TopicError::Options);
     assert_eq!(options().pool("a").retained().open().unwrap_err(), TopicError::Options);
     assert_eq!(
-        here.topic_options().retain(usize::MAX).open::<u8>("t").unwrap_err(),
+        here.topic_options().retain(usize::MAX).open::<u32>("t").unwrap_err(),
         TopicError::Size
     );
     assert!(done(here.leave(LONG)));

@@ -30,7 +30,7 @@ fn connect<Q: Message, A: Message>(
 #[test]
 fn threads_share_a_service_and_each_gets_its_own_answers() {
     far_and_near(|here, there| {
-        let (service, mut inbox) = connect::<u64, u64>(here, there, 8);
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 8);
         thread::spawn(move || {
             inbox.messages().for_each(|(_, (it, reply))| reply.send(it * it).unwrap());
         });
@@ -70,9 +70,9 @@ fn a_held_reply_blocks_no_other_request() {
 #[test]
 fn no_server_is_an_error_at_once_also_after_the_last_one() {
     far_and_near(|here, there| {
-        assert_eq!(here.service::<u8, u8>("s").unwrap().ask(1).wait(), Err(AskError::NoServer));
+        assert_eq!(here.service::<u32, u32>("s").unwrap().ask(1).wait(), Err(AskError::NoServer));
 
-        let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 1);
         let (sent, waiting) = (service.ask(1), service.ask(2));
         let _reply = next(&mut inbox);
         drop(inbox);
@@ -90,8 +90,8 @@ fn an_answer_that_was_sent_outlasts_its_server() {
         for number in 0..20 {
             // A name of its own: the last server may still be on its way out.
             let name = number.to_string();
-            let mut inbox = there.service::<u8, u8>(&name).unwrap().serve().unwrap();
-            let service = here.service::<u8, u8>(&name).unwrap();
+            let mut inbox = there.service::<u32, u32>(&name).unwrap().serve().unwrap();
+            let service = here.service::<u32, u32>(&name).unwrap();
             done(service.wait_for_servers(1)).unwrap();
 
             let ask = service.ask(number);
@@ -105,10 +105,10 @@ fn an_answer_that_was_sent_outlasts_its_server() {
 #[test]
 fn a_request_of_a_lost_server_goes_to_no_other_one() {
     far_and_near(|here, there| {
-        let (service, mut lost) = connect::<u8, u8>(here, there, 1);
+        let (service, mut lost) = connect::<u32, u32>(here, there, 1);
         let (sent, waiting) = (service.ask(1), service.ask_keyed("key", 2));
         let (_, reply) = next(&mut lost);
-        let mut other = there.service::<u8, u8>("s").unwrap().serve().unwrap();
+        let mut other = there.service::<u32, u32>("s").unwrap().serve().unwrap();
         done(service.wait_for_servers(2)).unwrap();
         drop(lost);
 
@@ -123,7 +123,7 @@ fn a_request_of_a_lost_server_goes_to_no_other_one() {
 #[test]
 fn a_dropped_reply_is_an_error() {
     far_and_near(|here, there| {
-        let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 1);
         let ask = service.ask(1);
         drop(next(&mut inbox));
         assert_eq!(ask.within(LONG).wait(), Err(AskError::Unanswered { node: there.id().clone() }));
@@ -133,8 +133,8 @@ fn a_dropped_reply_is_an_error() {
 #[test]
 fn open_requests_are_bounded_and_abandoned_ones_leave_nothing() {
     far_and_near(|here, there| {
-        let _sized = here.topic_options().capacity(2).open_service::<u8, u8>("s").unwrap();
-        let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+        let _sized = here.topic_options().capacity(2).open_service::<u32, u32>("s").unwrap();
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 1);
         let [sent, dropped, late] = [1, 2, 3].map(|number| service.ask(number));
         assert_eq!(service.ask(4).wait(), Err(AskError::Busy));
         let (_, mut reply) = next(&mut inbox);
@@ -158,7 +158,7 @@ fn open_requests_are_bounded_and_abandoned_ones_leave_nothing() {
 #[test]
 fn an_abandoned_request_is_released_with_its_reply_whatever_else_the_server_does() {
     far_and_near(|here, there| {
-        let (service, mut inbox) = connect::<u8, u8>(here, there, 2);
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 2);
         inbox.stage(); // its progress stands still, as that of a `Kept` with a long request
         let _long = service.ask(0);
         let _held = next(&mut inbox);
@@ -175,7 +175,7 @@ fn an_abandoned_request_is_released_with_its_reply_whatever_else_the_server_does
 #[test]
 fn a_time_limit_also_ends_a_request_that_nothing_awaits() {
     far_and_near(|here, there| {
-        let (service, mut inbox) = connect::<u8, u8>(here, there, 1);
+        let (service, mut inbox) = connect::<u32, u32>(here, there, 1);
         let _first = service.ask(1);
         let (_, reply) = next(&mut inbox);
         let unawaited = service.ask(2).within(Duration::from_millis(1));
@@ -193,9 +193,9 @@ fn a_time_limit_also_ends_a_request_that_nothing_awaits() {
 #[test]
 fn a_stuck_server_makes_only_its_own_keys_busy() {
     let (here, there) = pair();
-    let service = here.topic_options().capacity(2).open_service::<u8, u8>("s").unwrap();
+    let service = here.topic_options().capacity(2).open_service::<u32, u32>("s").unwrap();
     let serve = |id| {
-        there.service::<u8, u8>("s").unwrap().serve_options().id(id).prefetch(1).open().unwrap()
+        there.service::<u32, u32>("s").unwrap().serve_options().id(id).prefetch(1).open().unwrap()
     };
     let (_stuck, mut inbox) = (serve("stuck"), serve("quick"));
     thread::spawn(move || inbox.messages().for_each(|(_, (it, reply))| reply.send(it).unwrap()));
@@ -261,7 +261,7 @@ fn a_leaving_server_answers_what_it_was_sent_and_a_leaving_asker_gets_its_answer
 #[test]
 fn the_drop_of_the_node_ends_its_open_requests() {
     let (here, there) = pair();
-    let (service, mut inbox) = connect::<u8, u8>(&here, &there, 1);
+    let (service, mut inbox) = connect::<u32, u32>(&here, &there, 1);
     let (sent, waiting) = (service.ask(1), service.ask(2));
     let (_, mut reply) = next(&mut inbox);
     drop(here);
@@ -280,7 +280,7 @@ fn a_broken_connection_loses_no_answer_and_repeats_no_request() {
     };
     let (there, relay) = start("there", &[]);
     let (here, way_back) = start("here", &[relay.address]);
-    let (service, mut inbox) = connect::<u8, u8>(&here, &there, 8);
+    let (service, mut inbox) = connect::<u32, u32>(&here, &there, 8);
     let (answered, abandoned) = (service.ask(1), service.ask(2));
     let ((_, reply), (_, mut closing)) = (next(&mut inbox), next(&mut inbox));
 
@@ -302,15 +302,15 @@ fn a_broken_connection_loses_no_answer_and_repeats_no_request() {
 #[test]
 fn a_name_is_a_topic_or_a_service() {
     let (here, there) = pair();
-    let service = here.service::<u8, u8>("s").unwrap();
-    assert_eq!(here.topic::<u8>("s").unwrap_err(), TopicError::OtherType);
-    assert_eq!(here.service::<u8, u16>("s").unwrap_err(), TopicError::OtherType);
-    let skipping = here.topic_options().slow(Slow::Skip).open_service::<u8, u8>("other");
+    let service = here.service::<u32, u32>("s").unwrap();
+    assert_eq!(here.topic::<u32>("s").unwrap_err(), TopicError::OtherType);
+    assert_eq!(here.service::<u32, u16>("s").unwrap_err(), TopicError::OtherType);
+    let skipping = here.topic_options().slow(Slow::Skip).open_service::<u32, u32>("other");
     assert_eq!(skipping.unwrap_err(), TopicError::Options);
 
-    let _subscriber = there.topic::<u8>("s").unwrap().subscribe().unwrap();
-    let _topic = here.topic::<u8>("t").unwrap();
-    let _server = there.service::<u8, u8>("t").unwrap().serve().unwrap();
+    let _subscriber = there.topic::<u32>("s").unwrap().subscribe().unwrap();
+    let _topic = here.topic::<u32>("t").unwrap();
+    let _server = there.service::<u32, u32>("t").unwrap().serve().unwrap();
     done(service.wait_for_running_servers(LONG / 2)).unwrap();
     for node in [&here, &there] {
         let mut events = node.events();

@@ -39,14 +39,14 @@ const SERVERS: &str = "servers";
 /// # let folder = tempfile::tempdir()?;
 /// # let start = || mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new());
 /// # let (here, there) = (start()?, start()?);
-/// let mut requests = there.service::<u64, u64>("square")?.serve()?;
+/// let mut requests = there.service::<u32, u32>("square")?.serve()?;
 /// std::thread::spawn(move || {
 ///     for (_, (number, reply)) in requests.messages() {
 ///         reply.send(number * number).ok(); // fails if the request is abandoned
 ///     }
 /// });
 ///
-/// let square = here.service::<u64, u64>("square")?;
+/// let square = here.service::<u32, u32>("square")?;
 /// square.wait_for_servers(1).wait()?;
 /// assert_eq!(square.ask(12).wait()?, 144);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
