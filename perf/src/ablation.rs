@@ -1,9 +1,11 @@
 //! `cargo perf ablation`: mainspring with and without each of its mechanisms.
 //!
 //! The environment switches a mechanism off for a whole process. So each run is a child process of
-//! this program, and the two sides alternate as the contenders of a trial do.
+//! this program, and the two sides alternate as the contenders of a trial do. The switches cost
+//! time, and a user's build has none. So only these children are built with them.
 
 use std::env;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use gauge::{Figure, Interval, Probe, digits};
@@ -54,15 +56,48 @@ pub(crate) fn run(
 ) -> Result<()> {
     let is_wanted = |mechanism| names.is_empty() || names.iter().any(|name| name == mechanism);
     for &(mechanism, cases) in MECHANISMS.iter().filter(|(mechanism, _)| is_wanted(mechanism)) {
+        let (program, switch) = match mechanism {
+            "membarrier" => (env::current_exe()?, (BARRIER, "fence")),
+            _ => (with_switches()?, (WITHOUT, mechanism)),
+        };
         for &case in cases {
             progress::print_line(format_args!("{mechanism}: {}", case.label()));
-            document.ablations.push(measure(mechanism, case, effort, interrupt)?);
+            let [with, without] = measure(&program, switch, case, effort, interrupt)?;
+            let (mechanism, case) = (mechanism.into(), case.label());
+            document.ablations.push(Ablation { mechanism, case, with, without });
         }
     }
     Ok(())
 }
 
-fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -> Result<Ablation> {
+/// Returns this program as built with the engine's switches. Cargo builds it, unless this build has them.
+fn with_switches() -> Result<PathBuf> {
+    if cfg!(feature = "ablation") {
+        return Ok(env::current_exe()?);
+    }
+    let builds = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/ablation"));
+    let (profile, folder) =
+        if cfg!(debug_assertions) { ("dev", "debug") } else { ("user", "user") };
+    let status = Command::new(env!("CARGO"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["build", "--no-default-features", "--features=ablation", "--profile", profile])
+        .arg("--target-dir")
+        .arg(builds)
+        .status()?;
+    if !status.success() {
+        return Err(Failure::Child("cargo cannot build perf with the feature `ablation`".into()));
+    }
+    Ok(builds.join(folder).join("perf"))
+}
+
+/// Returns the samples with the mechanism, and those with `switch` in the environment.
+fn measure(
+    program: &Path,
+    switch: (&str, &str),
+    case: Case,
+    effort: Effort,
+    interrupt: &Interrupt,
+) -> Result<[Samples; 2]> {
     let trial = case.trial(effort);
     let (mut messages, mut rounds) = (trial.load.messages, trial.rounds);
     if case.scenario == "idle-wakeup" && !effort.quick {
@@ -71,12 +106,11 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
     }
     let job = Job::new(&trial, ContenderId::Mainspring, vec![messages.div_ceil(10), messages]);
     let (mut with, mut without) = (Samples::default(), Samples::default());
-    let switch = if mechanism == "membarrier" { (BARRIER, "fence") } else { (WITHOUT, mechanism) };
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
     let mut probe = Probe::default();
     for _ in 0..rounds {
         for (samples, switch) in &mut sides {
-            let mut command = Command::new(env::current_exe()?);
+            let mut command = Command::new(program);
             command.env_remove(BARRIER).env_remove(WITHOUT).envs(*switch);
             let (answer, line_ns) = probe.around(|| job.spawn(command));
             // Ctrl-C also ends the child, which is no failure of its own.
@@ -86,7 +120,7 @@ fn measure(mechanism: &str, case: Case, effort: Effort, interrupt: &Interrupt) -
         }
         sides.reverse();
     }
-    Ok(Ablation { mechanism: mechanism.into(), case: case.label(), with, without })
+    Ok([with, without])
 }
 
 /// The table of all ablations. `None` if there are none.

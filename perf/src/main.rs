@@ -66,8 +66,7 @@ use crate::results::Document;
 use crate::suite::Interrupt;
 use crate::trial::Trial;
 
-/// The time for the trials of `cargo perf all` without `--full`. It leaves time for the build and
-/// the ablation within a quarter of an hour.
+/// The time for the trials of `cargo perf all` without `--full`. The builds and the ablation come on top.
 const LIMIT: Duration = Duration::from_secs(11 * 60);
 
 fn main() -> ExitCode {

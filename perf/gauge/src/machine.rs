@@ -23,8 +23,8 @@ const TRIPS_PER_SAMPLE: u64 = 32;
 /// Spins before a yield, which lets the other thread run if both share a core.
 const SPINS_PER_YIELD: u64 = 256;
 /// Two threads can start on one core. The system moves one of them only after both were busy for a
-/// while.
-const PATIENCE: Duration = Duration::from_millis(60);
+/// while. An unoptimised build does not wait for that, since its figures mean nothing.
+const PATIENCE: Duration = Duration::from_millis(if cfg!(debug_assertions) { 1 } else { 60 });
 /// Tells the answering thread to end.
 const OVER: u64 = u64::MAX;
 

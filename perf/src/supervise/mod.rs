@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Args, out: &mut impl Write) -> io::Result<()> {
     }
     tally.finish(out)?;
     if PEERS.is_none() {
-        let command = "cargo run --release -p perf --features supervise-peers -- supervise";
+        let command = "cargo run --profile user -p perf --features supervise-peers -- supervise";
         writeln!(out, "With the peers: {command}")?;
     }
     Ok(())
