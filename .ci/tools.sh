@@ -26,6 +26,16 @@ conda_tool() {
     "$folder/bin/$program" --version >/dev/null
 }
 
+has_nightly() { cargo +nightly --version >/dev/null 2>&1; }
+has_semver_checks() { cargo semver-checks --version >/dev/null 2>&1; }
+
+# Prints the whole name of a commit. A shallow clone lacks the releases.
+commit_of() {
+    git rev-parse --quiet --verify "$1^{commit}" && return
+    echo "error: this clone has no commit $1: \`git fetch --unshallow\` brings the history" >&2
+    return 2
+}
+
 # Succeeds if `cargo deny` runs. It may extend PATH for that.
 find_cargo_deny() {
     local folder=$PWD/target/tools/cargo-deny

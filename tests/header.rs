@@ -1,7 +1,18 @@
 //! `mainspring.h` is what cbindgen makes of `src/ffi`, says what each function needs said, and is tested and explained.
+//! It keeps what was released.
 
 #![cfg(not(loom))]
 
+#[expect(
+    dead_code,
+    non_camel_case_types,
+    unsafe_code,
+    reason = "as in src/ffi, which uses all of it"
+)]
+#[path = "../src/ffi/status.rs"]
+mod status; // for its unit test
+
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -38,6 +49,66 @@ fn the_header_is_that_of_the_source() {
     }
     let is_current = fs::read_to_string(path("src/ffi/mainspring.h")).unwrap() == generated();
     assert!(is_current, "MAINSPRING_WRITE_HEADER=1 lets this test write the header");
+}
+
+/// Splits a header into the parts on which a compiled program relies: constants, members of enums, whole structs,
+/// other types, and functions. Comments and spacing do not count.
+fn declarations(header: &str) -> BTreeSet<String> {
+    let code: String =
+        header.split("/*").map(|it| it.split_once("*/").map_or(it, |it| it.1)).collect();
+    let mut declarations = BTreeSet::new();
+    let mut words = Vec::new();
+    let mut enum_line = None;
+    for line in code.lines().map(str::trim_end).filter(|line| !line.is_empty()) {
+        if line.starts_with("#define") {
+            declarations.insert(line.to_owned());
+        } else if line.starts_with('#') || line.contains("extern \"C\"") {
+            continue;
+        } else if line.starts_with("typedef enum") {
+            enum_line = Some(line);
+        } else if let Some(name) = enum_line {
+            // An enum may get further members. A struct may not: its callers allocate it.
+            declarations.insert(format!("{name}{line}"));
+            enum_line = enum_line.filter(|_| !line.starts_with('}'));
+        } else {
+            words.extend(line.split_whitespace());
+            let is_in_struct = words.contains(&"{") && !words.contains(&"}");
+            if line.ends_with(';') && !is_in_struct {
+                declarations.insert(std::mem::take(&mut words).join(" "));
+            }
+        }
+    }
+    declarations
+}
+
+/// The released declarations that a header lacks.
+fn broken_by(header: &str) -> Vec<String> {
+    let released = declarations(&fs::read_to_string(path("tests/c/released.h")).unwrap());
+    released.difference(&declarations(header)).cloned().collect()
+}
+
+#[test]
+fn the_header_keeps_each_released_function_layout_and_number() {
+    assert_eq!(broken_by(&generated()), [""; 0]);
+}
+
+#[test]
+fn each_kind_of_break_in_the_header_is_found_and_an_addition_is_none() {
+    let released = fs::read_to_string(path("tests/c/released.h")).unwrap();
+    for (from, to, breaks) in [
+        ("mainspring_version(void)", "mainspring_release(void)", 1),
+        ("exposer, uint32_t capacity", "exposer, uint64_t capacity", 1),
+        ("  uint64_t term;\n  uint64_t home;", "  uint64_t home;\n  uint64_t term;", 1),
+        ("  uint64_t missing;", "  uint64_t missing;\n  uint64_t more;", 1),
+        ("MAINSPRING_GAP = 2", "MAINSPRING_GAP = 3", 1),
+        ("MAINSPRING_FOREVER -1", "MAINSPRING_FOREVER -2", 1),
+        ("const char *mainspring_text;", "const void *mainspring_text;", 1),
+        ("MAINSPRING_GAP = 2,", "MAINSPRING_GAP = 2,\n  MAINSPRING_MORE = 3,", 0),
+        ("mainspring_version(void);", "mainspring_version(void);\nint mainspring_more(void);", 0),
+    ] {
+        assert!(released.contains(from), "{from}");
+        assert_eq!(broken_by(&released.replace(from, to)).len(), breaks, "{to}");
+    }
 }
 
 #[test]

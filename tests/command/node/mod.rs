@@ -10,6 +10,7 @@ mod operations;
 mod pools;
 mod router;
 mod services;
+mod token_files;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

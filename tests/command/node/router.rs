@@ -12,11 +12,11 @@ use super::{Running, User, assert_ended, send_signal, text};
 use crate::ports::free_port;
 use crate::skipped::skip;
 
-const LONG: Duration = Duration::from_secs(60);
+pub(super) const LONG: Duration = Duration::from_secs(60);
 const MANUAL: &str = include_str!("../../../docs/trees.md");
 
 /// A command that runs, and the lines of its standard output and standard error.
-struct Process {
+pub(super) struct Process {
     running: Running,
     lines: Receiver<String>,
     seen: Vec<String>,
@@ -59,14 +59,14 @@ impl Process {
 }
 
 /// Returns a router and its URL.
-fn router(user: &User, args: &str) -> (Process, String) {
+pub(super) fn router(user: &User, args: &str) -> (Process, String) {
     let bind = if args.contains("--bind") { "" } else { "--bind ws://127.0.0.1:0 " };
     let mut router = Process::start(user, format!("router {bind}{args}").trim(), "");
     let line = router.says("listening at ");
     (router, line.split([' ', ';']).nth(2).unwrap().to_owned())
 }
 
-fn run(user: &User, args: &str) -> std::process::Output {
+pub(super) fn run(user: &User, args: &str) -> std::process::Output {
     user.run(&args.split(' ').collect::<Vec<_>>())
 }
 

@@ -1,23 +1,35 @@
 //! Do two builds work together? `tests/compat/run` builds this program in both trees, and starts it.
 //!
-//! So it uses only what the first release has. `trials` lists what is tried, `process` runs the programs, and `typed`
-//! has the programs that use the library.
+//! `trials`, `services` and `routers` list what is tried, and `process` runs the programs. `typed` has programs that
+//! use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the feature
+//! `websocket`; so that feature tells the two apart.
 
 #![allow(clippy::print_stdout, reason = "the program reports, and its parts talk through pipes")]
 
 mod process;
+mod routers;
+mod services;
 mod trials;
 mod typed;
+#[cfg(feature = "websocket")]
+mod typed_services;
 
 use std::path::Path;
 use std::process::ExitCode;
 
 use process::{Build, Outcome};
+use trials::Trial;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["try", old, new] => try_all(Path::new(old), Path::new(new)),
+        ["try", "first", old, new] => try_all(&trials::ALL, Path::new(old), Path::new(new)),
+        ["try", "all", old, new] => {
+            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL].concat();
+            try_all(&trials, Path::new(old), Path::new(new))
+        }
+        #[cfg(feature = "websocket")]
+        ["services", program] => typed_services::run(program),
         ["ask"] => typed::ask(),
         ["answer"] => typed::answer(),
         ["refuse", role] => typed::refuse(role == "subscriber"),
@@ -32,9 +44,9 @@ fn main() -> ExitCode {
     }
 }
 
-fn try_all(old: &Path, new: &Path) -> Outcome {
+fn try_all(trials: &[(&str, Trial)], old: &Path, new: &Path) -> Outcome {
     let mut failures = 0;
-    for (name, trial) in trials::ALL {
+    for (name, trial) in trials {
         for (direction, from, to) in [("old to new", old, new), ("new to old", new, old)] {
             let home = tempfile::tempdir()?;
             match trial(&Build::new(from, home.path()), &Build::new(to, home.path())) {
@@ -47,7 +59,7 @@ fn try_all(old: &Path, new: &Path) -> Outcome {
         }
     }
 
-    let total = 2 * trials::ALL.len();
+    let total = 2 * trials.len();
     if failures > 0 {
         return Err(format!("{failures} of {total} trials have failed").into());
     }

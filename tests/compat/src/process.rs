@@ -42,7 +42,7 @@ impl<'a> Build<'a> {
 
     /// Starts one of the [typed](crate::typed) programs.
     pub(crate) fn typed(&self, args: &str) -> Outcome<Process> {
-        self.start("examples/compat", args)
+        self.start("compat", args)
     }
 
     /// Repeats a command until its output has a word.
@@ -60,6 +60,7 @@ impl<'a> Build<'a> {
         let mut command = Command::new(self.programs.join(program));
         command.args(args.split(' ')).current_dir(self.home).env("HOME", self.home);
         command.env_remove("XDG_STATE_HOME").env_remove("MAINSPRING_SECRET");
+        command.env_remove("MAINSPRING_TOKEN");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
         let mut child = command.spawn()?;
@@ -90,6 +91,26 @@ impl Process {
 
     pub(crate) fn read_line(&self) -> Outcome<String> {
         self.output.recv_timeout(LONG).map_err(|_| self.failure("prints no line"))
+    }
+
+    pub(crate) fn read_json(&self) -> Outcome<serde_json::Value> {
+        Ok(serde_json::from_str(&self.read_line()?)?)
+    }
+
+    /// Waits for a line of standard error that has these words, and returns what follows them.
+    pub(crate) fn read_note(&self, words: &str) -> Outcome<String> {
+        loop {
+            let line = self.errors.recv_timeout(LONG);
+            let line = line.map_err(|_| self.failure(&format!("does not print {words:?}")))?;
+            if let Some((_, rest)) = line.split_once(words) {
+                return Ok(rest.to_owned());
+            }
+        }
+    }
+
+    pub(crate) fn signal(&self, name: &str) -> Outcome {
+        let kill = format!("kill -s {name} {}", self.child.id());
+        expect(Command::new("sh").args(["-c", &kill]).status()?.success(), true)
     }
 
     pub(crate) fn expect_lines(&self, lines: &[impl AsRef<str>]) -> Outcome {

@@ -1,12 +1,12 @@
-//! What two builds do together. In each trial, the first build sends and the second one receives.
+//! Trials of topics and objects, which each release has. The first build sends, and the second one receives.
 //!
 //! The two share one state folder, unless a trial has a secret.
 
 use std::fs;
 
-use crate::process::{Build, Outcome, expect};
+use crate::process::{Build, Outcome, Process, expect};
 
-type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
+pub(crate) type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
 
 pub(crate) const ALL: [(&str, Trial); 11] = [
     ("lines reach a running subscriber", running_subscriber),
@@ -23,14 +23,14 @@ pub(crate) const ALL: [(&str, Trial); 11] = [
 ];
 
 /// Writes lines of many lengths into the file `lines`.
-fn write_lines(build: &Build<'_>, count: usize) -> Outcome<Vec<String>> {
+pub(crate) fn write_lines(build: &Build<'_>, count: usize) -> Outcome<Vec<String>> {
     let line = |number| format!("{number} {}", "é".repeat(number % 100));
     let lines: Vec<_> = (0..count).map(line).collect();
     fs::write(build.file("lines"), lines.join("\n"))?;
     Ok(lines)
 }
 
-fn read_lines(build: &Build<'_>, name: &str) -> Outcome<Vec<String>> {
+pub(crate) fn read_lines(build: &Build<'_>, name: &str) -> Outcome<Vec<String>> {
     Ok(fs::read_to_string(build.file(name))?.lines().map(str::to_owned).collect())
 }
 
@@ -117,12 +117,25 @@ fn ended_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     // It keeps the topic subscribed: without a subscriber, the first release drops lines.
     let staying = to.command("subscribe t")?;
     let ending = to.command("subscribe t --count 10")?;
-    expect(from.command("publish t lines -w 2 --undelivered rest")?.end()?.0, Some(1))?;
-    expect(&ending.succeed()?[..], &lines[..10])?;
+    let mut publisher = from.command("publish t -w 2 --undelivered rest")?;
+    publisher.write_line(&lines[0])?;
+    ending.expect_lines(&lines[..1])?;
+
+    // A line that is sent after the subscriber's end would not be for it. So it is stopped until all lines are sent.
+    ending.signal("STOP")?;
+    publisher.write_line(&lines[1..].join("\n"))?;
+    staying.expect_lines(&lines)?;
+    ending.signal("CONT")?;
+    expect(publisher.end()?.0, Some(1))?;
+    expect(&ending.succeed()?[..], &lines[1..10])?;
+
     // A printed line is listed, too, if the last acknowledgement is lost with the subscriber.
     let rest = read_lines(from, "rest")?;
-    expect(lines.ends_with(&rest) && rest.ends_with(&lines[10..]), true)?;
-    staying.expect_lines(&lines)
+    if !lines.ends_with(&rest) || !rest.ends_with(&lines[10..]) {
+        let numbers: Vec<_> = rest.iter().filter_map(|line| line.split(' ').next()).collect();
+        return Err(format!("the undelivered lines are {}", numbers.join(" ")).into());
+    }
+    Ok(())
 }
 
 fn typed_messages(from: &Build<'_>, to: &Build<'_>) -> Outcome {
@@ -137,15 +150,20 @@ fn other_schema(from: &Build<'_>, to: &Build<'_>) -> Outcome {
     ends.iter().try_for_each(|end| end.expect_lines(&["order/2 order/1"]))
 }
 
-fn observer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
-    let observer = to.command("observe 1 --name reader")?;
-    from.wait_until_shown("objects", "The home is reader.")?;
-    let mut exposer = from.command("expose 1 --exit")?;
-    // The second large state travels as a difference.
+/// Writes three states, each when the last one has arrived. The second large one travels as a difference.
+pub(crate) fn pass_states(exposer: &mut Process, observer: &Process) -> Outcome {
     for state in ["small".to_owned(), "x".repeat(100_000), "x".repeat(99_999) + "y"] {
         exposer.write_line(&state)?;
         observer.expect_lines(&[state])?;
     }
+    Ok(())
+}
+
+fn observer_is_home(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let observer = to.command("observe 1 --name reader")?;
+    from.wait_until_shown("objects", "The home is reader.")?;
+    let mut exposer = from.command("expose 1 --exit")?;
+    pass_states(&mut exposer, &observer)?;
     exposer.succeed().map(drop)
 }
 

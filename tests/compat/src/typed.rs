@@ -11,7 +11,7 @@ use crate::process::{LONG, Outcome, expect};
 const ORDERS: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Order {
+pub(crate) struct Order {
     number: u64,
     item: String,
     side: Side,
@@ -25,7 +25,7 @@ enum Side {
     Sell { lots: i128 },
 }
 
-fn order(number: u64) -> Order {
+pub(crate) fn order(number: u64) -> Order {
     let is_even = number.is_multiple_of(2);
     Order {
         number,
