@@ -42,6 +42,9 @@ mod idle_lanes;
 #[cfg(loom)]
 mod isolation;
 #[cfg(loom)]
+#[path = "../tests/journal/mod.rs"]
+mod journal;
+#[cfg(loom)]
 mod marks;
 #[cfg(loom)]
 mod merge;

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use crate::harness::{LIMIT, Model, Outcome, in_parallel, run_apart};
+use crate::journal::Journal;
 
 /// Weakened forms that no model can tell from the ordering as written, and why the source keeps the ordering.
 const SURVIVORS: &[(&str, &str)] = &[
@@ -144,44 +145,54 @@ pub(crate) fn main(models: &[Model], only: &[&str]) -> ExitCode {
         .filter(|mutant| only.is_empty() || only.iter().any(|site| mutant.weakened.contains(site)))
         .collect();
     let unreached = if only.is_empty() { unreached(&mutants) } else { Vec::new() };
-    let total = mutants.len();
+    let total = mutants.len() + unreached.len();
+    let journal = Journal::open(total).expect("the journal can be opened");
     let (killers, survivors) = (killers(), SURVIVORS.iter().copied().collect::<BTreeMap<_, _>>());
-    let verdicts = Mutex::new(BTreeMap::new());
+
+    // For each form that has passed: the model that kills it by itself, or an empty name.
+    let passed = Mutex::new(BTreeMap::new());
+    let unexplained = Mutex::new(Vec::new());
     in_parallel(mutants, |mutant| {
-        let began = Instant::now();
-        let is_known = survivors.contains_key(mutant.weakened.as_str());
-        let verdict = judge(&mutant, models, killers.get(&mutant.weakened), is_known);
-        println!("{:36} {verdict} ({:.1} s)", mutant.weakened, began.elapsed().as_secs_f32());
-        verdicts.lock().unwrap().insert(mutant.weakened, verdict);
-    });
-    let verdicts = verdicts.into_inner().unwrap();
-    let (killed, survived): (Vec<_>, Vec<_>) =
-        verdicts.iter().partition(|(_, verdict)| matches!(verdict, Verdict::Killed { .. }));
-    println!("\n{total} weakened forms, {} killed", killed.len());
-    let mut unexplained = 0;
-    for (weakened, verdict) in survived {
-        match survivors.get(weakened.as_str()) {
-            Some(reason) => println!("{weakened:36} survives, as known: {reason}"),
-            None => {
-                unexplained += 1;
-                println!("{weakened:36} {verdict}, UNEXPLAINED");
-            }
+        let weakened = &mutant.weakened;
+        if let Some(killer) = journal.passed(weakened) {
+            passed.lock().unwrap().insert(mutant.weakened, killer);
+            return;
         }
-    }
-    for site in &unreached {
-        unexplained += 1;
-        println!("{site:36} is reached by no model, UNEXPLAINED");
-    }
-    println!("{} passed, {unexplained} failed", total + unreached.len() - unexplained);
-    if only.is_empty() {
-        let line = |(weakened, verdict): (&String, &Verdict)| match verdict {
-            Verdict::Killed { by, without: None, .. } => Some(format!("{weakened} {by}\n")),
-            _ => None,
+
+        let began = Instant::now();
+        let reason = survivors.get(weakened.as_str());
+        let verdict = judge(&mutant, models, killers.get(weakened), reason.is_some());
+        let seconds = began.elapsed().as_secs_f32();
+        match (&verdict, reason) {
+            (Verdict::Killed { .. }, _) | (_, None) => {
+                println!("{weakened:36} {verdict} ({seconds:.1} s)");
+            }
+            (_, Some(reason)) => println!("{weakened:36} survives, as known: {reason}"),
+        }
+        let killer = match verdict {
+            Verdict::Killed { by, without: None, .. } => by,
+            Verdict::Killed { .. } => "",
+            _ if reason.is_some() => "",
+            _ => return unexplained.lock().unwrap().push(format!("{weakened:36} {verdict}")),
         };
-        let lines: String = killed.into_iter().filter_map(line).collect();
-        std::fs::write(KILLERS, lines).expect("the source can be written");
+        journal.record(weakened, killer).expect("the journal can be written");
+        passed.lock().unwrap().insert(mutant.weakened, killer);
+    });
+
+    let mut unexplained = unexplained.into_inner().unwrap();
+    unexplained.extend(unreached.iter().map(|site| format!("{site:36} is reached by no model")));
+    println!();
+    for line in &unexplained {
+        println!("{line}, UNEXPLAINED");
     }
-    if unexplained == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("{} passed, {} failed", total - unexplained.len(), unexplained.len());
+    if only.is_empty() {
+        let mut killed = passed.into_inner().unwrap();
+        killed.retain(|_, killer| !killer.is_empty());
+        let lines = killed.iter().map(|(weakened, killer)| format!("{weakened} {killer}\n"));
+        std::fs::write(KILLERS, lines.collect::<String>()).expect("the source can be written");
+    }
+    if unexplained.is_empty() && total > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The limit of `--weaken-known`: nearly all models that fail do so earlier.
@@ -324,6 +335,7 @@ const SITES_WITHIN: &str = "3000";
 
 /// Every weakened form of every site that a model reaches.
 fn mutants(models: &[Model]) -> Vec<Mutant> {
+    println!("looking for the orderings that each of {} models reaches", models.len());
     let reached = Mutex::new(BTreeMap::<(String, String, bool), BTreeSet<usize>>::new());
     in_parallel((0..models.len()).collect(), |index| {
         let program = std::env::current_exe().expect("this program has a path");

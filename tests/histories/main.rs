@@ -22,6 +22,8 @@ mod check;
 mod coverage;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod entropy;
+#[path = "../journal/mod.rs"]
+mod journal;
 mod log;
 mod message;
 mod network;

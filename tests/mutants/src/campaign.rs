@@ -1,4 +1,4 @@
-//! The run: first the tests without any mutant, then each mutant with the tests that have to kill it.
+//! The run, in batches: first the tests without any mutant, then each mutant with the tests that have to kill it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -11,9 +11,14 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::failure::Failure;
+use crate::journal::Journal;
 use crate::list::{Mutant, Test};
 use crate::tree::Tree;
 use crate::trial::{FOREVER, Outcome, Workshop, limit};
+
+/// The tests of so many mutants run unmutated in a row, and share a build. A larger batch saves builds. A smaller one
+/// brings the first verdict earlier, so that a run with a short time limit gets on.
+const BATCH_PER_JOB: usize = 8;
 
 /// What has become of a mutant.
 #[derive(Debug)]
@@ -39,6 +44,7 @@ pub(crate) fn run<'a>(
     root: &Path,
     mutants: &[&'a Mutant],
     jobs: usize,
+    journal: &Journal,
 ) -> Result<Vec<Judged<'a>>, Failure> {
     let folder = root.join("target/seeded");
     let logs = folder.join("logs");
@@ -54,23 +60,37 @@ pub(crate) fn run<'a>(
 
     let tests: BTreeSet<_> = mutants.iter().flat_map(|mutant| &mutant.killed_by).collect();
     let display = Display::new(tests.len() + mutants.len());
-    let tests = tests.into_iter().collect();
-    let times =
-        in_parallel(&workshops, tests, |workshop, test| unmutated(workshop, test, &display))?;
+    let mut times = BTreeMap::new();
+    let mut results = Vec::new();
+    for batch in mutants.chunks(BATCH_PER_JOB * jobs) {
+        let tests = batch.iter().flat_map(|mutant| &mutant.killed_by);
+        let tests: BTreeSet<_> = tests.filter(|test| !times.contains_key(test)).collect();
+        times.extend(time_unmutated(&workshops, tests.into_iter().collect(), &display)?);
+
+        results.extend(in_parallel(&workshops, batch.to_vec(), |workshop, mutant| {
+            let result = judge(workshop, mutant, &times, &display)?;
+            display.report(mutant.name.as_str(), &result.verdict.to_string());
+            if matches!(result.verdict, Verdict::Killed { .. }) {
+                journal.record(&mutant.name, "").map_err(Failure::Journal)?;
+            }
+            Ok(result)
+        })?);
+    }
+    Ok(results)
+}
+
+/// Returns how long each test takes without any mutant. Fails with all tests that do not pass.
+fn time_unmutated<'a>(
+    workshops: &[Workshop],
+    tests: Vec<&'a Test>,
+    display: &Display,
+) -> Result<Vec<(&'a Test, Duration)>, Failure> {
+    let times = in_parallel(workshops, tests, |workshop, test| unmutated(workshop, test, display))?;
     let wrong: Vec<_> = times.iter().filter_map(|(_, time)| time.as_ref().err().cloned()).collect();
     if !wrong.is_empty() {
-        display.end();
         return Err(Failure::Sound(wrong));
     }
-    let times = times.into_iter().filter_map(|(test, time)| Some((test, time.ok()?)));
-    let times: BTreeMap<_, _> = times.collect();
-    let results = in_parallel(&workshops, mutants.to_vec(), |workshop, mutant| {
-        let result = judge(workshop, mutant, &times, &display)?;
-        display.report(mutant.name.as_str(), &result.verdict.to_string());
-        Ok(result)
-    });
-    display.end();
-    results
+    Ok(times.into_iter().filter_map(|(test, time)| Some((test, time.ok()?))).collect())
 }
 
 /// A test without any mutant: how long it takes, or what is wrong.
@@ -191,8 +211,10 @@ impl Display {
             io::Write::write_fmt(&mut io::stderr(), format_args!("{worker}: {what}\n")).ok();
         }
     }
+}
 
-    fn end(&self) {
+impl Drop for Display {
+    fn drop(&mut self) {
         self.bar.finish_and_clear();
     }
 }

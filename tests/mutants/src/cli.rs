@@ -2,10 +2,11 @@
 
 use std::num::NonZeroUsize;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand};
 
 use crate::failure::Failure;
-use crate::list::{List, Mutant};
+use crate::list::{LAYERS, List, Mutant};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -13,6 +14,7 @@ Examples:
   cargo seeded list                 what there is: what each breaks, and what has to kill it
   cargo seeded check                is each text still there, once? Builds nothing
   cargo seeded gate slot            the mutants with one of these words in their names
+  cargo seeded --layer node         the mutants in the files of one layer
   cargo seeded --sample 6           six of them, from all over the engine
   cargo seeded --jobs 2             two at once, each in a copy of its own
 
@@ -49,6 +51,9 @@ pub(crate) enum Command {
 struct What {
     /// Run only the mutants with one of these words in their names.
     name: Vec<String>,
+    /// Run only the mutants in the files of this layer.
+    #[arg(long, value_parser = PossibleValuesParser::new(LAYERS), conflicts_with = "name")]
+    layer: Option<String>,
     /// How many are tried at once.
     #[arg(long, value_name = "N", default_value = "1")]
     jobs: NonZeroUsize,
@@ -64,13 +69,14 @@ impl Cli {
 
     /// What is asked for, in the order of the list.
     pub(crate) fn choose<'a>(&self, list: &'a List) -> Result<Vec<&'a Mutant>, Failure> {
-        let What { name: words, sample, .. } = &self.what;
+        let What { name: words, layer, sample, .. } = &self.what;
         let has = |mutant: &Mutant, word: &String| mutant.name.contains(word.as_str());
         if let Some(word) = words.iter().find(|word| !list.mutants.iter().any(|at| has(at, word))) {
             return Err(Failure::Unknown(word.clone()));
         }
         let is_asked = |at: &&Mutant| words.is_empty() || words.iter().any(|word| has(at, word));
-        let asked: Vec<_> = list.mutants.iter().filter(is_asked).collect();
+        let is_in_layer = |at: &&Mutant| layer.as_ref().is_none_or(|layer| layer == at.layer());
+        let asked: Vec<_> = list.mutants.iter().filter(is_asked).filter(is_in_layer).collect();
         let count = sample.map_or(asked.len(), NonZeroUsize::get).min(asked.len());
         Ok((0..count).map(|nth| asked[nth * asked.len() / count]).collect())
     }
@@ -96,6 +102,16 @@ mod tests {
         assert!(
             matches!(chosen(&["clock", "no-such"]), Err(Failure::Unknown(word)) if word == "no-such")
         );
+    }
+
+    #[test]
+    fn the_layers_share_all_mutants() {
+        let of_layers = LAYERS.map(|layer| chosen(&["--layer", layer]).unwrap());
+        assert!(of_layers.iter().all(|names| !names.is_empty()));
+        let (mut together, mut all) = (of_layers.concat(), chosen(&[]).unwrap());
+        together.sort();
+        all.sort();
+        assert_eq!(together, all);
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub(crate) enum Failure {
     Busy(PathBuf),
     /// Without any mutant tests fail, or cannot be built.
     Sound(Vec<String>),
+    /// The journal could not be read or written.
+    Journal(io::Error),
     /// The table could not be written.
     Output(io::Error),
 }
@@ -54,6 +56,7 @@ impl fmt::Display for Failure {
             Self::Sound(wrong) => {
                 write!(f, "without any mutant, which proves nothing:\n  {}", wrong.join("\n  "))
             }
+            Self::Journal(error) => write!(f, "the file of MAINSPRING_JOURNAL: {error}"),
             Self::Output(error) => write!(f, "the table could not be written: {error}"),
         }
     }

@@ -137,7 +137,16 @@ fn is_name(name: &str) -> bool {
     name.split('-').all(is_word)
 }
 
+/// The layers that have mutants. Each is a folder of `src/`.
+pub(crate) const LAYERS: [&str; 5] = ["engine", "supervise", "node", "object", "sp"];
+
 impl Mutant {
+    /// The layer of its file. What stands below all layers counts as the engine's.
+    pub(crate) fn layer(&self) -> &'static str {
+        let folder = self.file.split('/').nth(1);
+        LAYERS.into_iter().find(|&layer| Some(layer) == folder).unwrap_or("engine")
+    }
+
     /// The text with the mistake in it.
     pub(crate) fn apply(&self, text: &str) -> Result<String, String> {
         if self.from == self.to {

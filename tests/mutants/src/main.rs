@@ -6,7 +6,7 @@
 //!   the sources ──▶ tree: a copy under target/seeded for each worker
 //!                     │
 //!                     ▼
-//!   the tests named, unmutated: do they pass, and how long do they take?
+//!   the tests of some mutants, unmutated: do they pass, and how long do they take?
 //!                     │
 //!                     ▼       one text replaced ─▶ the test built ─▶ run ─▶ the text put back
 //!   each mutant ──▶ trial     killed: it fails, it crashes, or it hangs
@@ -33,6 +33,8 @@
 mod campaign;
 mod cli;
 mod failure;
+#[path = "../../journal/mod.rs"]
+mod journal;
 mod list;
 mod table;
 mod tree;
@@ -45,6 +47,7 @@ use clap::Parser;
 
 use crate::cli::{Cli, Command};
 use crate::failure::Failure;
+use crate::journal::Journal;
 use crate::list::List;
 
 fn main() -> ExitCode {
@@ -71,8 +74,10 @@ fn perform(cli: &Cli, out: &mut impl Write) -> Result<ExitCode, Failure> {
         }
         None => {
             list.check()?;
-            let chosen = cli.choose(&list)?;
-            let results = campaign::run(&list.root, &chosen, cli.jobs())?;
+            let mut chosen = cli.choose(&list)?;
+            let journal = Journal::open(chosen.len()).map_err(Failure::Journal)?;
+            chosen.retain(|mutant| journal.passed(&mutant.name).is_none());
+            let results = campaign::run(&list.root, &chosen, cli.jobs(), &journal)?;
             return table::results(&results, out);
         }
     }

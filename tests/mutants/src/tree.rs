@@ -78,6 +78,8 @@ fn remove_others(top: &Path, folder: &Path, sources: &BTreeSet<PathBuf>) -> Resu
         let path = entry.map_err(Failure::at(folder))?.path();
         if path.is_dir() {
             remove_others(top, &path, sources)?;
+            // Cargo would take an empty folder for a member of the workspace. This fails for any other folder.
+            fs::remove_dir(&path).ok();
         } else if !path.strip_prefix(top).is_ok_and(|name| sources.contains(name)) {
             fs::remove_file(&path).map_err(Failure::at(&path))?;
         }

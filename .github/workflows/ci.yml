@@ -1,0 +1,63 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # The `rust-version` of Cargo.toml. A later clippy has further lints.
+  RUST: "1.95"
+
+jobs:
+  everything:
+    runs-on: ubuntu-24.04
+    # `.ci/run` installs Debian's packages, as root. Ubuntu has Chromium only as a snap.
+    container:
+      image: rust:1.95-bookworm
+      # An init process collects the processes that tests kill. Some tests make network namespaces, and the thread
+      # sanitizer switches address randomization off.
+      options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - name: Install the toolchains
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          apt-get update && apt-get install -y iproute2 python3-venv
+          rustup component add clippy rustfmt
+          rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-pc-windows-msvc
+          rustup toolchain install nightly --profile minimal --component miri,rust-src
+          cargo install --locked cargo-deny --version '~0.19'
+      - run: .ci/run
+
+  engine:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04-arm, macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install the toolchain
+        run: rustup toolchain install "$RUST" --profile minimal
+      - name: Run the engine's tests
+        run: cargo "+$RUST" test --locked --package mainspring --lib --test engine
+      # An optimised build reorders more, so it shows more on a processor with weak ordering.
+      - name: Run them optimised
+        run: cargo "+$RUST" test --locked --package mainspring --profile user --test engine
