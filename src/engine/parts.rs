@@ -1,8 +1,8 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
+pub use super::board::{Floor, ReadPoints, ReadPointsView, ReadySet};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
-pub use super::shared::{Floor, ReadPoints, ReadPointsView, ReadySet};
 pub use super::wait::{CombiningGuard, CombiningLock};
 pub use crate::sync::{at_each_site, barrier_form, sites};
 
@@ -18,7 +18,7 @@ pub fn idle_at_once(mut builder: Builder) -> Builder {
 
 /// Returns how often a pass was requested: by sends to a parked receiver, joins, ends, and receivers that park.
 pub fn pass_requests(engine: &Engine) -> u64 {
-    let [_, _, requests] = engine.shared.pass_counts();
+    let [_, _, requests] = engine.shard.pass_counts();
     requests
 }
 
@@ -29,20 +29,20 @@ pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
 
 /// Returns how many passes there have been, or none while one is running.
 pub fn passes(engine: &Engine) -> Option<u64> {
-    engine.shared.shards().iter().try_for_each(|shard| shard.try_query(|_| ()))?;
-    let [passes, ..] = engine.shared.pass_counts();
+    engine.shard.shards().iter().try_for_each(|shard| shard.try_query(|_| ()))?;
+    let [passes, ..] = engine.shard.pass_counts();
     Some(passes)
 }
 
 /// Returns how many passes the shard of a receiver has run.
 pub fn shard_passes<T>(receiver: &crate::Address<T>) -> u64 {
-    receiver.shared.own_passes()
+    receiver.shard.own_passes()
 }
 
 /// Runs a pass of each shard, also of those without work. True if a pass did something.
 pub fn pass_each_shard(engine: &Engine) -> bool {
     engine
-        .shared
+        .shard
         .shards()
         .iter()
         .fold(false, |did_something, it| it.pass_or_request() | did_something)
@@ -50,22 +50,22 @@ pub fn pass_each_shard(engine: &Engine) -> bool {
 
 /// Sweeps as a waiter for the clock does.
 pub fn sweep(engine: &Engine) {
-    engine.shared.sweep_for_waiter();
+    engine.shard.sweep_for_waiter();
 }
 
 /// Returns how many shards have memory: also those that were absorbed, and that a handle still names.
 pub fn shard_count(engine: &Engine) -> usize {
-    engine.shared.shards().len()
+    engine.shard.shards().len()
 }
 
 /// Runs `work` while this thread holds the shard of a receiver, as a thread does that is suspended in a pass.
 pub fn hold_shard<T, R>(receiver: &crate::Address<T>, work: impl FnOnce() -> R) -> R {
-    receiver.shared.try_query(|_| work()).expect("no other thread runs a pass of this shard")
+    receiver.shard.try_query(|_| work()).expect("no other thread runs a pass of this shard")
 }
 
 /// Returns how many changes of the topology wait for the next pass.
 pub fn pending_changes(engine: &Engine) -> usize {
-    engine.shared.pending_changes()
+    engine.shard.pending_changes()
 }
 
 /// Returns how many states a slot holds, for itself and for cuts.
@@ -75,5 +75,5 @@ pub fn version_count<T: Send + Sync + 'static>(latest: &crate::Latest<T>) -> usi
 
 /// Ends the engine as if a pass had panicked.
 pub fn poison(engine: &Engine) {
-    engine.shared.poison();
+    engine.shard.poison();
 }

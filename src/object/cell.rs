@@ -175,7 +175,7 @@ impl Cell {
     /// Locks the cell for a state that may be its first.
     pub(super) fn open<'a>(&'a self, engine: &Engine, wake_ups: &'a mut WakeUps) -> CellGuard<'a> {
         let writer = Writer { has_parked: true, ..Writer::default() };
-        let slot = self.slot.get_or_init(|| SlotInner::new(engine.shared.clone(), writer, ()));
+        let slot = self.slot.get_or_init(|| SlotInner::new(engine.shard.clone(), writer, ()));
         CellGuard { cell: self, slot, versions: slot.versions.lock(), wake_ups }
     }
 
@@ -190,7 +190,7 @@ impl Cell {
     ) -> Result<(), (DataBytes, DataFormat)> {
         let Some(slot) = self.slot.get() else { return Err((data, format)) };
         let mut versions = slot.versions.lock();
-        if versions.term().exposer != lease.serial || slot.shared.is_closing() {
+        if versions.term().exposer != lease.serial || slot.shard.is_closing() {
             return Err((data, format));
         }
         versions.term().written_at = now;
@@ -354,7 +354,7 @@ impl CellGuard<'_> {
     }
 
     fn write(self, written: Written) -> Result<(), Written> {
-        if self.slot.shared.is_closing() {
+        if self.slot.shard.is_closing() {
             return Err(written);
         }
         if write(self.slot, self.versions, written.data, written.format, written.label) {

@@ -13,7 +13,7 @@ const ROOMS: &[&str] = &[
     "trace",
     "lane",
     "error",
-    "shared",
+    "board",
     "dispatcher",
     "driver",
     "stats",

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! **A run** takes its numbers with one `fetch_add`. The clock covers the run before the run is in its inbox. So a
-//! receiver asks its shard how far everything is handed out: see `shared/floor.rs`.
+//! receiver asks its shard how far everything is handed out: see `board/floor.rs`.
 //!
 //! **A mark or a state** has no shard, and a reader of the clock must find its number at once. [`seq_cell`] has that
 //! protocol, which uses the tag and the seats.

@@ -6,7 +6,7 @@
 
 use super::Dispatcher;
 use super::source::{Broadcast, Phase, Route, SourceKind, SourceState, TopologyCheck};
-use crate::engine::shared::TopologyGuard;
+use crate::engine::board::TopologyGuard;
 
 /// The new id of each entry of a table, by its old id.
 #[derive(Default)]

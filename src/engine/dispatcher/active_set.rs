@@ -25,7 +25,7 @@
 use slab::Slab;
 
 use super::source::{Phase, SourceState};
-use crate::engine::shared::ReadySet;
+use crate::engine::board::ReadySet;
 
 /// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
 const ALWAYS_ACTIVE: usize = 4;

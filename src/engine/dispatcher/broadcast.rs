@@ -7,8 +7,8 @@ use super::destinations::Destinations;
 use super::sequencer::Sequencer;
 use super::source::{Member, Recipients, Route, SourceKind, TURN_MAX};
 use super::sources::Sources;
+use crate::engine::board::Membership;
 use crate::engine::lane::{Run, Tally};
-use crate::engine::shared::Membership;
 use crate::sync::Arc;
 
 /// Whether everything has its number that a broadcaster sent before, when it was a sender. If not, the next pass goes

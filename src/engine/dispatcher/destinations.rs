@@ -8,8 +8,8 @@ use super::absorb::NewIds;
 use super::destination::Destination;
 use super::source::Route;
 use super::sources::Sources;
+use crate::engine::board::Topology;
 use crate::engine::lane::Inbox;
-use crate::engine::shared::Topology;
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 

@@ -6,7 +6,7 @@
 use slab::Slab;
 
 use super::absorb::NewIds;
-use crate::engine::shared::{Mark, Origin};
+use crate::engine::board::{Mark, Origin};
 use crate::sync::Arc;
 
 #[derive(Default)]

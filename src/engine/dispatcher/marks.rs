@@ -22,8 +22,8 @@ use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, SourceKind};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
+use crate::engine::board::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::engine::lane::{LaneState, NO_POSITION, TargetLog};
-use crate::engine::shared::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::sync::Arc;
 
 /// Whether the dispatcher has applied the change with which a writer joined.

@@ -26,7 +26,7 @@
 //! clock. A pass that can move the clock, and so wakes them, first clears the flags of the active forwarders that have
 //! published since the clock last moved. A pass that has moved nothing while a receiver is parked sets all flags.
 //!
-//! [`Topology::promise`]: crate::engine::shared::Topology::promise
+//! [`Topology::promise`]: crate::engine::board::Topology::promise
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -37,8 +37,8 @@ use super::destinations::Destinations;
 use super::sequencer::Sequencer;
 use super::source::{Broadcast, ForwarderState, Phase, Recipients, Route, SourceKind};
 use super::sources::Sources;
+use crate::engine::board::ReadySet;
 use crate::engine::lane::{ExplicitSeqs, Run, SeqSpan};
-use crate::engine::shared::ReadySet;
 use crate::sync::Arc;
 
 pub(super) struct OrderedMerge {

@@ -3,8 +3,8 @@
 //! A source is the lane of a sender, the lane of a broadcaster, or an outbox with the lanes to its targets. In a
 //! follower, a source is the lane of a forwarder, whose messages come with their sequence numbers.
 
+use crate::engine::board::{Chain, Origin, QUEUE_LINK};
 use crate::engine::lane::{ExplicitSeqs, LaneState, NO_POSITION, SubscriberCursor, TargetLog};
-use crate::engine::shared::{Chain, Origin, QUEUE_LINK};
 use crate::sync::Arc;
 
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.

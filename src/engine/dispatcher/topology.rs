@@ -11,8 +11,8 @@ use super::destination;
 use super::outbox;
 use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind, TopologyCheck};
 use super::sources::Sources;
+use crate::engine::board::{Change, Membership, Topology};
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, TargetLog};
-use crate::engine::shared::{Change, Membership, Topology};
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 

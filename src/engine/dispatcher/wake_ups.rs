@@ -2,7 +2,7 @@
 
 use super::destinations::Destinations;
 use super::sources::Sources;
-use crate::engine::shared::{Chain, DONE_LINK, Mark};
+use crate::engine::board::{Chain, DONE_LINK, Mark};
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 

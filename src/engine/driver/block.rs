@@ -4,13 +4,13 @@
 //!   check ─▶ pass, check, … ─▶ register ─▶ heavy barrier ─▶ request a pass ─▶ check ─▶ park ─▶ check …
 //! ```
 //!
-//! The waiter passes a closure to [`wait`](Shared::wait). The closure checks for the result, and prepares for parking:
+//! The waiter passes a closure to [`wait`](Shard::wait). The closure checks for the result, and prepares for parking:
 //! see [`WaitStep`]. The thread first runs a few passes, with a check after each, and pauses or yields in between. Then
 //! it parks. Why it cannot sleep through a publication is explained in `wait/parker.rs`.
 //!
 //! `poll.rs` has the same for tasks, and uses the steps that are defined here.
 
-use super::Shared;
+use super::Shard;
 use super::mode::Drive;
 use crate::engine::wait::{Deadline, Parker, WaiterId};
 use crate::sync::{self, Arc, LINGER, Mechanism, SPIN_ROUNDS, YIELD_ROUNDS};
@@ -36,7 +36,7 @@ pub(crate) enum WaitFor {
         /// The receiver waits for the next message of one lane, and polls that lane itself.
         one_lane: bool,
         /// The waiter asks all publishers that matter for fences, and then need not pass a heavy barrier before it
-        /// parks. A thread also [lingers](Shared::linger) before it parks.
+        /// parks. A thread also [lingers](Shard::linger) before it parks.
         fenced: bool,
     },
     /// Messages, or any move of the clock.
@@ -85,7 +85,7 @@ pub(crate) enum Unfinished {
     Poisoned,
 }
 
-impl Shared {
+impl Shard {
     /// Blocks the thread until `waiter` returns a result.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 //! The claiming thread may hold a lock of its own, such as that of a slot. Wakers run user code. So each claim returns
 //! what has to follow as [`Deferred`], and the thread does that when it has released its locks.
 
-use super::Shared;
+use super::Shard;
 use super::shards::Locked;
 use crate::engine::clock::Seq;
 use crate::engine::lane::{Inbox, LaneState};
@@ -18,7 +18,7 @@ pub(crate) struct Deferred {
     wakes_clock_waiters: bool,
 }
 
-impl Shared {
+impl Shard {
     /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and `has_run` finds no run in
     /// the inbox. Returns how many, and the first. The caller wakes the sender if that waits for a number.
     #[inline(always)]

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use super::Shared;
+use super::Shard;
 use super::shards::Locked;
 use crate::engine::dispatcher::{Dispatcher, Shutdown};
 use crate::engine::lane::LaneState;
@@ -23,7 +23,7 @@ pub(crate) enum CloseAttempt<R> {
     AlreadyClosed,
 }
 
-impl Shared {
+impl Shard {
     /// Closes the engine if `is_drained` returns something, and makes a report of that.
     ///
     /// While `is_drained` and `report` run, no sender publishes a message that counts as sent. No receiver has learned
@@ -185,5 +185,5 @@ impl Locked<'_> {
 fn release_all(all: Vec<Locked<'_>>) {
     let release = |Locked { shard, dispatcher }| dispatcher.release().then_some(shard);
     let requested: Vec<_> = all.into_iter().filter_map(release).collect();
-    requested.into_iter().for_each(Shared::request_pass);
+    requested.into_iter().for_each(Shard::request_pass);
 }

@@ -5,17 +5,17 @@
 //!
 //! **Callbacks** are user code that runs when a mark has its number. The thread that has claimed the number runs them,
 //! after it has done everything else that other threads wait for. So a callback that blocks delays no pass. If there is
-//! a dispatcher thread, it runs them. `shared/callbacks.rs` keeps their order.
+//! a dispatcher thread, it runs them. `board/callbacks.rs` keeps their order.
 
 use std::task::{Context, Poll, ready};
 
-use super::Shared;
+use super::Shard;
 use super::block::{Unfinished, WaitFor, WaitStep};
 use super::poll::TaskWait;
+use crate::engine::board::{ANSWER_WAITER, Chain, DONE_LINK, Mark, TICKET_WAITER};
 use crate::engine::clock::Seq;
 use crate::engine::error::WaitError;
 use crate::engine::lane::PendingNotice;
-use crate::engine::shared::{ANSWER_WAITER, Chain, DONE_LINK, Mark, TICKET_WAITER};
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, drop_catching};
@@ -28,7 +28,7 @@ pub(crate) struct MarkWait {
     parker: Option<Arc<Parker>>,
 }
 
-impl Shared {
+impl Shard {
     /// Claims the number of a mark, or submits the mark to the next pass and requests that. Never waits.
     pub(crate) fn submit_mark(&self, mark: &Arc<Mark>) {
         if self.claims_at_once() && mark.is_plain() {

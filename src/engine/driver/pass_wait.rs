@@ -17,7 +17,7 @@
 //! that it runs wakers, and only then the pass that was requested. A waker can take long, or wait for the caller. So
 //! the caller does not rely on that pass: it also looks for a free shard, now and then.
 
-use super::Shared;
+use super::Shard;
 use super::mode::Drive;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::atomic::AtomicBool;
@@ -78,7 +78,7 @@ pub(crate) enum Caller {
     Task,
 }
 
-impl Shared {
+impl Shard {
     /// Runs a pass for a call that has taken all that was handed out.
     pub(crate) fn pass_for(&self, caller: Caller, is_needed: impl FnOnce() -> bool) {
         match caller {

@@ -11,7 +11,7 @@
 //! to run it. After a few such passes it yields with the lock free, so that the requesting threads run their passes
 //! themselves.
 
-use super::Shared;
+use super::Shard;
 use super::mode::Drive;
 use super::shards::Locked;
 use super::sweep::Occasion;
@@ -26,7 +26,7 @@ pub(super) struct PassOutcome {
     pub(super) sweep: Option<Occasion>,
 }
 
-impl Shared {
+impl Shard {
     /// Runs a pass if no other thread does. Leaves passes to the dispatcher thread, if there is one.
     #[inline]
     pub(crate) fn try_pass(&self) {

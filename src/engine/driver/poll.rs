@@ -8,7 +8,7 @@
 //! the heavy barrier, and asks only once to be polled again.
 //!
 //! **Without a pass.** A receiver that waits for one lane only can poll that lane itself. It parks by
-//! [`park_without_pass`](Shared::park_without_pass), and its sender wakes it without a pass. If all tasks run on one
+//! [`park_without_pass`](Shard::park_without_pass), and its sender wakes it without a pass. If all tasks run on one
 //! thread, the receiver first asks to be polled again: the next task may send the message.
 //!
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
@@ -16,7 +16,7 @@
 
 use std::task::{Context, Poll};
 
-use super::Shared;
+use super::Shard;
 use super::block::{Unfinished, WaitFor, WaitStep};
 use super::mode::Drive;
 use crate::engine::wait::{Parker, WaiterId};
@@ -38,13 +38,13 @@ pub(crate) struct TaskWait {
 const PARKED: u32 = u32::MAX;
 
 struct Registration {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     parker: Arc<Parker>,
     /// Set while the task is registered with the clock.
     clock_id: Option<WaiterId>,
 }
 
-impl Shared {
+impl Shard {
     /// Polls the wait of a task that has checked for its result and found nothing. The result is ready, or the task's
     /// waker is registered.
     ///
@@ -211,19 +211,19 @@ impl TaskWait {
     }
 
     #[inline]
-    fn park_at(&mut self, shared: &Arc<Shared>, parker: &Arc<Parker>) -> &mut Registration {
+    fn park_at(&mut self, shard: &Arc<Shard>, parker: &Arc<Parker>) -> &mut Registration {
         let is_there = self.registration.as_ref().is_some_and(|it| Arc::ptr_eq(&it.parker, parker));
         if !is_there {
-            self.move_to(shared.clone(), parker.clone());
+            self.move_to(shard.clone(), parker.clone());
         }
         self.stage = PARKED;
         self.registration.as_mut().expect("the registration was there, or was just made")
     }
 
     #[cold]
-    fn move_to(&mut self, shared: Arc<Shared>, parker: Arc<Parker>) {
+    fn move_to(&mut self, shard: Arc<Shard>, parker: Arc<Parker>) {
         self.finish();
-        self.registration = Some(Registration { shared, parker, clock_id: None });
+        self.registration = Some(Registration { shard, parker, clock_id: None });
     }
 
     /// Ends the wait. The registration is kept for the next wait at the same parker.
@@ -238,9 +238,9 @@ impl TaskWait {
     fn finish_begun(&mut self) {
         let previous = std::mem::take(&mut self.stage);
         let registration = self.registration.as_mut().filter(|_| previous == PARKED);
-        let Some(Registration { shared, parker, clock_id }) = registration else { return };
+        let Some(Registration { shard, parker, clock_id }) = registration else { return };
         if clock_id.is_some() {
-            shared.unregister_from_clock(clock_id);
+            shard.unregister_from_clock(clock_id);
         }
         // A thread that has woken the task has taken the waker, too.
         if parker.has_waiter_unfenced() {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::Shared;
+use super::Shard;
 use crate::engine::dispatcher::Dispatcher;
 use crate::engine::wait::now;
 use crate::sync::{Ordering::Relaxed, back_off};
 
-impl Shared {
+impl Shard {
     /// Reads something from the shard. None if another thread holds it.
     pub(crate) fn try_query<R>(&self, query: impl FnOnce(&Dispatcher) -> R) -> Option<R> {
         let held = self.try_lock()?;
@@ -100,7 +100,7 @@ impl Shared {
     }
 }
 
-impl Drop for Shared {
+impl Drop for Shard {
     fn drop(&mut self) {
         for (past, own) in self.engine.past_counts.all().into_iter().zip(self.board.counts.all()) {
             past.add(own.get());

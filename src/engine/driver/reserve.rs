@@ -1,10 +1,10 @@
-//! How a sweep has numbers claimed for a source of another shard. `shared/reservations.rs` has the protocol.
+//! How a sweep has numbers claimed for a source of another shard. `board/reservations.rs` has the protocol.
 
-use super::Shared;
+use super::Shard;
 use super::claims::Deferred;
+use crate::engine::board::{Backlog, Reservation};
 use crate::engine::clock::RangeCell;
 use crate::engine::lane::LaneState;
-use crate::engine::shared::{Backlog, Reservation};
 
 /// What has become of an attempt to reserve numbers.
 pub(super) enum Reserved {
@@ -15,7 +15,7 @@ pub(super) enum Reserved {
     NeedsPass,
 }
 
-impl Shared {
+impl Shard {
     /// Claims the numbers for the messages of a source of this shard, and never locks the shard. The caller holds the
     /// sweeper's list, and has found that a message has no number.
     pub(super) fn reserve(&self, source: &LaneState) -> Reserved {

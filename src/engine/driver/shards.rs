@@ -11,7 +11,7 @@
 //! shard.
 //!
 //! **Uniting.** A broadcast, the order of an outbox and a merge each need one pass over several inboxes. So the call
-//! that connects two shards [unites](Shared::unite) them, for good. The heavier one absorbs the other, and becomes
+//! that connects two shards [unites](Shard::unite) them, for good. The heavier one absorbs the other, and becomes
 //! its *successor*. Handles keep the shard that they have, and each call follows the successors. A chain of n
 //! successors takes 2ⁿ shards.
 //!
@@ -21,15 +21,15 @@
 
 use std::sync::Arc;
 
-use super::{EngineState, Shared};
+use super::{EngineState, Shard};
+use crate::engine::board::TopologyGuard;
 use crate::engine::dispatcher::Dispatcher;
-use crate::engine::shared::TopologyGuard;
 use crate::engine::wait::CombiningGuard;
 use crate::sync;
 
 /// A shard, and its lock.
 pub(super) struct Locked<'a> {
-    pub(super) shard: &'a Shared,
+    pub(super) shard: &'a Shard,
     pub(super) dispatcher: CombiningGuard<'a, Dispatcher>,
 }
 
@@ -44,7 +44,7 @@ impl Locked<'_> {
 
 /// A shard that has absorbed another. Dropping this requests a pass: for what was moved, and for the requests that were
 /// left with either lock.
-pub(crate) struct United(Arc<Shared>);
+pub(crate) struct United(Arc<Shard>);
 
 impl Drop for United {
     fn drop(&mut self) {
@@ -52,7 +52,7 @@ impl Drop for United {
     }
 }
 
-impl Shared {
+impl Shard {
     /// Returns the shard for a new receiver, group or outbox.
     pub(crate) fn new_shard(self: &Arc<Self>) -> Arc<Self> {
         if self.is_sharded() { Self::add_to(self.engine.clone()) } else { self.clone() }

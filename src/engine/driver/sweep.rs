@@ -24,10 +24,10 @@ use std::sync::{Arc, Weak};
 
 use smallvec::SmallVec;
 
-use super::Shared;
+use super::Shard;
 use super::reserve::Reserved;
+use crate::engine::board::Origin;
 use crate::engine::dispatcher::ActivityLimits;
-use crate::engine::shared::Origin;
 use crate::engine::wait::{CombiningLock, Node, Stack};
 use crate::sync::{self, Count};
 
@@ -61,7 +61,7 @@ struct List {
 
 struct Listed {
     origin: Origin,
-    shard: Weak<Shared>,
+    shard: Weak<Shard>,
     /// How many messages had their numbers after the last sweep.
     assigned: u64,
     /// Whether the last sweep has left a message without a number.
@@ -73,11 +73,11 @@ struct Listed {
 }
 
 /// The sources that have a message without a number, and their shards.
-type Due = SmallVec<[(Origin, Weak<Shared>); 8]>;
+type Due = SmallVec<[(Origin, Weak<Shard>); 8]>;
 
 /// What a sweep does when it has released the list. Wakers and callbacks run user code, and a lane or a shard may be
 /// the last owner of a waker.
-type FollowUps = SmallVec<[(Arc<Shared>, Reserved); 8]>;
+type FollowUps = SmallVec<[(Arc<Shard>, Reserved); 8]>;
 
 impl Sweeper {
     /// With memory for a few sources, so that the first need not allocate.
@@ -87,7 +87,7 @@ impl Sweeper {
     }
 }
 
-impl Shared {
+impl Shard {
     /// Lists sources of this shard, whose wake-up flags a pass may have cleared. Returns the sweep that has to follow.
     #[cold]
     pub(super) fn list_sources(&self, origins: Vec<Origin>) -> Option<Occasion> {
@@ -232,7 +232,7 @@ impl List {
 }
 
 impl Listed {
-    fn new(origin: Origin, shard: Weak<Shared>) -> Self {
+    fn new(origin: Origin, shard: Weak<Shard>) -> Self {
         let assigned = origin.state().numbered();
         Self { origin, shard, assigned, was_behind: false, active_sweep: 0, is_leaving: false }
     }

@@ -16,7 +16,7 @@
 //! requests a pass publishes, passes a light barrier, and reads `has_ended`. All this also happens if the dispatcher
 //! thread panics.
 
-use super::Shared;
+use super::Shard;
 use super::mode::{Driver, Idle};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
@@ -53,14 +53,14 @@ impl DispatcherThread {
 }
 
 /// Stops the dispatcher thread when it is dropped, with the last handle of the engine.
-pub(crate) struct ThreadGuard(Arc<Shared>);
+pub(crate) struct ThreadGuard(Arc<Shard>);
 
 impl ThreadGuard {
     /// Starts the dispatcher thread of an engine.
-    pub(crate) fn start(shared: &Arc<Shared>, driver: &Driver) -> std::io::Result<Self> {
-        let (of_thread, idle) = (shared.clone(), driver.idle);
+    pub(crate) fn start(shard: &Arc<Shard>, driver: &Driver) -> std::io::Result<Self> {
+        let (of_thread, idle) = (shard.clone(), driver.idle);
         sync::spawn(&driver.name, move || run(&of_thread, idle))?;
-        Ok(Self(shared.clone()))
+        Ok(Self(shard.clone()))
     }
 }
 
@@ -70,7 +70,7 @@ impl Drop for ThreadGuard {
     }
 }
 
-impl Shared {
+impl Shard {
     /// Makes the dispatcher thread end, if there is one.
     pub(crate) fn stop_thread(&self) {
         // Relaxed: the barrier orders it.
@@ -82,12 +82,12 @@ impl Shared {
     }
 }
 
-fn run(shared: &Arc<Shared>, idle: Idle) {
-    let _end = EndGuard(shared);
-    let thread = &shared.engine.thread;
+fn run(shard: &Arc<Shard>, idle: Idle) {
+    let _end = EndGuard(shard);
+    let thread = &shard.engine.thread;
     let mut idle_rounds = 0;
-    while !thread.must_stop() && !shared.is_poisoned() {
-        if shared.pass_if_free() {
+    while !thread.must_stop() && !shard.is_poisoned() {
+        if shard.pass_if_free() {
             idle_rounds = 0;
             continue;
         }
@@ -95,7 +95,7 @@ fn run(shared: &Arc<Shared>, idle: Idle) {
             Idle::Spin => sync::pause(),
             _ if idle_rounds < SPIN_ROUNDS => (0..1 << idle_rounds).for_each(|_| sync::pause()),
             Idle::Park if idle_rounds >= SPIN_ROUNDS + YIELD_ROUNDS => {
-                park(shared);
+                park(shard);
                 idle_rounds = 0;
             }
             Idle::Yield | Idle::Park => sync::yield_now(),
@@ -105,22 +105,22 @@ fn run(shared: &Arc<Shared>, idle: Idle) {
 }
 
 /// Parks the thread, unless a full pass that begins after this moment does something.
-fn park(shared: &Shared) {
-    let DispatcherThread { parker, .. } = &shared.engine.thread;
+fn park(shard: &Shard) {
+    let DispatcherThread { parker, .. } = &shard.engine.thread;
     parker.register_thread();
-    let id = shared.global.clock_waiters.add(parker, 0);
+    let id = shard.global.clock_waiters.add(parker, 0);
     // Pairs with the light barriers of the threads that request a pass, or stop this thread.
     heavy!("drive.thread.heavy");
-    if shared.pass_or_request() || shared.engine.thread.must_stop() || shared.is_poisoned() {
+    if shard.pass_or_request() || shard.engine.thread.must_stop() || shard.is_poisoned() {
         parker.unregister();
     } else {
         parker.park(None);
     }
-    shared.global.clock_waiters.remove(id);
+    shard.global.clock_waiters.remove(id);
 }
 
 /// Leaves the passes to other threads when the dispatcher thread ends, also by a panic.
-struct EndGuard<'a>(&'a Shared);
+struct EndGuard<'a>(&'a Shard);
 
 impl Drop for EndGuard<'_> {
     fn drop(&mut self) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::ticket::{Prepared, Ticket};
+use crate::engine::board::{Callback, Mark, MarkKind, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError, WaitError};
 use crate::engine::lane::Notice;
 use crate::engine::receive::Address;
-use crate::engine::shared::{Callback, Mark, MarkKind, Origin};
 use crate::sync::Arc;
 
 /// Gives events that are no messages a sequence number: a state was published, a job is done, a worker has ended.
@@ -46,7 +46,7 @@ use crate::sync::Arc;
 /// ```
 #[derive(Clone)]
 pub struct Marker {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
 }
 
 /// Names a sender, a broadcaster or an outbox, for a [gate](Marker::gate) or a [fence](Marker::fence).
@@ -60,13 +60,13 @@ pub struct Marker {
 /// sender, which is dropped with it.
 #[derive(Clone)]
 pub struct Source {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     origin: Origin,
 }
 
 impl Marker {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(shard: Arc<Shard>) -> Self {
+        Self { shard }
     }
 
     /// Submits a mark.
@@ -121,8 +121,8 @@ impl Marker {
     /// If the engine is closed.
     #[inline]
     pub fn mark(&self) -> Result<Seq, WaitError> {
-        let (seq, deferred) = self.shared.try_claim_one();
-        self.shared.run_deferred(deferred);
+        let (seq, deferred) = self.shard.try_claim_one();
+        self.shard.run_deferred(deferred);
         seq.map_or_else(|| self.submit().wait(), Ok)
     }
 
@@ -322,17 +322,17 @@ impl Marker {
         to: &Address<T>,
         notice: Notice,
     ) -> Result<Prepared, NotifyError> {
-        if !self.shared.is_of_same_engine(&to.shared) {
+        if !self.shard.is_of_same_engine(&to.shard) {
             return Err(NotifyError { notice, reason: AddressError::Foreign });
         }
         let mark = Mark::for_notice(to.endpoint.add_notice(notice)?, None);
-        Ok(Prepared::new(to.shared.clone(), mark))
+        Ok(Prepared::new(to.shard.clone(), mark))
     }
 
     /// Submits a mark that gets its number at the end of the next pass of the marker's shard.
     #[cfg(feature = "net")]
     pub(crate) fn after_pass(&self, callback: Option<Callback>) -> Ticket {
-        Prepared::new(self.shared.clone(), Mark::new(callback, MarkKind::Gate(Vec::new()))).fire()
+        Prepared::new(self.shard.clone(), Mark::new(callback, MarkKind::Gate(Vec::new()))).fire()
     }
 
     /// Prepares a gate or a fence, with a part for each shard of its sources.
@@ -347,10 +347,10 @@ impl Marker {
         }
         // In the order of the sources: the order of addresses would differ from run to run.
         let (mut by_shard, mut indices) = (Vec::new(), BTreeMap::new());
-        for Source { shared, origin } in sources {
-            let shard = std::ptr::from_ref(shared.live());
-            let index = *indices.entry(shard).or_insert_with(|| {
-                by_shard.push((shared, Vec::new()));
+        for Source { shard, origin } in sources {
+            let live = std::ptr::from_ref(shard.live());
+            let index = *indices.entry(live).or_insert_with(|| {
+                by_shard.push((shard, Vec::new()));
                 by_shard.len() - 1
             });
             by_shard[index].1.push(origin.clone());
@@ -358,34 +358,34 @@ impl Marker {
 
         if by_shard.len() > 1 {
             let gate = Mark::of_parts(callback, by_shard.len());
-            let part = |(shard, origins): (&Arc<Shared>, _)| {
+            let part = |(shard, origins): (&Arc<Shard>, _)| {
                 (shard.clone(), Mark::part_of(&gate, kind(origins)))
             };
             let parts = by_shard.into_iter().map(part).collect();
-            return Ok(Prepared::of_parts(self.shared.clone(), gate, parts));
+            return Ok(Prepared::of_parts(self.shard.clone(), gate, parts));
         }
-        let (shard, origins) = by_shard.pop().unwrap_or((&self.shared, Vec::new()));
+        let (shard, origins) = by_shard.pop().unwrap_or((&self.shard, Vec::new()));
         Ok(Prepared::new(shard.clone(), Mark::new(callback, kind(origins))))
     }
 
     fn prepare_plain(&self, callback: Option<Callback>) -> Prepared {
-        Prepared::new(self.shared.clone(), Mark::new(callback, MarkKind::Plain))
+        Prepared::new(self.shard.clone(), Mark::new(callback, MarkKind::Plain))
     }
 }
 
 impl Source {
-    pub(crate) fn new(shared: Arc<Shared>, origin: Origin) -> Self {
-        Self { shared, origin }
+    pub(crate) fn new(shard: Arc<Shard>, origin: Origin) -> Self {
+        Self { shard, origin }
     }
 
     /// Returns a marker of the sender's engine.
     pub(crate) fn marker(&self) -> Marker {
-        Marker::new(self.shared.clone())
+        Marker::new(self.shard.clone())
     }
 
     /// Whether the sender belongs to the engine of `marker`.
     pub(crate) fn belongs_to(&self, marker: &Marker) -> bool {
-        self.shared.is_of_same_engine(&marker.shared)
+        self.shard.is_of_same_engine(&marker.shard)
     }
 
     /// Whether both name the same sender.

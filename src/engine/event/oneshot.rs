@@ -23,16 +23,16 @@
 use std::mem;
 use std::task::{Wake, Waker};
 
+use crate::engine::board::{ANSWER_WAITER, Mark, MarkKind};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{AnswerError, WaitError};
-use crate::engine::shared::{ANSWER_WAITER, Mark, MarkKind};
 use crate::engine::wait::{Parker, WakerCell};
 use crate::sync::{Arc, Mutex, wake_task};
 
 /// See the module's documentation.
 pub(super) struct OneShot<R> {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shard: Arc<Shard>,
     inner: Mutex<Inner<R>>,
     /// The waker of the `Answer`, which waits for the reply.
     asker: WakerCell<Waker>,
@@ -65,9 +65,9 @@ pub(super) enum Found<R> {
 
 impl<R> OneShot<R> {
     #[inline]
-    pub(super) fn new(shared: Arc<Shared>) -> Arc<Self> {
+    pub(super) fn new(shard: Arc<Shard>) -> Arc<Self> {
         let inner = Mutex::new(Inner { state: State::Open, replier: None });
-        Arc::new(Self { shared, inner, asker: WakerCell::default() })
+        Arc::new(Self { shard, inner, asker: WakerCell::default() })
     }
 
     // ── the reply's side ───────────────────────────────────────────────────────────────────────────────────
@@ -77,10 +77,10 @@ impl<R> OneShot<R> {
     pub(super) fn put_numbered(&self, value: R) -> Result<(), R> {
         let mut inner = self.inner.lock();
         let State::Open = inner.state else { return Err(value) };
-        let (Some(seq), deferred) = self.shared.try_claim_one() else { return Err(value) };
+        let (Some(seq), deferred) = self.shard.try_claim_one() else { return Err(value) };
         inner.state = State::Numbered(seq, value);
         drop(inner);
-        self.shared.run_deferred(deferred);
+        self.shard.run_deferred(deferred);
         self.wake_asker();
         Ok(())
     }
@@ -89,7 +89,7 @@ impl<R> OneShot<R> {
     /// closed.
     #[cold]
     pub(super) fn put_marked(&self, value: R) -> Result<Arc<Mark>, R> {
-        if self.shared.is_poisoned() {
+        if self.shard.is_poisoned() {
             // The end of the engine wakes the `Answer`.
             return Err(value);
         }
@@ -102,7 +102,7 @@ impl<R> OneShot<R> {
             mark.register_waiter(ANSWER_WAITER, &Parker::holding(asker));
         }
         drop(inner);
-        self.shared.submit_mark(&mark);
+        self.shard.submit_mark(&mark);
         // If the `Answer` was dropped meanwhile, the value is gone: it was sent, and not read.
         let is_refused = matches!(self.final_outcome(&mark), Some(Err(WaitError)));
         is_refused.then(|| self.take_marked()).flatten().map_or(Ok(mark), Err)
@@ -165,14 +165,14 @@ impl<R> OneShot<R> {
     #[inline]
     pub(super) fn look_if_ended(&self) -> Option<Found<R>> {
         let closed = || Found::Outcome(Err(AnswerError::Closed));
-        self.shared.is_poisoned().then(|| self.look().unwrap_or_else(closed))
+        self.shard.is_poisoned().then(|| self.look().unwrap_or_else(closed))
     }
 
     /// The outcome of the mark, or an error if the engine has ended without one.
     pub(super) fn final_outcome(&self, mark: &Mark) -> Option<Result<Seq, WaitError>> {
-        let outcome = || mark.outcome(self.shared.clock());
+        let outcome = || mark.outcome(self.shard.clock());
         // Once more: the mark may have got its number just before the end.
-        outcome().or_else(|| self.shared.is_poisoned().then(|| outcome().unwrap_or(Err(WaitError))))
+        outcome().or_else(|| self.shard.is_poisoned().then(|| outcome().unwrap_or(Err(WaitError))))
     }
 
     /// Takes the value of a mark that has its number. Without a number, the value stays for the `Reply` to take back.
@@ -205,7 +205,7 @@ impl<R> OneShot<R> {
         match &self.inner.lock().state {
             State::Open => None,
             State::Numbered(seq, _) => Some(Ok(*seq)),
-            State::Marked(mark, _) => mark.outcome(self.shared.clock()),
+            State::Marked(mark, _) => mark.outcome(self.shard.clock()),
             State::Unanswered | State::Finished => Some(Err(WaitError)),
         }
     }

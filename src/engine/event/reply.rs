@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::oneshot::{Found, OneShot};
 use super::ticket::Ticket;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{MarkWait, Shared, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{MarkWait, Shard, TaskWait, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
 use crate::engine::wait::{Deadline, Parker, ThreadBudget, WaiterId};
 use crate::sync::Arc;
@@ -113,11 +113,11 @@ pub struct Answer<R> {
 
 impl<R> Reply<R> {
     #[inline]
-    pub(crate) fn pair(shared: &Arc<Shared>) -> (Self, Answer<R>)
+    pub(crate) fn pair(shard: &Arc<Shard>) -> (Self, Answer<R>)
     where
         R: Send + 'static,
     {
-        let oneshot = OneShot::new(shared.clone());
+        let oneshot = OneShot::new(shard.clone());
         let reply = Self { oneshot: oneshot.clone(), sent: false, end_wait: None };
         let answer = Answer {
             oneshot,
@@ -178,12 +178,12 @@ impl<R> Reply<R> {
     pub fn submit(mut self, value: R) -> Result<Ticket, SendError<R>> {
         self.sent = true;
         let mark = self.oneshot.put_marked(value).map_err(SendError::closed)?;
-        Ok(Ticket::new(self.oneshot.shared.clone(), mark))
+        Ok(Ticket::new(self.oneshot.shard.clone(), mark))
     }
 
     /// Returns whether `send` would fail: the [`Answer`] was dropped, or the engine is closed. True is final.
     pub fn is_closed(&self) -> bool {
-        self.oneshot.shared.is_poisoned() || self.oneshot.has_no_answer()
+        self.oneshot.shard.is_poisoned() || self.oneshot.has_no_answer()
     }
 
     /// Waits as a task until nothing waits for the answer any more: the [`Answer`] was dropped, or the engine is
@@ -229,7 +229,7 @@ impl<R> Reply<R> {
                 }
             };
             // Fails if the engine is closed.
-            oneshot.shared.poll(task_wait, parker, cx, WaitFor::Answer, check).map(drop)
+            oneshot.shard.poll(task_wait, parker, cx, WaitFor::Answer, check).map(drop)
         })
     }
 }
@@ -304,15 +304,13 @@ impl<R> Answer<R> {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<(Seq, R), AnswerError>> {
         // The thread replaces the registration of a task.
         self.mark_wait = None;
-        self.oneshot.shared.unregister_from_clock(&mut self.close_id);
+        self.oneshot.shard.unregister_from_clock(&mut self.close_id);
         let oneshot = &*self.oneshot;
         let outcome = match oneshot.look().or_else(|| self.wait_for_reply(deadline))? {
             Found::Outcome(outcome) => outcome,
-            Found::Mark(mark) => oneshot.take_after(oneshot.shared.wait_for_mark(
-                &mark,
-                WaitFor::Answer,
-                deadline,
-            )?),
+            Found::Mark(mark) => {
+                oneshot.take_after(oneshot.shard.wait_for_mark(&mark, WaitFor::Answer, deadline)?)
+            }
         };
         Some(self.finish(outcome))
     }
@@ -327,7 +325,7 @@ impl<R> Answer<R> {
                 None
             }
         };
-        match oneshot.shared.wait(&parker, deadline, WaitFor::Answer, check) {
+        match oneshot.shard.wait(&parker, deadline, WaitFor::Answer, check) {
             Ok(found) => Some(found),
             Err(Unfinished::Poisoned) => Some(Found::Outcome(Err(AnswerError::Closed))),
             Err(Unfinished::Timeout) => None,
@@ -339,7 +337,7 @@ impl<R> Answer<R> {
     fn poll_reply(&mut self, cx: &Context<'_>) -> Poll<Found<R>> {
         let oneshot = &self.oneshot;
         let is_first = !std::mem::replace(&mut self.is_polled, true);
-        let yields = is_first && oneshot.shared.is_yield_worthwhile();
+        let yields = is_first && oneshot.shard.is_yield_worthwhile();
         // The first poll seldom finds the reply. If it parks, it looks only once.
         if (yields || !is_first)
             && let Some(found) = oneshot.look()
@@ -354,9 +352,9 @@ impl<R> Answer<R> {
         let is_listed = oneshot.register_asker(cx.waker().clone()) && self.close_id.is_some();
         let found = oneshot.look().or_else(|| {
             if !is_listed {
-                let (shared, waker) = (&oneshot.shared, (self.to_waker)(oneshot.clone()));
-                shared.unregister_from_clock(&mut self.close_id);
-                self.close_id = Some(shared.global.clock_waiters.add_waker_for_close(waker));
+                let (shard, waker) = (&oneshot.shard, (self.to_waker)(oneshot.clone()));
+                shard.unregister_from_clock(&mut self.close_id);
+                self.close_id = Some(shard.global.clock_waiters.add_waker_for_close(waker));
             }
             oneshot.look_if_ended()
         });
@@ -368,7 +366,7 @@ impl<R> Answer<R> {
     /// Ends a wait with its outcome.
     #[inline]
     fn finish(&mut self, outcome: Result<(Seq, R), AnswerError>) -> Result<(Seq, R), AnswerError> {
-        self.oneshot.shared.unregister_from_clock(&mut self.close_id);
+        self.oneshot.shard.unregister_from_clock(&mut self.close_id);
         if self.taken.is_some() {
             return Err(AnswerError::Taken);
         }
@@ -389,7 +387,7 @@ impl<R> Future for Answer<R> {
             Found::Mark(mark) => {
                 let Self { oneshot, mark_wait, .. } = answer;
                 let mark_wait = mark_wait.get_or_insert_default();
-                let outcome = oneshot.shared.poll_for_mark(&mark, WaitFor::Answer, mark_wait, cx);
+                let outcome = oneshot.shard.poll_for_mark(&mark, WaitFor::Answer, mark_wait, cx);
                 oneshot.take_after(ready!(outcome))
             }
         };
@@ -403,7 +401,7 @@ impl<R> Drop for Answer<R> {
     #[inline]
     fn drop(&mut self) {
         if self.taken.is_none() {
-            self.oneshot.shared.unregister_from_clock(&mut self.close_id);
+            self.oneshot.shard.unregister_from_clock(&mut self.close_id);
             self.oneshot.abandon();
         }
     }

@@ -6,11 +6,11 @@ use std::sync::Weak;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use crate::engine::board::Mark;
 use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::{MarkWait, Shared, WaitFor};
+use crate::engine::driver::{MarkWait, Shard, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::lane::TargetLog;
-use crate::engine::shared::Mark;
 use crate::engine::wait::{Deadline, ThreadBudget};
 use crate::sync::Arc;
 
@@ -20,10 +20,10 @@ use crate::sync::Arc;
 /// destructor, or when memory is short. A prepared mark that is dropped has no effect.
 #[must_use = "a prepared mark has no effect until it is fired"]
 pub struct Prepared {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     mark: Arc<Mark>,
     /// Of a gate over several shards: what each of them gets in place of the mark.
-    parts: Vec<(Arc<Shared>, Arc<Mark>)>,
+    parts: Vec<(Arc<Shard>, Arc<Mark>)>,
     is_fired: bool,
 }
 
@@ -46,23 +46,23 @@ pub struct Prepared {
 /// Dropping the ticket only ends the wait: the mark stays submitted.
 #[must_use = "a ticket tells the number of the mark: `drop` it if you do not need the number"]
 pub struct Ticket {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     mark: Arc<Mark>,
     mark_wait: Option<MarkWait>,
     budget: ThreadBudget,
 }
 
 impl Prepared {
-    pub(super) fn new(shared: Arc<Shared>, mark: Arc<Mark>) -> Self {
-        Self::of_parts(shared, mark, Vec::new())
+    pub(super) fn new(shard: Arc<Shard>, mark: Arc<Mark>) -> Self {
+        Self::of_parts(shard, mark, Vec::new())
     }
 
     pub(super) fn of_parts(
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         mark: Arc<Mark>,
-        parts: Vec<(Arc<Shared>, Arc<Mark>)>,
+        parts: Vec<(Arc<Shard>, Arc<Mark>)>,
     ) -> Self {
-        Self { shared, mark, parts, is_fired: false }
+        Self { shard, mark, parts, is_fired: false }
     }
 
     /// Submits the mark.
@@ -73,10 +73,10 @@ impl Prepared {
     pub fn fire(mut self) -> Ticket {
         self.is_fired = true;
         if self.parts.is_empty() {
-            self.shared.submit_mark(&self.mark);
+            self.shard.submit_mark(&self.mark);
         }
         self.parts.iter().for_each(|(shard, part)| shard.submit_mark(part));
-        Ticket::new(self.shared.clone(), self.mark.clone())
+        Ticket::new(self.shard.clone(), self.mark.clone())
     }
 
     /// Submits the mark with its place in the order of an outbox: after the `position` messages that the outbox has
@@ -87,16 +87,16 @@ impl Prepared {
     /// Fails with the mark if that is a gate, or belongs to another engine.
     pub(crate) fn fire_after(
         mut self,
-        shared: &Arc<Shared>,
+        shard: &Arc<Shard>,
         ring: &Arc<TargetLog>,
         position: Option<u64>,
     ) -> Result<Ticket, Self> {
-        if !shared.is_of_same_engine(&self.shared) || !self.mark.is_plain() {
+        if !shard.is_of_same_engine(&self.shard) || !self.mark.is_plain() {
             return Err(self);
         }
         if let Some(position) = position {
             self.mark.attach_to_outbox(ring, position);
-            self.shared = shared.clone();
+            self.shard = shard.clone();
         }
         Ok(self.fire())
     }
@@ -111,8 +111,8 @@ impl Drop for Prepared {
 }
 
 impl Ticket {
-    pub(crate) fn new(shared: Arc<Shared>, mark: Arc<Mark>) -> Self {
-        Self { shared, mark, mark_wait: None, budget: ThreadBudget::default() }
+    pub(crate) fn new(shard: Arc<Shard>, mark: Arc<Mark>) -> Self {
+        Self { shard, mark, mark_wait: None, budget: ThreadBudget::default() }
     }
 
     /// A reference to the mark that does not keep it.
@@ -137,7 +137,7 @@ impl Ticket {
     ///
     /// `None` means that neither is certain yet.
     pub fn outcome(&self) -> Option<Result<Seq, WaitError>> {
-        self.mark.outcome(self.shared.clock())
+        self.mark.outcome(self.shard.clock())
     }
 
     /// Waits for the mark's number, and until the clock has reached it.
@@ -178,7 +178,7 @@ impl Ticket {
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<Seq, WaitError>> {
         // The thread replaces the registration of a task.
         self.mark_wait = None;
-        self.shared.wait_for_mark(&self.mark, WaitFor::Mark, deadline)
+        self.shard.wait_for_mark(&self.mark, WaitFor::Mark, deadline)
     }
 }
 
@@ -188,8 +188,8 @@ impl Future for Ticket {
     /// Ready once the number is known and the clock has reached it. It can be polled again after that, with the same
     /// result.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { shared, mark, mark_wait, budget } = self.get_mut();
-        let outcome = shared.poll_for_mark(mark, WaitFor::Mark, mark_wait, cx);
+        let Self { shard, mark, mark_wait, budget } = self.get_mut();
+        let outcome = shard.poll_for_mark(mark, WaitFor::Mark, mark_wait, cx);
         budget.confirm(outcome, cx)
     }
 }

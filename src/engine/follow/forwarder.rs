@@ -10,8 +10,9 @@ use std::future::poll_fn;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
+use crate::engine::board::Change;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{
     AddressError, AdvanceError, ForwardError, ForwardReason, ForwardTimeoutError, TryForwardError,
 };
@@ -22,7 +23,6 @@ use crate::engine::receive::{Address, Endpoint, OutgoingLane, Receiver};
 use crate::engine::send::{
     CapacityError, CapacityWait, Group, detect_close, finish_publish, wait_for_free_slots,
 };
-use crate::engine::shared::Change;
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::{Deadline, ThreadBudget};
 use crate::sync::Arc;
@@ -56,7 +56,7 @@ pub struct Forwarder<T: Send + 'static> {
     producer: Producer<T>,
     /// The sequence numbers of the messages in the lane.
     explicit_seqs: Arc<ExplicitSeqs>,
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     to: Recipients<T>,
     /// The highest number that the forwarder has forwarded or advanced to, or that was settled when it joined.
     passed: u64,
@@ -72,10 +72,10 @@ enum Recipients<T: Send + 'static> {
 
 impl<T: Send + 'static> Recipients<T> {
     /// Publishes a message by `publish`. None if another forwarder has forwarded its number to the receiver already.
-    fn publish<R>(&self, shared: &Shared, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
+    fn publish<R>(&self, shard: &Shard, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
         match self {
             Self::Receiver { endpoint, .. } => {
-                let _forwarding = shared.engine.forward_lock.lock();
+                let _forwarding = shard.engine.forward_lock.lock();
                 (!endpoint.forwarded.contains(seq)).then(publish)
             }
             Self::Group(group) => group.state.publish_if_unused(seq, publish),
@@ -98,25 +98,25 @@ impl<T: Send + 'static> Forwarder<T> {
 
     /// Opens a lane to a receiver.
     pub(crate) fn join(
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         endpoint: Arc<Endpoint<T>>,
     ) -> Result<Self, AddressError> {
         let lane = Lane::new(endpoint.capacity, Arc::default(), None);
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), endpoint.capacity);
-        let outgoing = endpoint.open_lane(&shared, lane, |_, key| Change::AddForwarder {
+        let outgoing = endpoint.open_lane(&shard, lane, |_, key| Change::AddForwarder {
             explicit_seqs: explicit_seqs.clone(),
             inbox: endpoint.inbox.clone(),
             key,
         })?;
-        endpoint.forwarded.add(&explicit_seqs, 0, shared.clock().now());
+        endpoint.forwarded.add(&explicit_seqs, 0, shard.clock().now());
         trace::joined(Participant::Forwarder(&endpoint.label));
-        Ok(Self::new(outgoing, explicit_seqs, shared, endpoint))
+        Ok(Self::new(outgoing, explicit_seqs, shard, endpoint))
     }
 
     fn new(
         OutgoingLane { producer, key }: OutgoingLane<T>,
         explicit_seqs: Arc<ExplicitSeqs>,
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         endpoint: Arc<Endpoint<T>>,
     ) -> Self {
         // Joining has set this to what was settled.
@@ -124,7 +124,7 @@ impl<T: Send + 'static> Forwarder<T> {
         Self {
             producer,
             explicit_seqs,
-            shared,
+            shard,
             to: Recipients::Receiver { endpoint, key },
             passed,
             has_advanced: false,
@@ -133,12 +133,12 @@ impl<T: Send + 'static> Forwarder<T> {
 
     /// Opens a lane to a receiver that cannot have closed by itself. If it was dropped, the forwarder is closed.
     pub(crate) fn join_or_closed(to: &Address<T>) -> Self {
-        Self::join(to.shared.clone(), to.endpoint.clone()).unwrap_or_else(|_| {
+        Self::join(to.shard.clone(), to.endpoint.clone()).unwrap_or_else(|_| {
             let outgoing = OutgoingLane::closed(to.endpoint.capacity);
             let explicit_seqs =
                 ExplicitSeqs::new(outgoing.producer.lane().state().clone(), to.endpoint.capacity);
-            explicit_seqs.state().advance_to(to.shared.clock().now());
-            Self::new(outgoing, explicit_seqs, to.shared.clone(), to.endpoint.clone())
+            explicit_seqs.state().advance_to(to.shard.clock().now());
+            Self::new(outgoing, explicit_seqs, to.shard.clone(), to.endpoint.clone())
         })
     }
 
@@ -148,9 +148,9 @@ impl<T: Send + 'static> Forwarder<T> {
         group.state.add_lane(&lane, Some(explicit_seqs.clone()), |members| {
             Change::AddGroupForwarder { explicit_seqs: explicit_seqs.clone(), members }
         });
-        let (shared, passed) = (group.shared().clone(), explicit_seqs.state().advanced_to());
+        let (shard, passed) = (group.shard().clone(), explicit_seqs.state().advanced_to());
         let mut producer = Producer::new(lane);
-        if shared.is_closing() {
+        if shard.is_closing() {
             // The closing engine may have missed the lane on the group's list.
             producer.close();
         }
@@ -158,7 +158,7 @@ impl<T: Send + 'static> Forwarder<T> {
         Self {
             producer,
             explicit_seqs,
-            shared,
+            shard,
             to: Recipients::Group(group),
             passed,
             has_advanced: false,
@@ -194,7 +194,7 @@ impl<T: Send + 'static> Forwarder<T> {
     pub fn forward(&mut self, seq: Seq, value: T) -> Result<(), ForwardError<T>> {
         let mut refused = self.try_push(seq, value)?;
         while let Some(value) = refused {
-            if wait_for_free_slots(&self.shared, &mut self.producer, None).is_err() {
+            if wait_for_free_slots(&self.shard, &mut self.producer, None).is_err() {
                 return Err(closed(seq, value));
             }
             refused = self.try_push(seq, value)?;
@@ -229,7 +229,7 @@ impl<T: Send + 'static> Forwarder<T> {
                 let refused =
                     self.try_push(seq, value.take().expect("polled after it was ready"))?;
                 let Some(refused) = refused else { return Poll::Ready(Ok(())) };
-                match wait.poll(&self.shared, &mut self.producer, cx) {
+                match wait.poll(&self.shard, &mut self.producer, cx) {
                     Poll::Ready(Ok(())) => value = Some(refused),
                     Poll::Ready(Err(_)) => return Poll::Ready(Err(closed(seq, refused))),
                     Poll::Pending => {
@@ -255,7 +255,7 @@ impl<T: Send + 'static> Forwarder<T> {
     /// usable.
     pub fn try_forward(&mut self, seq: Seq, value: T) -> Result<(), TryForwardError<T>> {
         let Some(value) = self.try_push(seq, value)? else { return Ok(()) };
-        self.shared.pass_for_try(|| self.producer.needs_pass());
+        self.shard.pass_for_try(|| self.producer.needs_pass());
         match self.try_push(seq, value)? {
             None => Ok(()),
             Some(value) => Err(TryForwardError::Full(value)),
@@ -285,7 +285,7 @@ impl<T: Send + 'static> Forwarder<T> {
         let Some(mut value) = self.try_push(seq, value)? else { return Ok(()) };
         let deadline = Deadline::after(timeout);
         loop {
-            match wait_for_free_slots(&self.shared, &mut self.producer, deadline) {
+            match wait_for_free_slots(&self.shard, &mut self.producer, deadline) {
                 Ok(()) => {}
                 Err(CapacityError::Timeout) => return Err(ForwardTimeoutError::Timeout(value)),
                 Err(CapacityError::Closed) => return Err(closed(seq, value).into()),
@@ -318,7 +318,7 @@ impl<T: Send + 'static> Forwarder<T> {
         state.advance_to(self.passed);
         let flags = state.check_flags();
         if flags & NEEDS_PASS != 0 {
-            self.shared.notify_dispatcher(state);
+            self.shard.notify_dispatcher(state);
         }
         if flags & (RECEIVER_GONE | POISONED | CLOSING) != 0 {
             return Err(AdvanceError);
@@ -337,7 +337,7 @@ impl<T: Send + 'static> Forwarder<T> {
     pub fn address(&self) -> Option<Address<T>> {
         match &self.to {
             Recipients::Receiver { endpoint, .. } => {
-                Some(Address { shared: self.shared.clone(), endpoint: endpoint.clone() })
+                Some(Address { shard: self.shard.clone(), endpoint: endpoint.clone() })
             }
             Recipients::Group(_) => None,
         }
@@ -381,12 +381,12 @@ impl<T: Send + 'static> Forwarder<T> {
             };
             return Err(ForwardError { seq, value, reason });
         }
-        let Self { producer, explicit_seqs, shared, to, .. } = self;
+        let Self { producer, explicit_seqs, shard, to, .. } = self;
         // Before the lock is taken, since this can drop old messages, which runs user code.
         let has_free_slot = producer.has_free_slot();
         // The value stays outside of the closure, so that it is not dropped under the lock: that runs user code.
         let mut value = Some(value);
-        let placed = to.publish(shared, number, || {
+        let placed = to.publish(shard, number, || {
             let taken = if has_free_slot { value.take()? } else { return Some(()) };
             let position = producer.tail();
             value = producer.push(taken).err();
@@ -414,7 +414,7 @@ impl<T: Send + 'static> Forwarder<T> {
 
     #[cold]
     fn finish_publish(&mut self, seq: Seq, flags: u32) -> Result<(), ForwardError<T>> {
-        match finish_publish(&self.shared, &mut self.producer, flags, 1).pop() {
+        match finish_publish(&self.shard, &mut self.producer, flags, 1).pop() {
             None => Ok(()),
             Some(value) => Err(closed(seq, value)),
         }
@@ -430,7 +430,7 @@ impl<T: Send + 'static> Clone for Forwarder<T> {
     fn clone(&self) -> Self {
         match &self.to {
             Recipients::Receiver { endpoint, .. } => Self::join_or_closed(&Address {
-                shared: self.shared.clone(),
+                shard: self.shard.clone(),
                 endpoint: endpoint.clone(),
             }),
             Recipients::Group(group) => {
@@ -446,7 +446,7 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
         match &self.to {
             Recipients::Receiver { endpoint, key } => {
                 endpoint.end_lane(&mut self.producer, *key);
-                endpoint.forwarded.prune(self.shared.clock().now());
+                endpoint.forwarded.prune(self.shard.clock().now());
             }
             Recipients::Group(group) => {
                 // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
@@ -456,7 +456,7 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
             }
         }
         let lane = self.producer.lane().state().clone();
-        self.shared.submit_change(Change::EndLane { lane });
+        self.shard.submit_change(Change::EndLane { lane });
         match &self.to {
             Recipients::Group(group) => trace::left(Participant::GroupForwarder(group.name())),
             // A forwarder that never joined has no label.

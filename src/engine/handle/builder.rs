@@ -3,14 +3,14 @@
 use std::marker::PhantomData;
 
 use super::Engine;
+use crate::engine::board::Change;
 use crate::engine::clock::Seq;
 use crate::engine::dispatcher::{ActivityLimits, SeqMode};
-use crate::engine::driver::{Drive, Shared, ThreadGuard};
+use crate::engine::driver::{Drive, Shard, ThreadGuard};
 use crate::engine::error::BuildError;
 use crate::engine::lane::{CAPACITY_MAX, ENTRIES_MAX};
 use crate::engine::receive::Receiver;
 use crate::engine::send::{Group, Sender};
-use crate::engine::shared::Change;
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
 
@@ -116,11 +116,11 @@ impl Builder {
             return Err(BuildError::SeqTooLarge(start));
         }
         let driver = if let Drive::Thread(driver) = &drive { Some(driver.clone()) } else { None };
-        let shared =
-            Shared::first(drive, start, timestamps, capacity, inbox, activity_limits, seq_mode);
-        let thread = driver.map(|driver| ThreadGuard::start(&shared, &driver)).transpose();
+        let shard =
+            Shard::first(drive, start, timestamps, capacity, inbox, activity_limits, seq_mode);
+        let thread = driver.map(|driver| ThreadGuard::start(&shard, &driver)).transpose();
         let thread = thread.map_err(|_| BuildError::NoThread)?.map(Arc::new);
-        Ok(Engine { shared, thread })
+        Ok(Engine { shard, thread })
     }
 }
 
@@ -204,13 +204,13 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     /// If a size is 0 or too large.
     pub fn group(self) -> Result<Group<T>, BuildError> {
         let (capacity, inbox) = self.sizes()?;
-        Ok(Group::new(self.engine.shared.new_shard(), self.name, capacity, inbox))
+        Ok(Group::new(self.engine.shard.new_shard(), self.name, capacity, inbox))
     }
 
     /// Creates a receiver with the sizes of the engine, which are valid.
     pub(super) fn default_receiver(self) -> Receiver<T> {
         let (capacity, inbox) =
-            (self.engine.shared.engine.lane_capacity, self.engine.shared.engine.inbox_capacity);
+            (self.engine.shard.engine.lane_capacity, self.engine.shard.engine.inbox_capacity);
         self.create_receiver(capacity, inbox)
     }
 
@@ -219,20 +219,20 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     }
 
     fn sizes(&self) -> Result<(usize, usize), BuildError> {
-        let shared = &self.engine.shared;
+        let shard = &self.engine.shard;
         let sizes = (
-            self.capacity.unwrap_or(shared.engine.lane_capacity),
-            self.inbox.unwrap_or(shared.engine.inbox_capacity),
+            self.capacity.unwrap_or(shard.engine.lane_capacity),
+            self.inbox.unwrap_or(shard.engine.inbox_capacity),
         );
         check_sizes(sizes.0, sizes.1)?;
         Ok(sizes)
     }
 
     fn create_receiver(self, capacity: usize, inbox: usize) -> Receiver<T> {
-        let shared = self.engine.shared.new_shard();
-        let (endpoint, receiver) = Receiver::create(shared.clone(), self.name, capacity, inbox);
+        let shard = self.engine.shard.new_shard();
+        let (endpoint, receiver) = Receiver::create(shard.clone(), self.name, capacity, inbox);
         let inbox = endpoint.inbox.clone();
-        shared.submit_change(Change::AddReceiver { inbox, memberships: Vec::new() });
+        shard.submit_change(Change::AddReceiver { inbox, memberships: Vec::new() });
         trace::joined(Participant::Receiver(&endpoint.label));
         receiver
     }

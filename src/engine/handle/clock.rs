@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::wait::{Deadline, Parker, ThreadBudget};
 use crate::sync::Arc;
@@ -30,7 +30,7 @@ use crate::sync::Arc;
 /// ```
 #[derive(Clone)]
 pub struct Clock {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shard: Arc<Shard>,
 }
 
 /// The clock's number, and when it was published. Returned by [`Clock::read`].
@@ -55,7 +55,7 @@ impl Clock {
     /// the pass, so t can be below the number of a message that was just received.
     #[inline]
     pub fn now(&self) -> Seq {
-        Seq::new(self.shared.now())
+        Seq::new(self.shard.now())
     }
 
     /// Returns the clock's number together with the time at which it was published.
@@ -63,10 +63,10 @@ impl Clock {
     /// This is lock-free, and runs no pass. It reads again if a newer time is published meanwhile, so the two always
     /// belong together. A suspended writer does not delay it.
     pub fn read(&self) -> Reading {
-        let (seq, at) = self.shared.read_clock();
+        let (seq, at) = self.shard.read_clock();
         let published_at = (at != 0)
             .then(|| {
-                self.shared
+                self.shard
                     .time_origin()
                     .and_then(|began| began.checked_add(Duration::from_nanos(at)))
             })
@@ -138,7 +138,7 @@ impl Clock {
             let check =
                 |step| if step == WaitStep::Check { clock.now_if_reached(seq) } else { None };
             let what = WaitFor::Seq(seq.get());
-            let now = ready!(clock.shared.poll(&mut task_wait, parker, cx, what, check));
+            let now = ready!(clock.shard.poll(&mut task_wait, parker, cx, what, check));
             Poll::Ready(now.map_err(|_| WaitError))
         };
         poll_fn(move |cx| budget.confirm(poll(cx), cx))
@@ -149,7 +149,7 @@ impl Clock {
             return Ok(now);
         }
         let parker = Arc::new(Parker::default());
-        self.shared.wait(&parker, deadline, WaitFor::Seq(seq.get()), |step| match step {
+        self.shard.wait(&parker, deadline, WaitFor::Seq(seq.get()), |step| match step {
             WaitStep::Check => self.now_if_reached(seq),
             WaitStep::BeforePark => None,
         })

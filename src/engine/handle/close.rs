@@ -32,10 +32,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::engine::board::{HeldUp, LaneStats, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{CloseAttempt, Shared};
+use crate::engine::driver::{CloseAttempt, Shard};
 use crate::engine::lane::LaneState;
-use crate::engine::shared::{HeldUp, LaneStats, ReceiverStats};
 use crate::engine::stats::Stats;
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
@@ -150,35 +150,35 @@ pub(super) enum StopSenders {
 }
 
 /// Closes the engine: see [`Engine::close`](crate::Engine::close).
-pub(super) fn close(shared: &Shared, within: Duration, stop: StopSenders) -> Closing {
-    let (deadline, before) = (Deadline::after(within), shared.discarding());
+pub(super) fn close(shard: &Shard, within: Duration, stop: StopSenders) -> Closing {
+    let (deadline, before) = (Deadline::after(within), shard.discarding());
     if stop == StopSenders::AtOnce {
-        stop_senders(shared);
+        stop_senders(shard);
     }
     let report = |clock, left| {
-        let total = shared.discarding();
+        let total = shard.discarding();
         // The total can be lower than before, when a receiver has finished leaving: see `Closing::discarded`.
         let discarded_before = total.min(before);
         Closing { clock, left, discarded: total - discarded_before, discarded_before }
     };
     let report_on = |stats: &Stats| report(stats.clock, left_in(stats));
     let closing = loop {
-        drain(shared, deadline);
+        drain(shard, deadline);
         if deadline.is_some_and(Deadline::has_passed) {
-            stop_senders(shared);
+            stop_senders(shard);
         }
-        let closed = shared.try_close(
-            || drain_end(shared, deadline),
+        let closed = shard.try_close(
+            || drain_end(shard, deadline),
             |end| match end {
                 // No statistics: they would include messages that are returning to their senders.
-                DrainEnd::AllReceived => report(Seq::new(shared.clock().now()), Vec::new()),
-                DrainEnd::Timeout => report_on(&Stats::without_dispatcher(shared)),
+                DrainEnd::AllReceived => report(Seq::new(shard.clock().now()), Vec::new()),
+                DrainEnd::Timeout => report_on(&Stats::without_dispatcher(shard)),
             },
         );
         match closed {
             CloseAttempt::Closed(closing) => break closing,
             CloseAttempt::NotDrained => {}
-            CloseAttempt::AlreadyClosed => break report_on(&Stats::of(shared)),
+            CloseAttempt::AlreadyClosed => break report_on(&Stats::of(shard)),
         }
     };
     trace::closed(closing.clock, closing.left.len(), closing.discarded, closing.discarded_before);
@@ -192,35 +192,35 @@ enum DrainEnd {
 }
 
 /// Returns why the drain has ended, or none if it has not.
-fn drain_end(shared: &Shared, deadline: Option<Deadline>) -> Option<DrainEnd> {
-    if shared.engine.receivers.all().iter().all(|receiver| receiver.is_drained()) {
+fn drain_end(shard: &Shard, deadline: Option<Deadline>) -> Option<DrainEnd> {
+    if shard.engine.receivers.all().iter().all(|receiver| receiver.is_drained()) {
         return Some(DrainEnd::AllReceived);
     }
     deadline.is_some_and(Deadline::has_passed).then_some(DrainEnd::Timeout)
 }
 
 /// Sets the flag CLOSING on every lane, so that nothing more is sent.
-fn stop_senders(shared: &Shared) {
-    shared.global.start_closing();
+fn stop_senders(shard: &Shard) {
+    shard.global.start_closing();
     // A shard that is added after this finds the flag, through the lock of the list.
-    shared.shards().iter().for_each(|shard| stop_senders_of(shard));
+    shard.shards().iter().for_each(|shard| stop_senders_of(shard));
 }
 
-fn stop_senders_of(shared: &Shared) {
+fn stop_senders_of(shard: &Shard) {
     // A source that has not found the flag is in the list after this.
-    drop(shared.lock_topology());
+    drop(shard.lock_topology());
     let mut attempt = 0_u32;
     let parkers = loop {
         attempt = attempt.saturating_add(1);
-        shared.pass_or_request();
-        let stopped = shared.try_query(|dispatcher| {
+        shard.pass_or_request();
+        let stopped = shard.try_query(|dispatcher| {
             // Only a shard that has applied all joins knows every lane.
             let lanes = dispatcher.is_current().then(|| dispatcher.lanes())?;
             Some(lanes.inspect(|lane| lane.begin_closing()).map(parker_of).collect::<Vec<_>>())
         });
         match stopped.flatten() {
             Some(parkers) => break parkers,
-            None if shared.is_poisoned() => return,
+            None if shard.is_poisoned() => return,
             None => back_off(attempt),
         }
     };
@@ -237,23 +237,23 @@ fn parker_of(lane: &LaneState) -> Arc<Parker> {
 }
 
 /// Runs passes until everything is received, the time is up, or the engine is closed.
-fn drain(shared: &Shared, deadline: Option<Deadline>) {
+fn drain(shard: &Shard, deadline: Option<Deadline>) {
     let parker = Arc::new(Parker::default());
     loop {
         parker.register_thread();
-        let waiter = shared.engine.drain_waiters.add(&parker, 0);
+        let waiter = shard.engine.drain_waiters.add(&parker, 0);
         // Pairs with the heavy barriers of receivers that park or are dropped: they see this waiter, or the check below
         // sees what they have read.
         heavy!("close.drain.heavy");
-        shared.shards().iter().for_each(|shard| shard.run_until_idle());
-        let has_ended = shared.is_poisoned() || drain_end(shared, deadline).is_some();
+        shard.shards().iter().for_each(|shard| shard.run_until_idle());
+        let has_ended = shard.is_poisoned() || drain_end(shard, deadline).is_some();
         if !has_ended {
             let next_check = CLOSE_POLL_INTERVAL.and_then(Deadline::after);
             let next_check = next_check.filter(|next_check| next_check.is_before(deadline));
             parker.park(next_check.or(deadline));
         }
         parker.unregister();
-        shared.engine.drain_waiters.remove(waiter);
+        shard.engine.drain_waiters.remove(waiter);
         if has_ended {
             return;
         }

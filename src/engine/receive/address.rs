@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use super::Receiver;
 use super::endpoint::Endpoint;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::sync::Arc;
 
 /// Names a receiver of `T`, so that senders can be made for it. Does not keep the receiver open.
@@ -21,7 +21,7 @@ use crate::sync::Arc;
 /// # Ok(()) }
 /// ```
 pub struct Address<T> {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shard: Arc<Shard>,
     pub(crate) endpoint: Arc<Endpoint<T>>,
 }
 
@@ -41,7 +41,7 @@ impl<T> Address<T> {
 
 impl<T> Clone for Address<T> {
     fn clone(&self) -> Self {
-        Self { shared: self.shared.clone(), endpoint: self.endpoint.clone() }
+        Self { shard: self.shard.clone(), endpoint: self.endpoint.clone() }
     }
 }
 

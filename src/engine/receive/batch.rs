@@ -85,10 +85,10 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(never)]
     fn find_later(&mut self, caller: Caller) -> bool {
         self.has_looked = true;
-        if self.runs.is_lane_consumed() || self.shared.is_manual() {
+        if self.runs.is_lane_consumed() || self.shard.is_manual() {
             return false;
         }
-        self.shared.pass_for(caller, || self.needs_pass());
+        self.shard.pass_for(caller, || self.needs_pass());
         self.find_run()
     }
 

@@ -10,9 +10,9 @@
 //! destructor can wait for other threads.
 
 use super::{IncomingLane, Receiver};
+use crate::engine::board::AnyReceiver;
+use crate::engine::board::Change;
 use crate::engine::lane::drain;
-use crate::engine::shared::AnyReceiver;
-use crate::engine::shared::Change;
 use crate::engine::trace::{self, Participant};
 use crate::sync::{drop_catching, resume_panic};
 
@@ -44,7 +44,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// Ends the receiver. Passes the unread messages of its own lanes to `take`, which does not panic.
     fn leave_lanes(&mut self, are_discarded: bool, mut take: impl FnMut(T)) {
         self.end_stage();
-        let handed_out = self.shared.handed_out_to(|| self.endpoint.has_unassigned());
+        let handed_out = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
         let incoming = self.endpoint.leave();
         let depth = |incoming: &IncomingLane<T>| incoming.counts().depth();
         let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
@@ -63,7 +63,7 @@ impl<T: Send + 'static> Receiver<T> {
         // not wait for them.
         let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
         let expected = discarded + own_lanes().map(depth).sum::<u64>();
-        self.shared.add_discarding(expected);
+        self.shard.add_discarding(expected);
         self.endpoint.set_discards_counted();
         for IncomingLane { lane, .. } in &incoming {
             // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender.
@@ -73,13 +73,13 @@ impl<T: Send + 'static> Receiver<T> {
             dependencies.leave(handed_out);
         }
         let inbox = self.endpoint.inbox.clone();
-        self.shared.submit_change(Change::RemoveReceiver { inbox });
-        self.shared.notify_drain();
+        self.shard.submit_change(Change::RemoveReceiver { inbox });
+        self.shard.notify_drain();
         for IncomingLane { lane, .. } in own_lanes() {
             let taken = drain(lane, &mut take);
             discarded += if are_discarded { taken } else { 0 };
         }
-        self.shared.add_discarded(discarded, expected);
+        self.shard.add_discarded(discarded, expected);
         drop(self.endpoint.take_notices());
         trace::left(Participant::Receiver(&self.endpoint.label));
     }

@@ -13,14 +13,14 @@ use std::time::Duration;
 use slab::Slab;
 
 use super::progress::ProgressCell;
+use crate::engine::board::{AnyReceiver, Change, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
     ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, Notice, NoticeKeys, PendingNotice, Producer,
     SubscriberCursor, TargetLog,
 };
-use crate::engine::shared::{AnyReceiver, Change, ReceiverStats};
 use crate::engine::trace::Label;
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, unique_id};
@@ -48,7 +48,7 @@ pub(crate) struct Endpoint<T> {
     /// In a follower: which sequence numbers the receiver is to get.
     pub(crate) forwarded: ForwardedSeqs,
     /// For reports. The receiver owns it.
-    shard: Weak<Shared>,
+    shard: Weak<Shard>,
     state: Mutex<EndpointState<T>>,
     /// Messages that the receiver lost in gaps, or because it was removed from a group.
     missed: AtomicU64,
@@ -97,7 +97,7 @@ struct EndpointState<T> {
 
 impl<T: Send + 'static> Endpoint<T> {
     pub(crate) fn new(
-        shard: Weak<Shared>,
+        shard: Weak<Shard>,
         name: Option<Box<str>>,
         capacity: usize,
         inbox: usize,
@@ -125,13 +125,13 @@ impl<T: Send + 'static> Endpoint<T> {
     /// Adds a lane to this receiver, and announces it by the change that `joining` makes of its key.
     pub(crate) fn open_lane(
         &self,
-        shared: &Shared,
+        shard: &Shard,
         lane: Arc<Lane<T>>,
         joining: impl FnOnce(&Arc<Lane<T>>, u32) -> Change,
     ) -> Result<OutgoingLane<T>, AddressError> {
         lane.state().receiver_label.set(&self.label);
         let key = self.add_lane(IncomingLane { lane: lane.clone(), cursor: None })?;
-        if !shared.submit_join(joining(&lane, key), &self.inbox) {
+        if !shard.submit_join(joining(&lane, key), &self.inbox) {
             self.remove_lane(key);
             return Err(AddressError::Closed);
         }

@@ -2,7 +2,7 @@
 //!
 //! An [`EventReader`] combines the [runs](RunReader) with the clock, the `closed` flag and the
 //! [dependencies](Dependencies) of the receiver. It reads the clock and the flag *before* its last look for a message.
-//! The receiver's clock covers only what its shard has handed out (`shared/floor.rs`). So after a look that finds
+//! The receiver's clock covers only what its shard has handed out (`board/floor.rs`). So after a look that finds
 //! nothing, the receiver has everything up to that clock.
 
 use super::endpoint::Endpoint;
@@ -10,13 +10,13 @@ use super::event::{Event, Found};
 use super::progress::{Dependencies, LastNotice};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shared, WaitFor, WaitStep};
+use crate::engine::driver::{Caller, Shard, WaitFor, WaitStep};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::sync::Arc;
 
 /// See the module's documentation.
 pub(super) struct EventReader<T> {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shard: Arc<Shard>,
     pub(super) runs: RunReader<T>,
     /// The sequence number of the last event that was returned.
     pub(super) last_seq: Seq,
@@ -33,17 +33,17 @@ pub(super) struct EventReader<T> {
 }
 
 impl<T: Send + 'static> EventReader<T> {
-    pub(super) fn new(shared: Arc<Shared>, endpoint: Arc<Endpoint<T>>) -> Self {
+    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint<T>>) -> Self {
         // The first message takes a pass, which counts as a use.
-        let fast_path_uses = shared.allows_fast_path().then_some(1);
-        let timed = shared.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
+        let fast_path_uses = shard.allows_fast_path().then_some(1);
+        let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
         let dependencies = timed.map(|(dependencies, cell)| {
             endpoint.set_progress(&cell);
             dependencies
         });
-        let runs = RunReader::new(shared.clone(), endpoint);
+        let runs = RunReader::new(shard.clone(), endpoint);
         Self {
-            shared,
+            shard,
             runs,
             last_seq: Seq::ZERO,
             last_clock_returned: false,
@@ -65,7 +65,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.runs.inbox().is_closed() | self.shared.is_poisoned() | self.last_notice.is_some()
+        self.runs.inbox().is_closed() | self.shard.is_poisoned() | self.last_notice.is_some()
     }
 
     /// Takes the next message that is there and may be returned.
@@ -231,7 +231,7 @@ impl<T: Send + 'static> EventReader<T> {
     fn check_stages(&mut self, next: &mut Option<u64>) {
         let Some(dependencies) = &mut self.dependencies else { return };
         let Some((handled, notice)) = dependencies.find_ended_stage(*next) else { return };
-        if self.now().get() < handled && !self.shared.is_poisoned() {
+        if self.now().get() < handled && !self.shard.is_poisoned() {
             // The stage got its last message from a pass that still hands out others. The clock wakes this receiver.
             return;
         }
@@ -402,7 +402,7 @@ impl<T: Send + 'static> EventReader<T> {
         if self.is_behind() {
             return WaitFor::DependentEvent;
         }
-        if self.shared.is_follower() {
+        if self.shard.is_follower() {
             // Any idle forwarder of the follower can hold back a message, even one with another receiver.
             return WaitFor::Event;
         }
@@ -425,7 +425,7 @@ impl<T: Send + 'static> EventReader<T> {
             && found.is_err()
         {
             let parker = self.runs.inbox().parker();
-            dependencies.handle_step(WaitStep::Check, true, &self.shared, parker);
+            dependencies.handle_step(WaitStep::Check, true, &self.shard, parker);
         }
         found
     }
@@ -455,13 +455,13 @@ impl<T: Send + 'static> EventReader<T> {
             WaitStep::Check => find(self),
             WaitStep::BeforePark => {
                 self.runs.request_wakeups();
-                self.shared.notify_drain();
+                self.shard.notify_drain();
                 None
             }
         };
         if let Some(dependencies) = &mut self.dependencies {
             let parker = self.runs.inbox().parker();
-            dependencies.handle_step(step, found.is_some(), &self.shared, parker);
+            dependencies.handle_step(step, found.is_some(), &self.shard, parker);
         }
         found
     }

@@ -107,8 +107,8 @@ impl<T: Send + 'static> EventReader<T> {
         let interval = if has_one { FULL_PASS_INTERVAL_ONE_LANE } else { FULL_PASS_INTERVAL };
         if *uses & (interval - 1) == 0 {
             std::hint::cold_path();
-            self.shared.try_pass();
-            return self.shared.sweep_while_busy();
+            self.shard.try_pass();
+            return self.shard.sweep_while_busy();
         }
         // That is a look at all lanes if the others have their wake-up flags: their senders run passes.
         self.has_looked |= self.runs.assign_own_lane() & has_one;

@@ -197,13 +197,13 @@ impl<T: Send + 'static> Receiver<T> {
     }
 
     fn poll_next_event(&mut self, cx: &Context<'_>) -> Poll<Result<Event<T>, RecvError>> {
-        let Self { shared, endpoint, events, task_wait, .. } = self;
+        let Self { shard, endpoint, events, task_wait, .. } = self;
         if let Some(found) = events.try_event() {
             return Poll::Ready(to_result(Ok(found)).map_err(RecvTimeoutError::without_limit));
         }
         let (what, parker) = (events.kind_of_event_wait(), endpoint.inbox.parker());
         let end = |step| events.handle_step(step, EventReader::try_event);
-        let found = ready!(shared.poll(task_wait, parker, cx, what, end));
+        let found = ready!(shard.poll(task_wait, parker, cx, what, end));
         Poll::Ready(to_result(events.end_wait(found)).map_err(RecvTimeoutError::without_limit))
     }
 
@@ -280,18 +280,18 @@ impl<T: Send + 'static> Receiver<T> {
     /// A receiver that waits for one lane only parks without a pass if it can: its sender wakes it directly.
     #[inline(always)]
     fn poll_run(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvTimeoutError>> {
-        let Self { shared, endpoint, events, task_wait, .. } = self;
+        let Self { shard, endpoint, events, task_wait, .. } = self;
         let parker = endpoint.inbox.parker();
         if !events.find_ready_in_lane() {
             if events.waits_for_one_lane() {
                 if task_wait.is_still_parked(cx)
-                    || shared.yield_task_once(task_wait, cx, || events.runs.has_pending())
+                    || shard.yield_task_once(task_wait, cx, || events.runs.has_pending())
                 {
                     return Poll::Pending;
                 }
                 if Mechanism::DirectWake.is_on()
                     && events.runs.are_others_armed()
-                    && shared.park_without_pass(task_wait, parker, cx)
+                    && shard.park_without_pass(task_wait, parker, cx)
                 {
                     if !events.has_pending() {
                         return Poll::Pending;
@@ -309,10 +309,10 @@ impl<T: Send + 'static> Receiver<T> {
 
     #[cold]
     fn poll_run_with_pass(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvTimeoutError>> {
-        let Self { shared, endpoint, events, task_wait, .. } = self;
+        let Self { shard, endpoint, events, task_wait, .. } = self;
         let parker = endpoint.inbox.parker();
         let what = events.kind_of_wait(Caller::Task);
-        let found = ready!(shared.poll(task_wait, parker, cx, what, |step| {
+        let found = ready!(shard.poll(task_wait, parker, cx, what, |step| {
             events.handle_message_step(step, what, Caller::Task)
         }));
         Poll::Ready(to_result(events.end_wait(found)))

@@ -211,9 +211,9 @@ impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message if there is one, without waiting for the pass of another thread.
     fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
         loop {
-            let Self { shared, events, .. } = self;
+            let Self { shard, events, .. } = self;
             to_try_result(events.try_message().or_else(|| {
-                shared.pass_for(Caller::Task, || events.needs_pass());
+                shard.pass_for(Caller::Task, || events.needs_pass());
                 events.try_message()
             }))?;
             if let Some(message) = events.take_from_run() {

@@ -9,7 +9,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::engine::driver::{Shared, Unfinished, WaitStep};
+use crate::engine::driver::{Shard, Unfinished, WaitStep};
 use crate::engine::lane::{LaneState, Producer};
 use crate::engine::trace::{self, Label};
 use crate::engine::wait::{Deadline, now};
@@ -102,14 +102,14 @@ impl BackpressureTrace {
 }
 
 /// Finds the receiver that keeps a lane full.
-pub(crate) fn blocking_receiver<T>(shared: &Shared, producer: &Producer<T>) -> Option<Label> {
+pub(crate) fn blocking_receiver<T>(shard: &Shard, producer: &Producer<T>) -> Option<Label> {
     let slowest = || producer.slowest().map(|(cursor, _)| cursor.receiver_label.get());
     let reader = || slowest().unwrap_or_else(|| producer.state().receiver_label.get());
-    receiver_with_full_inbox(shared, producer.state()).or_else(reader)
+    receiver_with_full_inbox(shard, producer.state()).or_else(reader)
 }
 
 /// Finds the receiver whose full inbox keeps the messages of a lane, or of an outbox, from their sequence numbers.
-pub(crate) fn receiver_with_full_inbox(shared: &Shared, state: &LaneState) -> Option<Label> {
+pub(crate) fn receiver_with_full_inbox(shard: &Shard, state: &LaneState) -> Option<Label> {
     let inbox = state.stalls.read().1?;
-    shared.engine.receivers.find_map(|entry| (entry.inbox_id() == inbox).then(|| entry.label()))
+    shard.engine.receivers.find_map(|entry| (entry.inbox_id() == inbox).then(|| entry.label()))
 }

@@ -70,7 +70,7 @@ impl<T: Send + 'static, I: Iterator<Item = T>> Future for SendingBatch<'_, T, I>
                 let Self { writer, wait, .. } = &mut *sending;
                 let found = match writer.producer.has_free_slot() {
                     true => Poll::Ready(Ok(())),
-                    false => wait.poll(&writer.shared, &mut writer.producer, cx),
+                    false => wait.poll(&writer.shard, &mut writer.producer, cx),
                 };
                 if ready!(writer.budget.record(found)).is_err() {
                     let rest = sending.values.take().expect("polled after it was ready");

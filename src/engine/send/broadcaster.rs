@@ -11,6 +11,7 @@ use super::group::Group;
 use super::permit::Permit;
 use super::sender::Sender;
 use super::writer::Writer;
+use crate::engine::board::Change;
 use crate::engine::clock::Seq;
 use crate::engine::error::{
     SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
@@ -18,7 +19,6 @@ use crate::engine::error::{
 use crate::engine::event::Source;
 use crate::engine::lane::{Lane, LaneState, Producer};
 use crate::engine::receive::Address;
-use crate::engine::shared::Change;
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
 
@@ -100,12 +100,12 @@ impl<T: Send + 'static> Group<T> {
             members,
         });
         let mut producer = Producer::new(lane);
-        if self.shared().is_closing() || self.state.is_closed() {
+        if self.shard().is_closing() || self.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();
         }
         trace::joined(Participant::Broadcaster(self.name()));
-        Broadcaster { writer: Writer::new(self.shared().clone(), producer), group: self.clone() }
+        Broadcaster { writer: Writer::new(self.shard().clone(), producer), group: self.clone() }
     }
 }
 
@@ -126,10 +126,10 @@ impl<T: Send + 'static> Sender<T> {
     where
         T: Clone + Sync,
     {
-        if !self.writer.shared.is_of_same_engine(group.shared()) {
+        if !self.writer.shard.is_of_same_engine(group.shard()) {
             return Err(self);
         }
-        let _united = self.writer.shared.unite(group.shared());
+        let _united = self.writer.shard.unite(group.shard());
         let lane = self.writer.producer.lane().state().clone();
         // The broadcaster joins before the sender ends. Otherwise a receiver that gets messages from both could lose
         // its last source, and close. The order of the messages is safe: the dispatcher assigns numbers to the

@@ -93,7 +93,7 @@ impl<T: Send + 'static> Sending<'_, T> {
                 Err(refused) => value = refused,
             }
             let wait = wait.get_or_insert_default();
-            match wait.poll(&writer.shared, &mut writer.producer, cx) {
+            match wait.poll(&writer.shard, &mut writer.producer, cx) {
                 Poll::Ready(Ok(())) => {}
                 Poll::Ready(Err(_)) => {
                     let refused = writer.send_error(value);
@@ -145,7 +145,7 @@ impl<T: Send + 'static> Stamping<'_, T> {
             while let Err(refused) = writer.producer.push(value) {
                 value = refused;
                 let wait = wait.get_or_insert_default();
-                match wait.poll(&writer.shared, &mut writer.producer, cx) {
+                match wait.poll(&writer.shard, &mut writer.producer, cx) {
                     Poll::Ready(Ok(())) => {}
                     Poll::Ready(Err(_)) => return Poll::Ready(Err(writer.send_error(value))),
                     Poll::Pending => {
@@ -156,7 +156,7 @@ impl<T: Send + 'static> Stamping<'_, T> {
             }
             *is_published = true;
             if writer.publish_for_seq() {
-                writer.shared.notify_dispatcher(writer.producer.state());
+                writer.shard.notify_dispatcher(writer.producer.state());
             }
         }
         let parker = writer.producer.state().parker().clone();
@@ -166,7 +166,7 @@ impl<T: Send + 'static> Stamping<'_, T> {
             return Poll::Ready(writer.finish_seq_wait(Some(outcome)).0);
         }
         let task_wait = &mut wait.get_or_insert_default().task_wait;
-        let found = ready!(writer.shared.poll(task_wait, &parker, cx, WaitFor::OwnSeq, check));
+        let found = ready!(writer.shard.poll(task_wait, &parker, cx, WaitFor::OwnSeq, check));
         *is_published = false;
         Poll::Ready(writer.finish_seq_wait(found.ok()).0)
     }

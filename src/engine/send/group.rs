@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::members::{GroupState, Role};
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::receive::{Address, Receiver};
 use crate::sync::Arc;
@@ -52,12 +52,12 @@ pub struct Group<T: Send + 'static> {
 
 impl<T: Send + 'static> Group<T> {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         name: Option<Box<str>>,
         capacity: usize,
         inbox: usize,
     ) -> Self {
-        Self { state: Arc::new(GroupState::new(shared, name, capacity, inbox)) }
+        Self { state: Arc::new(GroupState::new(shard, name, capacity, inbox)) }
     }
 
     /// Creates a receiver that is a member from the beginning.
@@ -101,8 +101,8 @@ impl<T: Send + 'static> Group<T> {
         id: Option<u64>,
         role: Role,
     ) -> Receiver<T> {
-        let GroupState { shared, capacity, inbox, .. } = &*self.state;
-        let (endpoint, receiver) = Receiver::create(shared.clone(), name, *capacity, *inbox);
+        let GroupState { shard, capacity, inbox, .. } = &*self.state;
+        let (endpoint, receiver) = Receiver::create(shard.clone(), name, *capacity, *inbox);
         self.state.add_receiver(endpoint, id, role);
         receiver
     }
@@ -119,10 +119,10 @@ impl<T: Send + 'static> Group<T> {
     /// [`Foreign`](AddressError::Foreign) if the receiver belongs to another engine, and
     /// [`Closed`](AddressError::Closed) if it was dropped, or has closed because its last source was gone.
     pub fn join(&self, receiver: &Address<T>) -> Result<(), AddressError> {
-        if !self.state.shared.is_of_same_engine(&receiver.shared) {
+        if !self.state.shard.is_of_same_engine(&receiver.shard) {
             return Err(AddressError::Foreign);
         }
-        let _united = self.state.shared.unite(&receiver.shared);
+        let _united = self.state.shard.unite(&receiver.shard);
         self.state.join(&receiver.endpoint)
     }
 
@@ -175,8 +175,8 @@ impl<T: Send + 'static> Group<T> {
         self.state.name.as_deref()
     }
 
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
-        &self.state.shared
+    pub(crate) fn shard(&self) -> &Arc<Shard> {
+        &self.state.shard
     }
 
     pub(crate) fn capacity(&self) -> usize {

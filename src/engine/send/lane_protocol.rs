@@ -12,7 +12,7 @@
 use std::task::{Context, Poll, ready};
 
 use super::backpressure::{BackpressureTrace, blocking_receiver};
-use crate::engine::driver::{Shared, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::Reason;
 use crate::engine::lane::{CLOSED, CLOSING, POISONED, Producer, RECEIVER_GONE, REVOKED, SUSPENDED};
 use crate::engine::trace;
@@ -37,12 +37,12 @@ pub(super) fn closed_reason<T>(producer: &Producer<T>) -> Reason {
 /// Acts on the flags that the publication of `count` values has found. Returns the values that were not sent, in order.
 #[cold]
 pub(crate) fn finish_publish<T>(
-    shared: &Shared,
+    shard: &Shard,
     producer: &mut Producer<T>,
     flags: u32,
     count: usize,
 ) -> Vec<T> {
-    finish_publish_locked(shared, producer, flags, count, &mut Vec::new())
+    finish_publish_locked(shard, producer, flags, count, &mut Vec::new())
 }
 
 /// Acts on the flags of a publication while the caller holds a lock. Returns the values that were not sent, in order.
@@ -51,13 +51,13 @@ pub(crate) fn finish_publish<T>(
 /// since that runs user code.
 #[cold]
 pub(crate) fn finish_publish_locked<T>(
-    shared: &Shared,
+    shard: &Shard,
     producer: &mut Producer<T>,
     flags: u32,
     count: usize,
     unread: &mut Vec<T>,
 ) -> Vec<T> {
-    shared.notify_published(producer.state(), flags);
+    shard.notify_published(producer.state(), flags);
     if flags & (RECEIVER_GONE | POISONED | CLOSING | REVOKED | SUSPENDED) == 0 {
         return Vec::new();
     }
@@ -95,7 +95,7 @@ const FOR_CAPACITY: WaitFor =
 /// Blocks the thread until the lane has free slots. Everything that was pushed must have been published.
 #[cold]
 pub(crate) fn wait_for_free_slots<T>(
-    shared: &Shared,
+    shard: &Shard,
     producer: &mut Producer<T>,
     deadline: Option<Deadline>,
 ) -> Result<(), CapacityError> {
@@ -103,8 +103,8 @@ pub(crate) fn wait_for_free_slots<T>(
     producer.state().stalls.increment();
     let mut goal = CapacityGoal::new(producer.lane().capacity());
     let found = BackpressureTrace::run(deadline, Result::is_ok, |trace, deadline| {
-        shared.wait(&parker, deadline, FOR_CAPACITY, |step| {
-            trace.record(step, || blocking_receiver(shared, producer));
+        shard.wait(&parker, deadline, FOR_CAPACITY, |step| {
+            trace.record(step, || blocking_receiver(shard, producer));
             goal.check(producer, step)
         })
     });
@@ -129,7 +129,7 @@ impl CapacityWait {
     /// Is ready when the lane has free slots, or is closed. Everything that was pushed must have been published.
     pub(crate) fn poll<T>(
         &mut self,
-        shared: &Arc<Shared>,
+        shard: &Arc<Shard>,
         producer: &mut Producer<T>,
         cx: &Context<'_>,
     ) -> Poll<Result<(), CapacityError>> {
@@ -139,8 +139,8 @@ impl CapacityWait {
             CapacityGoal::new(producer.lane().capacity())
         });
         let trace = &mut self.trace;
-        let found = ready!(shared.poll(&mut self.task_wait, &parker, cx, FOR_CAPACITY, |step| {
-            trace.record(step, || blocking_receiver(shared, producer));
+        let found = ready!(shard.poll(&mut self.task_wait, &parker, cx, FOR_CAPACITY, |step| {
+            trace.record(step, || blocking_receiver(shard, producer));
             goal.check(producer, step)
         }));
         self.goal = None;

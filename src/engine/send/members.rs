@@ -14,11 +14,11 @@
 
 use std::sync::{OnceLock, Weak};
 
-use crate::engine::driver::Shared;
+use crate::engine::board::{Change, Membership};
+use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::lane::{ExplicitSeqs, Lane, RemovalFlag, SubscriberCursor, Tally};
 use crate::engine::receive::{Address, Endpoint, IncomingLane};
-use crate::engine::shared::{Change, Membership};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
@@ -26,7 +26,7 @@ use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
 /// What the handles of a group share.
 pub(crate) struct GroupState<T> {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shard: Arc<Shard>,
     pub(super) name: Option<Box<str>>,
     /// The capacity of each broadcaster's lane, and of the lanes to a receiver that the group has made.
     pub(super) capacity: usize,
@@ -100,7 +100,7 @@ struct Member<T> {
 
 impl<T: Send + 'static> GroupState<T> {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         name: Option<Box<str>>,
         capacity: usize,
         inbox: usize,
@@ -113,7 +113,7 @@ impl<T: Send + 'static> GroupState<T> {
             outbox_parkers: Vec::new(),
         };
         let (generation, lists) = (AtomicU64::new(0), Mutex::new(lists));
-        Self { shared, name, capacity, inbox, generation, lists, owner: OnceLock::new() }
+        Self { shard, name, capacity, inbox, generation, lists, owner: OnceLock::new() }
     }
 
     /// Whether the owner refuses further broadcasts.
@@ -168,12 +168,12 @@ impl<T: Send + 'static> GroupState<T> {
         role: Role,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) {
-        let memberships = lists.add_member(endpoint, id, role, self.shared.clock().now());
+        let memberships = lists.add_member(endpoint, id, role, self.shard.clock().now());
         self.increment_generation();
         let listed = self.push_change(&mut lists, memberships, make_change);
         lists.wake_outboxes();
         drop(lists);
-        self.shared.request_pass_for_changes(listed);
+        self.shard.request_pass_for_changes(listed);
     }
 
     /// Ends a membership. With `at_once`, the receiver also loses what it has not read yet, even if it left before.
@@ -214,7 +214,7 @@ impl<T: Send + 'static> GroupState<T> {
         }
         // Under the lock, so that this change comes before that of the next receiver or lane that joins.
         let change = Change::RemoveMembers { memberships: memberships.clone() };
-        let listed = self.shared.lock_topology().push(change);
+        let listed = self.shard.lock_topology().push(change);
         lists.wake_outboxes();
         drop(lists);
         if at_once {
@@ -223,7 +223,7 @@ impl<T: Send + 'static> GroupState<T> {
                 membership.lane.parker().wake();
             }
         }
-        self.shared.request_pass_for_changes(listed);
+        self.shard.request_pass_for_changes(listed);
         if position.is_some() {
             trace::left(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
@@ -243,13 +243,13 @@ impl<T: Send + 'static> GroupState<T> {
             lane.state().tally.get_or_init(|| owner.tally.clone());
         }
         let lane = GroupLane { lane: lane.clone(), explicit_seqs };
-        let now = self.shared.clock().now();
+        let now = self.shard.clock().now();
         let members = lists.members.iter_mut();
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
         lists.lanes.push(lane);
         let listed = self.push_change(&mut lists, memberships, make_change);
         drop(lists);
-        self.shared.request_pass_for_changes(listed);
+        self.shard.request_pass_for_changes(listed);
     }
 
     /// Removes a lane that is about to end. No receiver joins it after this.
@@ -282,14 +282,14 @@ impl<T: Send + 'static> GroupState<T> {
     /// The lock keeps receivers from joining meanwhile.
     pub(crate) fn publish_if_unused<R>(&self, seq: u64, publish: impl FnOnce() -> R) -> Option<R> {
         let lists = self.lists.lock();
-        let _forwarding = self.shared.engine.forward_lock.lock();
+        let _forwarding = self.shard.engine.forward_lock.lock();
         let is_unused = lists.members.iter().all(|member| !member.endpoint.forwarded.contains(seq));
         is_unused.then(publish)
     }
 
     /// A forwarder has ended: forgets the sequence numbers that no other forwarder can give again.
     pub(crate) fn prune_forwarded(&self) {
-        let now = self.shared.clock().now();
+        let now = self.shard.clock().now();
         for member in &self.lists.lock().members {
             member.endpoint.forwarded.prune(now);
         }
@@ -350,7 +350,7 @@ impl<T: Send + 'static> GroupState<T> {
     }
 
     fn address(&self, endpoint: &Arc<Endpoint<T>>) -> Address<T> {
-        Address { shared: self.shared.clone(), endpoint: endpoint.clone() }
+        Address { shard: self.shard.clone(), endpoint: endpoint.clone() }
     }
 
     /// Lists a change for the dispatcher. The caller requests the pass after it has released the lock.
@@ -361,7 +361,7 @@ impl<T: Send + 'static> GroupState<T> {
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) -> usize {
         let mut refused = Vec::new();
-        let topology = self.shared.lock_topology();
+        let topology = self.shard.lock_topology();
         let listed = topology.join_members(memberships, &mut refused, make_change);
         lists.remove_refused(refused);
         listed

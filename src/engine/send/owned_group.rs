@@ -11,11 +11,11 @@
 
 use super::group::Group;
 use super::members::{Owner, Role};
+use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::Lane;
 use crate::engine::receive::{Address, IncomingLane, Receiver};
-use crate::engine::shared::{Change, Origin};
 use crate::sync::Arc;
 
 /// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
@@ -57,7 +57,7 @@ impl<T: Send + 'static> Group<T> {
 
     fn assign(&self, sent: &Sent<T>) {
         for _ in 0..PASSES_MAX {
-            self.shared().pass_for_try(|| true);
+            self.shard().pass_for_try(|| true);
             if sent.is_assigned() {
                 break;
             }
@@ -67,9 +67,9 @@ impl<T: Send + 'static> Group<T> {
     /// Creates a member. Also returns a sequence number: the member gets the later broadcasts, and no earlier one.
     pub(crate) fn admit(&self, name: String, id: u64, role: Role) -> (Receiver<T>, Seq) {
         self.assign_sent();
-        let before = Seq::new(self.shared().clock().now());
+        let before = Seq::new(self.shard().clock().now());
         let receiver = self.add_receiver(Some(name.into()), Some(id), role);
-        self.shared().pass_for_try(|| true);
+        self.shard().pass_for_try(|| true);
         let joined_at = receiver.joined_at().unwrap_or(before);
         (receiver, joined_at)
     }
@@ -105,19 +105,19 @@ impl<T: Send + 'static> Group<T> {
     ) {
         if passes == 0 || sent.is_assigned() {
             self.end_membership(&member, false);
-            self.shared().pass_for_try(|| true);
+            self.shard().pass_for_try(|| true);
             return then(self);
         }
         let group = self.clone();
         let again = move |_| group.dismiss_after(sent, member, passes - 1, then);
-        drop(Marker::new(self.shared().clone()).after_pass(Some(Box::new(again))));
+        drop(Marker::new(self.shard().clone()).after_pass(Some(Box::new(again))));
     }
 
     /// Waits until a dismissed receiver is no member, and its last broadcasts have their sequence numbers.
     pub(crate) async fn dismissed(&self, member: &Address<T>) {
         for _ in 0..2 * PASSES_MAX {
             let is_due = self.members().contains(member) || member.unassigned_broadcasts() > 0;
-            if !is_due || Marker::new(self.shared().clone()).after_pass(None).await.is_err() {
+            if !is_due || Marker::new(self.shard().clone()).after_pass(None).await.is_err() {
                 break;
             }
         }
@@ -143,7 +143,7 @@ impl<T: Send + 'static> Group<T> {
     fn retire(&self, lane: &Lane<T>) -> bool {
         let Some(log) = lane.target_log() else { return false };
         let (log, lane) = (log.clone(), lane.state().clone());
-        self.shared().submit_change(Change::RetireTarget { log, lane });
+        self.shard().submit_change(Change::RetireTarget { log, lane });
         true
     }
 
@@ -155,8 +155,8 @@ impl<T: Send + 'static> Group<T> {
         // A fence would end the other targets of an outbox, too.
         lanes.retain(|lane| !self.retire(lane));
         let origins = lanes.iter().map(|lane| Origin::Lane(lane.state().clone()));
-        let sources: Vec<_> = origins.map(|it| Source::new(self.shared().clone(), it)).collect();
-        Marker::new(self.shared().clone()).fence(&sources).expect("the lanes are of this engine")
+        let sources: Vec<_> = origins.map(|it| Source::new(self.shard().clone(), it)).collect();
+        Marker::new(self.shard().clone()).fence(&sources).expect("the lanes are of this engine")
     }
 
     /// How many broadcasts have found no member, of those that have their sequence numbers.

@@ -70,14 +70,14 @@ impl<T: Send + 'static> fmt::Debug for Permit<'_, T> {
 impl<T: Send + 'static> Writer<T> {
     pub(super) fn reserve(&mut self) -> Result<Permit<'_, T>, SendError<()>> {
         if !self.producer.has_free_slot() {
-            wait_for_free_slots(&self.shared, &mut self.producer, None).ok();
+            wait_for_free_slots(&self.shard, &mut self.producer, None).ok();
         }
         self.permit()
     }
 
     pub(super) fn try_reserve(&mut self) -> Result<Permit<'_, T>, TrySendError<()>> {
         if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
-            self.shared.pass_for_try(|| self.producer.needs_pass());
+            self.shard.pass_for_try(|| self.producer.needs_pass());
             if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
                 return Err(TrySendError::Full(()));
             }
@@ -96,7 +96,7 @@ impl<T: Send + 'static> Writer<T> {
         ready!(self.budget.poll_proceed(cx));
         let found = match self.producer.has_free_slot() {
             true => Poll::Ready(()),
-            false => wait.poll(&self.shared, &mut self.producer, cx).map(drop),
+            false => wait.poll(&self.shard, &mut self.producer, cx).map(drop),
         };
         self.budget.record(found)
     }

@@ -7,15 +7,15 @@ use super::batch_future::SendingBatch;
 use super::future::{Sending, Stamping};
 use super::permit::Permit;
 use super::writer::Writer;
+use crate::engine::board::{Change, Mark};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{
     AddressError, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
 use crate::engine::lane::{Lane, Notice};
 use crate::engine::receive::{Address, Endpoint, OutgoingLane};
-use crate::engine::shared::{Change, Mark};
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
 
@@ -69,37 +69,37 @@ pub struct Sender<T: Send + 'static> {
 impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver.
     pub(crate) fn join(
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         endpoint: Arc<Endpoint<T>>,
     ) -> Result<Self, AddressError> {
         let lane = Lane::with_receiver(endpoint.inbox.parker(), endpoint.capacity);
-        let outgoing = endpoint.open_lane(&shared, lane, |lane, key| Change::AddLane {
+        let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
             lane: lane.state().clone(),
             inbox: endpoint.inbox.clone(),
             key,
         })?;
         trace::joined(Participant::Sender(&endpoint.label));
-        Ok(Self::new(outgoing, shared, endpoint))
+        Ok(Self::new(outgoing, shard, endpoint))
     }
 
     fn new(
         OutgoingLane { producer, key }: OutgoingLane<T>,
-        shared: Arc<Shared>,
+        shard: Arc<Shard>,
         endpoint: Arc<Endpoint<T>>,
     ) -> Self {
-        Self { writer: Writer::new(shared, producer), key, endpoint }
+        Self { writer: Writer::new(shard, producer), key, endpoint }
     }
 
     /// Opens a lane to the receiver at an address, in that receiver's engine.
     pub(crate) fn to(address: &Address<T>) -> Result<Self, AddressError> {
-        Self::join(address.shared.clone(), address.endpoint.clone())
+        Self::join(address.shard.clone(), address.endpoint.clone())
     }
 
     /// Delivers a notice to the receiver. The sender keeps the receiver open until the notice is in its inbox.
     pub(crate) fn end_with_notice(self, notice: Notice) {
-        let Address { shared, endpoint } = self.address();
+        let Address { shard, endpoint } = self.address();
         if let Ok(notice) = endpoint.add_notice(notice) {
-            shared.submit_mark(&Mark::for_notice(notice, Some(Box::new(move |_| drop(self)))));
+            shard.submit_mark(&Mark::for_notice(notice, Some(Box::new(move |_| drop(self)))));
         }
     }
 
@@ -108,7 +108,7 @@ impl<T: Send + 'static> Sender<T> {
         Self::to(to).unwrap_or_else(|_| {
             Self::new(
                 OutgoingLane::closed(to.endpoint.capacity),
-                to.shared.clone(),
+                to.shard.clone(),
                 to.endpoint.clone(),
             )
         })
@@ -330,7 +330,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Returns the address of the receiver.
     pub fn address(&self) -> Address<T> {
-        Address { shared: self.writer.shared.clone(), endpoint: self.endpoint.clone() }
+        Address { shard: self.writer.shard.clone(), endpoint: self.endpoint.clone() }
     }
 
     /// Returns a handle that names this sender, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).

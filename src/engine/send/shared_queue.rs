@@ -28,7 +28,7 @@ use super::lane_protocol::{detect_close, finish_publish_locked};
 use super::sender::Sender;
 use super::writer::Writer;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, WaitFor};
+use crate::engine::driver::{Shard, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
 use crate::engine::lane::{Lane, NEEDS_PASS, WAKE_RECEIVER};
 use crate::engine::receive::Address;
@@ -113,8 +113,8 @@ impl<T: Send + 'static> SharedQueue<T> {
         Arc::new(queue)
     }
 
-    pub(super) fn shared(&self) -> &Arc<Shared> {
-        &self.address.shared
+    pub(super) fn shard(&self) -> &Arc<Shard> {
+        &self.address.shard
     }
 
     pub(super) fn address(&self) -> &Address<T> {
@@ -177,7 +177,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let lane = sender.map(|sender| lane_of(sender).clone());
         drop(state);
         if let Some(lane) = lane {
-            self.shared().notify_published(lane.state(), wake_flags);
+            self.shard().notify_published(lane.state(), wake_flags);
         }
         drop_all_catching(unread);
         returned.map_or(Submitted::Sent, Submitted::Refused)
@@ -196,7 +196,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         loop {
             let mut state = self.state.lock();
             let mut effects = Effects::new();
-            let has_moved = state.move_to_lane(self.shared(), &mut effects);
+            let has_moved = state.move_to_lane(self.shard(), &mut effects);
             if has_moved || std::mem::take(&mut state.flush_again) {
                 is_registered = false;
                 // The last pass may have missed what was published since then.
@@ -218,7 +218,7 @@ impl<T: Send + 'static> SharedQueue<T> {
                 // or the next round finds what they have done.
                 heavy!("shared.heavy");
                 if !std::mem::replace(&mut has_requested_pass, true) {
-                    self.shared().request_pass();
+                    self.shard().request_pass();
                 }
             }
         }
@@ -230,11 +230,11 @@ impl<T: Send + 'static> SharedQueue<T> {
         if effects.request_pass {
             let lane = self.state.lock().sender.as_ref().map(|sender| lane_of(sender).clone());
             if let Some(lane) = lane {
-                self.shared().notify_dispatcher(lane.state());
+                self.shard().notify_dispatcher(lane.state());
             }
         }
         if effects.run_pass {
-            self.shared().try_pass_for(WaitFor::OwnSeq);
+            self.shard().try_pass_for(WaitFor::OwnSeq);
         }
         // This may be the last owner of a call, whose outcome can contain the value.
         drop_all_catching(effects.finished);
@@ -261,7 +261,7 @@ impl<T: Send + 'static> SharedQueue<T> {
             return Err(self.state.lock().send_error(value));
         }
         let mut effects = Effects::new();
-        self.state.lock().move_to_lane(self.shared(), &mut effects);
+        self.state.lock().move_to_lane(self.shard(), &mut effects);
         self.run_effects(effects);
         call.take_outcome().expect(
             "a value outside of the queue has an outcome, in a closed engine also its number",
@@ -323,16 +323,16 @@ impl<T: Send + 'static> QueueState<T> {
         let flags = writer.producer.publish();
         // Waking others runs user code, so the caller does that after it has released the lock.
         let wake_flags = flags & (NEEDS_PASS | WAKE_RECEIVER);
-        let Writer { shared, producer, .. } = writer;
+        let Writer { shard, producer, .. } = writer;
         let mut unread = Vec::new();
         let returned =
-            finish_publish_locked(shared, producer, flags & !wake_flags, 1, &mut unread).pop();
+            finish_publish_locked(shard, producer, flags & !wake_flags, 1, &mut unread).pop();
         let returned = returned.map(|value| writer.send_error(value));
         Ok(Published { wake_flags, returned, unread })
     }
 
     /// Moves queued values into the lane while it has free slots. Returns whether there are effects to run.
-    fn move_to_lane(&mut self, shared: &Shared, effects: &mut Effects<T>) -> bool {
+    fn move_to_lane(&mut self, shard: &Shard, effects: &mut Effects<T>) -> bool {
         let mut has_moved = false;
         loop {
             let Some(sender) = &mut self.sender else { return has_moved };
@@ -346,7 +346,7 @@ impl<T: Send + 'static> QueueState<T> {
             }
             if let Some(call) = self.awaits_seq.take() {
                 let outcome = writer.seq_outcome();
-                if outcome.is_none() && !shared.is_poisoned() {
+                if outcome.is_none() && !shard.is_poisoned() {
                     self.awaits_seq = Some(call);
                     return has_moved;
                 }

@@ -13,28 +13,28 @@ use super::batch::{BatchTarget, send_batch};
 use super::lane_protocol::{
     CapacityError, closed_reason, detect_close, finish_publish, wait_for_free_slots,
 };
+use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, TaskWait, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, TaskWait, WaitFor, WaitStep};
 use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
 use crate::engine::lane::{NEEDS_PASS, Producer, SUSPENDED, WAKE_RECEIVER};
-use crate::engine::shared::{Change, Origin};
 use crate::engine::wait::{Budget, Deadline};
 use crate::sync::Arc;
 
 /// The write end of one lane. [`Sender`](crate::Sender) documents what the methods promise.
 pub(crate) struct Writer<T> {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shard: Arc<Shard>,
     pub(crate) producer: Producer<T>,
     /// Makes a busy task yield to its executor.
     pub(super) budget: Budget,
 }
 
 impl<T> Writer<T> {
-    pub(crate) fn new(shared: Arc<Shared>, producer: Producer<T>) -> Self {
-        Self { shared, producer, budget: Budget::default() }
+    pub(crate) fn new(shard: Arc<Shard>, producer: Producer<T>) -> Self {
+        Self { shard, producer, budget: Budget::default() }
     }
 }
 
@@ -50,8 +50,8 @@ impl<T: Send + 'static> Writer<T> {
     #[cold]
     #[inline(never)]
     fn wait_and_send(&mut self, value: T) -> Result<(), SendError<T>> {
-        let Self { shared, producer, .. } = self;
-        if !producer.find_free_slot() && wait_for_free_slots(shared, producer, None).is_err() {
+        let Self { shard, producer, .. } = self;
+        if !producer.find_free_slot() && wait_for_free_slots(shard, producer, None).is_err() {
             return Err(self.send_error(value));
         }
         self.send(value)
@@ -66,7 +66,7 @@ impl<T: Send + 'static> Writer<T> {
             Err(value) => value,
         };
         // The receiver may be waiting for the messages that fill the lane, which a pass hands out.
-        self.shared.pass_for_try(|| self.producer.needs_pass());
+        self.shard.pass_for_try(|| self.producer.needs_pass());
         match self.producer.push(value) {
             Ok(()) => self.publish().map_err(TrySendError::from),
             Err(value) if detect_close(&mut self.producer) => Err(self.send_error(value).into()),
@@ -83,7 +83,7 @@ impl<T: Send + 'static> Writer<T> {
             Ok(()) => return self.publish().map_err(SendTimeoutError::from),
             Err(value) => value,
         };
-        match wait_for_free_slots(&self.shared, &mut self.producer, Deadline::after(timeout)) {
+        match wait_for_free_slots(&self.shard, &mut self.producer, Deadline::after(timeout)) {
             Ok(()) => self.send(value).map_err(SendTimeoutError::from),
             Err(CapacityError::Timeout) => Err(SendTimeoutError::Timeout(value)),
             Err(CapacityError::Closed) => Err(self.send_error(value).into()),
@@ -102,7 +102,7 @@ impl<T: Send + 'static> Writer<T> {
 
     /// The lane as the target of a batch.
     pub(super) fn as_target(&mut self) -> impl BatchTarget<T> + '_ {
-        LaneBatch { shared: &self.shared, producer: &mut self.producer }
+        LaneBatch { shard: &self.shard, producer: &mut self.producer }
     }
 
     pub(crate) fn send_stamped(&mut self, value: T) -> Result<Seq, SendError<T>> {
@@ -113,17 +113,17 @@ impl<T: Send + 'static> Writer<T> {
             return Err(self.send_error(value));
         }
         let pushed = match producer.push(value) {
-            Err(value) if wait_for_free_slots(&self.shared, producer, None).is_ok() => {
+            Err(value) if wait_for_free_slots(&self.shard, producer, None).is_ok() => {
                 producer.push(value)
             }
             pushed => pushed,
         };
         pushed.map_err(|value| self.send_error(value))?;
         if self.publish_for_seq() {
-            self.shared.notify_dispatcher(self.producer.state());
+            self.shard.notify_dispatcher(self.producer.state());
         }
         let state = self.producer.state();
-        let found = self.shared.wait(state.parker(), None, WaitFor::OwnSeq, |step| match step {
+        let found = self.shard.wait(state.parker(), None, WaitFor::OwnSeq, |step| match step {
             WaitStep::Check => self.seq_outcome(),
             WaitStep::BeforePark => None,
         });
@@ -148,7 +148,7 @@ impl<T: Send + 'static> Writer<T> {
     /// What has become of the last value, which was published by [`publish_for_seq`](Self::publish_for_seq).
     pub(crate) fn seq_outcome(&self) -> Option<SeqOutcome> {
         let (state, tail) = (self.producer.state(), self.producer.tail());
-        let seq = state.seq_of_last(tail).filter(|&seq| self.shared.handed_out() >= seq);
+        let seq = state.seq_of_last(tail).filter(|&seq| self.shard.handed_out() >= seq);
         // If the receiver leaves before the value is taken back, `drained` decides.
         let revoked = || state.revoked_at().filter(|&end| end < tail && state.claim_from(end));
         let drained = || state.drained_up_to().map(SeqOutcome::Drained);
@@ -193,7 +193,7 @@ impl<T: Send + 'static> Writer<T> {
             }
             None => producer.state().seq_of_last(tail).ok_or_else(|| producer.take_back_last()),
         };
-        if !self.shared.is_poisoned() {
+        if !self.shard.is_poisoned() {
             self.producer.state().release_last();
         }
         (result.map(Seq::new).map_err(|value| self.send_error(value)), unread)
@@ -201,17 +201,17 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(crate) fn stamped(&self) -> Result<Seq, StampedError> {
         let parker = self.producer.state().parker();
-        let found = self.shared.wait(parker, None, WaitFor::OwnSeq, |step| self.check_last(step));
+        let found = self.shard.wait(parker, None, WaitFor::OwnSeq, |step| self.check_last(step));
         found.unwrap_or(Err(StampedError::Closed))
     }
 
     pub(super) async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
         let mut task_wait = TaskWait::default();
         poll_fn(|cx| self.budget.poll_proceed(cx)).await;
-        let Self { shared, producer, .. } = &*self;
+        let Self { shard, producer, .. } = &*self;
         let parker = producer.state().parker();
         let check = |step| self.check_last(step);
-        let found = poll_fn(|cx| shared.poll(&mut task_wait, parker, cx, WaitFor::OwnSeq, check));
+        let found = poll_fn(|cx| shard.poll(&mut task_wait, parker, cx, WaitFor::OwnSeq, check));
         found.await.unwrap_or(Err(StampedError::Closed))
     }
 
@@ -224,7 +224,7 @@ impl<T: Send + 'static> Writer<T> {
         if tail == 0 {
             return Some(Err(StampedError::NothingSent));
         }
-        match state.seq_of_last(tail).filter(|&seq| self.shared.handed_out() >= seq) {
+        match state.seq_of_last(tail).filter(|&seq| self.shard.handed_out() >= seq) {
             Some(seq) => Some(Ok(Seq::new(seq))),
             None => (state.is_disconnected())
                 .then(|| state.seq_of_last(tail).map(Seq::new).ok_or(StampedError::Closed)),
@@ -247,10 +247,10 @@ impl<T: Send + 'static> Writer<T> {
     fn finish_publish(&mut self, flags: u32) -> Result<(), SendError<T>> {
         let flags = self.producer.state().complete_flags(flags);
         if flags & !WAKE_RECEIVER == 0 {
-            self.shared.notify_published(self.producer.state(), flags);
+            self.shard.notify_published(self.producer.state(), flags);
             return Ok(());
         }
-        match finish_publish(&self.shared, &mut self.producer, flags, 1).pop() {
+        match finish_publish(&self.shard, &mut self.producer, flags, 1).pop() {
             None => Ok(()),
             Some(value) => Err(self.send_error(value)),
         }
@@ -274,13 +274,13 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(crate) fn source(&self) -> Source {
         let lane = self.producer.lane().state().clone();
-        Source::new(self.shared.clone(), Origin::Lane(lane))
+        Source::new(self.shard.clone(), Origin::Lane(lane))
     }
 
     /// Tells the dispatcher that the lane has ended.
     pub(crate) fn announce_end(&self) {
         let lane = self.producer.lane().state().clone();
-        self.shared.submit_change(Change::EndLane { lane });
+        self.shard.submit_change(Change::EndLane { lane });
     }
 }
 
@@ -297,7 +297,7 @@ pub(crate) enum SeqOutcome {
 
 /// The lane of a writer, as the target of a batch.
 struct LaneBatch<'a, T> {
-    shared: &'a Shared,
+    shard: &'a Shard,
     producer: &'a mut Producer<T>,
 }
 
@@ -319,12 +319,12 @@ impl<T> BatchTarget<T> for LaneBatch<'_, T> {
     fn publish(&mut self, count: usize) -> Vec<T> {
         match self.producer.publish() {
             0 => Vec::new(),
-            flags => finish_publish(self.shared, self.producer, flags, count),
+            flags => finish_publish(self.shard, self.producer, flags, count),
         }
     }
 
     fn wait_for_free_slots(&mut self) -> bool {
-        wait_for_free_slots(self.shared, self.producer, None).is_ok()
+        wait_for_free_slots(self.shard, self.producer, None).is_ok()
     }
 
     fn reason(&self) -> Reason {

@@ -6,7 +6,7 @@ use super::SlotInner;
 use super::latest::Latest;
 use super::version::Snapshot;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, CutError};
 use crate::sync::{Arc, READ_POINTS_MAX};
 
@@ -39,19 +39,19 @@ use crate::sync::{Arc, READ_POINTS_MAX};
 /// # Ok(()) }
 /// ```
 pub struct Cut {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     read_point: usize,
     at: Seq,
 }
 
 impl Cut {
-    pub(crate) fn new(shared: &Arc<Shared>, seen: Seq) -> Result<Self, CutError> {
-        let (read_point, at) = shared
+    pub(crate) fn new(shard: &Arc<Shard>, seen: Seq) -> Result<Self, CutError> {
+        let (read_point, at) = shard
             .global
             .read_points
-            .acquire(shared.clock(), seen)
+            .acquire(shard.clock(), seen)
             .ok_or(CutError::TooMany(READ_POINTS_MAX))?;
-        Ok(Self { shared: shared.clone(), read_point, at })
+        Ok(Self { shard: shard.clone(), read_point, at })
     }
 
     /// Takes a cut that shows no state older than these handles have [read](Latest::read).
@@ -65,11 +65,11 @@ impl Cut {
     /// If `slots` is empty or of several engines, or if the engine has as many cuts as it can have.
     pub fn take<T: Send + Sync + 'static>(slots: &[&Latest<T>]) -> Result<Self, CutError> {
         let first = slots.first().ok_or(CutError::NoSlot)?;
-        let shared = &first.slot().shared;
-        if slots.iter().any(|slot| !slot.slot().shared.is_of_same_engine(shared)) {
+        let shard = &first.slot().shard;
+        if slots.iter().any(|slot| !slot.slot().shard.is_of_same_engine(shard)) {
             return Err(CutError::Foreign);
         }
-        Self::new(shared, slots.iter().map(|slot| slot.seen()).max().unwrap_or_default())
+        Self::new(shard, slots.iter().map(|slot| slot.seen()).max().unwrap_or_default())
     }
 
     /// Returns the sequence number of the cut.
@@ -95,8 +95,8 @@ impl Cut {
         &self,
         slot: &SlotInner<T, W, H>,
     ) -> Result<Option<Snapshot<T>>, AddressError> {
-        let is_own = slot.shared.is_of_same_engine(&self.shared);
-        is_own.then(|| slot.versions.at(self.at, self.shared.clock())).ok_or(AddressError::Foreign)
+        let is_own = slot.shard.is_of_same_engine(&self.shard);
+        is_own.then(|| slot.versions.at(self.at, self.shard.clock())).ok_or(AddressError::Foreign)
     }
 
     /// Returns, for each of several slots, the newest state with a number up to the cut's.
@@ -115,7 +115,7 @@ impl Cut {
 impl Drop for Cut {
     /// Drops the states that slots have kept for this cut alone.
     fn drop(&mut self) {
-        self.shared.global.read_points.release(self.read_point);
+        self.shard.global.read_points.release(self.read_point);
     }
 }
 

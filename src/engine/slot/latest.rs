@@ -98,15 +98,15 @@ impl<T: Send + Sync + 'static> Latest<T> {
         seq: Seq,
         timeout: Duration,
     ) -> Result<Option<&Snapshot<T>>, WaitTimeoutError> {
-        let shared = &self.slot.shared;
+        let shard = &self.slot.shard;
         let parker = Arc::new(Parker::default());
         let come = |step| match step {
-            WaitStep::Check => (shared.clock().now() >= seq.get()).then_some(()),
+            WaitStep::Check => (shard.clock().now() >= seq.get()).then_some(()),
             WaitStep::BeforePark => None,
         };
         if come(WaitStep::Check).is_none() {
             let (what, deadline) = (WaitFor::Seq(seq.get()), Deadline::after(timeout));
-            shared.wait(&parker, deadline, what, come).map_err(wait_error)?;
+            shard.wait(&parker, deadline, what, come).map_err(wait_error)?;
         }
         Ok(self.read())
     }
@@ -125,14 +125,14 @@ impl<T: Send + Sync + 'static> Latest<T> {
     pub async fn at_least_async(&mut self, seq: Seq) -> Result<Option<&Snapshot<T>>, WaitError> {
         let (mut budget, mut task_wait) = (ThreadBudget::default(), TaskWait::default());
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        let shared = &self.slot.shared;
+        let shard = &self.slot.shard;
         let come = |step| match step {
-            WaitStep::Check => (shared.clock().now() >= seq.get()).then_some(()),
+            WaitStep::Check => (shard.clock().now() >= seq.get()).then_some(()),
             WaitStep::BeforePark => None,
         };
         if come(WaitStep::Check).is_none() {
             let (parker, what) = (Arc::new(Parker::default()), WaitFor::Seq(seq.get()));
-            let wait = poll_fn(|cx| shared.poll(&mut task_wait, &parker, cx, what, come));
+            let wait = poll_fn(|cx| shard.poll(&mut task_wait, &parker, cx, what, come));
             wait.await.map_err(|_| WaitError)?;
         }
         Ok(self.read())
@@ -211,7 +211,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
             let slot = self.slot.clone();
             let waiter = ChangeWaiter { changed: &slot.handles.changed, parker: Arc::default() };
             let step = |step| waiter.handle(step, || self.check());
-            let waited = slot.shared.wait(&waiter.parker, deadline, WaitFor::SlotChange, step);
+            let waited = slot.shard.wait(&waiter.parker, deadline, WaitFor::SlotChange, step);
             found = Some(waited.map_err(wait_error)?);
         }
         match (found, &self.current) {
@@ -225,7 +225,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
         // In this order: once the slot is closed, the list has the last version. That waits for its number, or has it
         // and is read below.
         let is_closed = self.slot.is_closed();
-        let is_over = is_closed && !self.slot.versions.has_pending(self.slot.shared.clock());
+        let is_over = is_closed && !self.slot.versions.has_pending(self.slot.shard.clock());
         if self.refresh() {
             Some(Ok(()))
         } else if is_over {
@@ -260,7 +260,7 @@ impl<T, W, H> SlotInner<T, W, H> {
                 return Ok(found).into();
             }
             let step = |step| waiter.handle(step, &mut check);
-            self.shared.poll(&mut task_wait, &waiter.parker, cx, WaitFor::SlotChange, step)
+            self.shard.poll(&mut task_wait, &waiter.parker, cx, WaitFor::SlotChange, step)
         });
         found.await.unwrap_or(Err(WaitError))
     }

@@ -5,11 +5,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use crate::engine::board::{Mark, MarkKind};
 use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::{PublicationError, WaitTimeoutError};
 use crate::engine::event::Ticket;
-use crate::engine::shared::{Mark, MarkKind};
 use crate::engine::wait::ThreadBudget;
 use crate::sync::Arc;
 
@@ -48,10 +48,10 @@ impl Publication {
     }
 
     /// Of a state that has met the end of its engine.
-    pub(super) fn refused(shared: &Arc<Shared>) -> Self {
+    pub(super) fn refused(shard: &Arc<Shard>) -> Self {
         let mark = Mark::new(None, MarkKind::Plain);
         mark.withdraw(Withdrawal::Refused);
-        Self::pending(Ticket::new(shared.clone(), mark))
+        Self::pending(Ticket::new(shard.clone(), mark))
     }
 
     pub(super) fn pending(ticket: Ticket) -> Self {

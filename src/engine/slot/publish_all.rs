@@ -16,11 +16,11 @@ use super::publication::Publication;
 use super::publisher::Publisher;
 use super::retired::PanicPayload;
 use super::versions_writer::Withdrawable;
+use crate::engine::board::Mark;
 use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::error::PublishReason;
 use crate::engine::event::Ticket;
-use crate::engine::shared::Mark;
 use crate::engine::wait::Notify;
 use crate::sync::{Arc, drop_catching, resume_panic};
 
@@ -31,7 +31,7 @@ pub struct Part<'a> {
 
 /// A publisher of any type, as `publish_all` uses it.
 trait BatchPublisher: Send {
-    fn shared(&self) -> &Arc<Shared>;
+    fn shard(&self) -> &Arc<Shard>;
     fn changed(&self) -> &Arc<Notify>;
     fn is_staged(&self) -> bool;
     /// Inserts the staged state, which is to get the number of `mark`.
@@ -85,11 +85,11 @@ trait BatchPublisher: Send {
 /// If the destructor of an old state panics. The new states are published all the same, or staged again if they could
 /// not be published.
 pub fn publish_all(parts: &mut [Part<'_>]) -> Result<Publication, PublishReason> {
-    let shared = parts.first().ok_or(PublishReason::NothingStaged)?.publisher.shared().clone();
+    let shard = parts.first().ok_or(PublishReason::NothingStaged)?.publisher.shard().clone();
     if parts.iter().any(|part| !part.publisher.is_staged()) {
         return Err(PublishReason::NothingStaged);
     }
-    if parts.iter().any(|part| !part.publisher.shared().is_of_same_engine(&shared)) {
+    if parts.iter().any(|part| !part.publisher.shard().is_of_same_engine(&shard)) {
         return Err(PublishReason::Foreign);
     }
     let mark =
@@ -103,16 +103,16 @@ pub fn publish_all(parts: &mut [Part<'_>]) -> Result<Publication, PublishReason>
             return Err(reason);
         }
     }
-    let claims = shared.claims_at_once();
-    let seq = if claims { shared.global.assign(&mark) } else { None };
-    let deferred = shared.finish_claim(seq);
-    let is_enlisted = !claims && shared.enqueue_mark(&mark);
+    let claims = shard.claims_at_once();
+    let seq = if claims { shard.global.assign(&mark) } else { None };
+    let deferred = shard.finish_claim(seq);
+    let is_enlisted = !claims && shard.enqueue_mark(&mark);
     parts.iter_mut().for_each(|part| part.publisher.end_batch());
     // From here on no other publisher can withdraw the mark.
     let is_fenced = mark.withdrawal() == Some(Withdrawal::Fenced);
-    shared.run_deferred(deferred);
+    shard.run_deferred(deferred);
     if is_enlisted {
-        shared.request_pass();
+        shard.request_pass();
     }
     if seq.is_some() {
         parts.iter().for_each(|part| part.publisher.notify());
@@ -123,7 +123,7 @@ pub fn publish_all(parts: &mut [Part<'_>]) -> Result<Publication, PublishReason>
         return Err(PublishReason::Fenced { at });
     }
     Ok(seq.map_or_else(
-        || Publication::pending(Ticket::new(shared.clone(), mark)),
+        || Publication::pending(Ticket::new(shard.clone(), mark)),
         Publication::assigned,
     ))
 }
@@ -158,8 +158,8 @@ impl<T: Send + Sync + 'static> Publisher<T> {
 }
 
 impl<T: Send + Sync + 'static> BatchPublisher for Publisher<T> {
-    fn shared(&self) -> &Arc<Shared> {
-        &self.slot.shared
+    fn shard(&self) -> &Arc<Shard> {
+        &self.slot.shard
     }
 
     fn changed(&self) -> &Arc<Notify> {

@@ -6,11 +6,11 @@ use super::SlotInner;
 use super::publication::Publication;
 use super::version::{SeqOrMark, Version};
 use super::versions_writer::{VersionListGuard, Withdrawable};
+use crate::engine::board::Mark;
 use crate::engine::clock::{ClockCell, Seq, Withdrawal};
 use crate::engine::driver::Deferred;
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
-use crate::engine::shared::Mark;
 use crate::engine::wait::Notify;
 use crate::sync::{Arc, drop_catching};
 
@@ -105,7 +105,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
             return Err(PublishError { value: state, reason });
         }
         let withdrawn =
-            if conflates { withdraw_pending(&versions, slot.shared.clock()) } else { None };
+            if conflates { withdraw_pending(&versions, slot.shard.clock()) } else { None };
         let wake = |has_number| {
             if let Some(withdrawn) = withdrawn {
                 withdrawn.wake();
@@ -123,10 +123,10 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     pub(super) fn refusal(&self, versions: &mut VersionListGuard<'_, T>) -> Option<PublishReason> {
         let term = versions.term();
         if term.id != self.term {
-            let at = term.began.as_ref().and_then(|began| began.seq(self.slot.shared.clock()));
+            let at = term.began.as_ref().and_then(|began| began.seq(self.slot.shard.clock()));
             return Some(PublishReason::Fenced { at });
         }
-        self.slot.shared.is_closing().then_some(PublishReason::Closed)
+        self.slot.shard.is_closing().then_some(PublishReason::Closed)
     }
 
     /// Whether this publisher's term lasts.
@@ -140,7 +140,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     pub fn began(&self) -> Option<Seq> {
         let mut versions = self.slot.versions.lock();
         if self.is_current(&mut versions) {
-            versions.term().began.as_ref()?.seq(self.slot.shared.clock())
+            versions.term().began.as_ref()?.seq(self.slot.shard.clock())
         } else {
             None
         }
@@ -173,16 +173,16 @@ impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> Slot
         if_pending: impl FnOnce(&mut W, &T) -> Arc<Notify>,
         wake: impl FnOnce(bool),
     ) -> Publication {
-        if !self.shared.claims_at_once() {
+        if !self.shard.claims_at_once() {
             return self.submit(versions, version, if_pending, wake);
         }
-        let seq = versions.insert_and_claim(version, self.shared.clock());
-        let deferred = self.shared.finish_claim(seq);
+        let seq = versions.insert_and_claim(version, self.shard.clock());
+        let deferred = self.shard.finish_claim(seq);
         if let Some(seq) = seq
-            && let Some(old) = versions.prune_one(self.shared.global.read_points.any())
+            && let Some(old) = versions.prune_one(self.shard.global.read_points.any())
         {
             let old = versions.recycle(old);
-            self.shared.run_deferred(deferred);
+            self.shard.run_deferred(deferred);
             wake(true);
             if std::thread::panicking() {
                 drop_catching(old, &mut None);
@@ -204,10 +204,10 @@ impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> Slot
         wake: impl FnOnce(bool),
     ) -> Publication {
         let garbage = self.prune(versions);
-        self.shared.run_deferred(deferred);
+        self.shard.run_deferred(deferred);
         wake(seq.is_some());
         drop(garbage);
-        seq.map_or_else(|| Publication::refused(&self.shared), Publication::assigned)
+        seq.map_or_else(|| Publication::refused(&self.shard), Publication::assigned)
     }
 
     /// Inserts a version that gets its number in a pass.
@@ -222,14 +222,14 @@ impl<T: Send + Sync + 'static, W: Send + 'static, H: Send + Sync + 'static> Slot
         let waiters = version.value_mut().as_ref().map(|it| if_pending(versions.term(), it));
         let mark = Mark::for_states(Vec::from_iter(waiters));
         versions.insert(version, SeqOrMark::Mark(mark.clone()));
-        let needs_pass = self.shared.enqueue_mark(&mark);
+        let needs_pass = self.shard.enqueue_mark(&mark);
         let garbage = self.prune(versions);
         wake(false);
         if needs_pass {
-            self.shared.request_pass();
+            self.shard.request_pass();
         }
         drop(garbage);
-        Publication::pending(Ticket::new(self.shared.clone(), mark))
+        Publication::pending(Ticket::new(self.shard.clone(), mark))
     }
 }
 

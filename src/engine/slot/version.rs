@@ -8,8 +8,8 @@ use std::mem::needs_drop;
 use std::ops::Deref;
 use std::ptr::{self, NonNull};
 
+use crate::engine::board::Mark;
 use crate::engine::clock::{ClockCell, Seq, SeqCell, SeqState};
-use crate::engine::shared::Mark;
 use crate::sync::atomic::{AtomicPtr, AtomicUsize};
 use crate::sync::{Arc, Ordering::Relaxed, UnsafeCell};
 

@@ -56,8 +56,8 @@ use std::ptr::{self, NonNull};
 
 use super::retired::{Garbage, Readers, Retired};
 use super::version::{SeqOrMark, Snapshot, Version, release};
+use crate::engine::board::Mark;
 use crate::engine::clock::{ClockCell, Seq};
-use crate::engine::shared::Mark;
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 

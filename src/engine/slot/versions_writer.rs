@@ -5,8 +5,8 @@ use std::ptr::{self, NonNull};
 use super::retired::{Garbage, Retired};
 use super::version::{SeqOrMark, Snapshot, Version, release};
 use super::versions::{Pruning, Term, VersionList, WriteSide};
+use crate::engine::board::Mark;
 use crate::engine::clock::{ClockCell, Seq, SeqCell};
-use crate::engine::shared::Mark;
 use crate::sync::atomic::AtomicPtr;
 use crate::sync::{Arc, Guard, Ordering::Relaxed};
 

@@ -4,27 +4,27 @@
 //! them by the id of its inbox. So the ids are replaced once all receivers have reported.
 
 use super::{OutboxStats, Stats};
+use crate::engine::board::{AnyReceiver, HeldUp, LaneStats, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shared;
+use crate::engine::driver::Shard;
 use crate::engine::lane::{LaneCounts, TargetLog};
-use crate::engine::shared::{AnyReceiver, HeldUp, LaneStats, ReceiverStats};
 use crate::sync::Arc;
 
 impl Stats {
     /// Collects a report. With timestamps, it waits for the moment between two passes of each shard.
-    pub(crate) fn of(shared: &Shared) -> Self {
-        Self::collect(shared, true)
+    pub(crate) fn of(shard: &Shard) -> Self {
+        Self::collect(shard, true)
     }
 
     /// Collects a report while the caller holds all shards. What only they know is missing.
-    pub(crate) fn without_dispatcher(shared: &Shared) -> Self {
-        Self::collect(shared, false)
+    pub(crate) fn without_dispatcher(shard: &Shard) -> Self {
+        Self::collect(shard, false)
     }
 
-    fn collect(shared: &Shared, asks_shards: bool) -> Self {
-        let logs = shared.engine.outboxes.all();
+    fn collect(shard: &Shard, asks_shards: bool) -> Self {
+        let logs = shard.engine.outboxes.all();
         let outbox_index = |log: &TargetLog| logs.iter().position(|it| std::ptr::eq(&**it, log));
-        let all = shared.engine.receivers.all();
+        let all = shard.engine.receivers.all();
         let report = |it: &Arc<dyn AnyReceiver>| {
             Some((it.inbox_id(), it.report(asks_shards, &outbox_index)?))
         };
@@ -45,17 +45,17 @@ impl Stats {
                 OutboxStats::of(log, held_by)
             })
             .collect();
-        let [passes, short_ways, kicks] = shared.pass_counts();
-        let (clock, published_at) = shared.read_clock();
-        let assigned = clock - shared.engine.start_seq;
-        let clock_age = shared.elapsed_since(published_at).filter(|_| published_at > 0);
+        let [passes, short_ways, kicks] = shard.pass_counts();
+        let (clock, published_at) = shard.read_clock();
+        let assigned = clock - shard.engine.start_seq;
+        let clock_age = shard.elapsed_since(published_at).filter(|_| published_at > 0);
         Self {
             clock: Seq::new(clock),
             clock_age,
             passes,
             short_ways,
             kicks,
-            discarded: shared.discarded(),
+            discarded: shard.discarded(),
             messages_per_pass: assigned as f64 / (passes + short_ways).max(1) as f64,
             receivers,
             outboxes,

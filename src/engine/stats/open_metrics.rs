@@ -17,7 +17,7 @@ use std::fmt::{self, Write};
 use std::time::Duration;
 
 use super::{OutboxStats, Stats};
-use crate::engine::shared::{HeldUp, ReceiverStats};
+use crate::engine::board::{HeldUp, ReceiverStats};
 
 /// A family, and how to read its value from the report on a receiver or an outbox.
 type Metric<T> = (Family, fn(&T) -> Option<Value>);

@@ -4,7 +4,7 @@
 
 mod seq_times;
 
-use crate::engine::shared::{Board, Global, Mark, Reservation};
+use crate::engine::board::{Board, Global, Mark, Reservation};
 use crate::sync::Arc;
 use seq_times::SeqTimes;
 

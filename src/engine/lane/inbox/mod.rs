@@ -19,7 +19,7 @@
 //! *Orderings.* The dispatcher writes the first word of an entry last, with Release, and the receiver reads it first,
 //! with Acquire. An entry is there if its lap bit is the one of this turn of the ring. So the ring needs no tail, and
 //! the receiver polls the very word that will be written. A receiver that reads t as handed out
-//! (`shared/floor.rs`), and then finds nothing, has received everything up to t.
+//! (`board/floor.rs`), and then finds nothing, has received everything up to t.
 //!
 //! *Overflow.* An ended lane must not wait: a receiver that does not read would delay the news of the end for every
 //! other component. So if the inbox is full, the pass appends the runs of ended lanes to a queue behind a lock.

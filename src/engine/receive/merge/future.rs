@@ -177,12 +177,12 @@ impl<M: 'static> Merge<M> {
             task_wait.finish();
             return Poll::Ready(Ok(next));
         }
-        let Some(shared) = self.shared.clone() else { return Poll::Ready(Err(RecvError::Closed)) };
+        let Some(shard) = self.shard.clone() else { return Poll::Ready(Err(RecvError::Closed)) };
         let parker = self.parker.clone();
         let found = ready!(
-            shared.poll(task_wait, &parker, cx, what, |step| self.handle_step(step, &shared, find))
+            shard.poll(task_wait, &parker, cx, what, |step| self.handle_step(step, &shard, find))
         );
-        Poll::Ready(self.end_wait(found, &shared).map_err(RecvTimeoutError::without_limit))
+        Poll::Ready(self.end_wait(found, &shard).map_err(RecvTimeoutError::without_limit))
     }
 }
 

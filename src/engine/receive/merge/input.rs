@@ -1,7 +1,7 @@
 //! A receiver as part of a merge, without the type of its messages.
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, WaitStep};
+use crate::engine::driver::{Shard, WaitStep};
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
 use crate::engine::wait::Parker;
@@ -60,7 +60,7 @@ pub(super) trait MergeInput<M>: Send + Sync {
     fn request_wakeups(&mut self);
 
     /// Does a step of the merge's wait at `parker`, for a receiver with dependencies.
-    fn handle_step(&mut self, step: WaitStep, found: bool, shared: &Shared, parker: &Arc<Parker>);
+    fn handle_step(&mut self, step: WaitStep, found: bool, shard: &Shard, parker: &Arc<Parker>);
 
     /// The sequence number of the last event that was returned.
     fn last_seq(&self) -> Seq;
@@ -84,8 +84,8 @@ impl<T: Send + 'static> Receiver<T> {
         self,
         map: impl FnMut(T) -> M + Send + Sync + 'static,
         last: Option<MakeLast<M>>,
-    ) -> (Arc<Shared>, Box<dyn MergeInput<M>>) {
-        (self.shared.clone(), Box::new(MappedReceiver { receiver: self, map, last, end: None }))
+    ) -> (Arc<Shard>, Box<dyn MergeInput<M>>) {
+        (self.shard.clone(), Box::new(MappedReceiver { receiver: self, map, last, end: None }))
     }
 }
 
@@ -126,8 +126,8 @@ where
         let is_closed = self.receiver.is_closed();
         self.receiver.events.peek().or_else(|| {
             // No pass wakes the merge for this message, so the next watermark has to cover it.
-            let Receiver { shared, events, .. } = &self.receiver;
-            let end = || shared.keep_handed_out().max(watermark).max(events.last_seq().get());
+            let Receiver { shard, events, .. } = &self.receiver;
+            let end = || shard.keep_handed_out().max(watermark).max(events.last_seq().get());
             if is_closed { Some(*self.end.get_or_insert_with(end)) } else { None }
         })
     }
@@ -189,9 +189,9 @@ where
         self.receiver.events.runs.request_due_wakeups();
     }
 
-    fn handle_step(&mut self, step: WaitStep, found: bool, shared: &Shared, parker: &Arc<Parker>) {
+    fn handle_step(&mut self, step: WaitStep, found: bool, shard: &Shard, parker: &Arc<Parker>) {
         if let Some(dependencies) = &mut self.receiver.events.dependencies {
-            dependencies.handle_step(step, found, shared, parker);
+            dependencies.handle_step(step, found, shard, parker);
         }
     }
 

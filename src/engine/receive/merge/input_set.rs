@@ -21,10 +21,10 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::input::MergeInput;
+use crate::engine::board::Change;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, WaitFor, WaitStep};
 use crate::engine::lane::Notice;
-use crate::engine::shared::Change;
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
@@ -112,7 +112,7 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Finds the input that has the next message, and makes it the current one.
-    pub(super) fn select(&mut self, shared: &Shared) -> Selection {
+    pub(super) fn select(&mut self, shard: &Shard) -> Selection {
         loop {
             if let Some(index) = self.current {
                 let InputState { input, has_dependencies, .. } = &mut self.inputs[index];
@@ -134,7 +134,7 @@ impl<M: 'static> InputSet<M> {
             if self.select_lowest() {
                 continue;
             }
-            self.check_idle(shared);
+            self.check_idle(shard);
             if !self.select_lowest() {
                 return if self.is_exhausted() { Selection::Closed } else { Selection::Empty };
             }
@@ -157,8 +157,8 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Reads the clock, then checks all idle inputs.
-    fn check_idle(&mut self, shared: &Shared) {
-        let now = self.watermark.max(shared.handed_out());
+    fn check_idle(&mut self, shard: &Shard) {
+        let now = self.watermark.max(shard.handed_out());
         let Self { inputs, heads, idle, .. } = self;
         idle.retain(|&index| {
             let state = &mut inputs[index];
@@ -199,9 +199,9 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// [Selects](Self::select) the next input, and passes over gaps on the way.
-    pub(super) fn select_past_gaps(&mut self, shared: &Shared) -> Selection {
+    pub(super) fn select_past_gaps(&mut self, shard: &Shard) -> Selection {
         loop {
-            let selection = self.select(shared);
+            let selection = self.select(shard);
             let has_gap = |index: usize| self.inputs[index].input.has_gap();
             if selection != Selection::Notice || !self.current.is_some_and(has_gap) {
                 return selection;
@@ -257,9 +257,9 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Up to where everything that was meant for one of the inputs was received. Does not count as asking for more.
-    pub(super) fn received_up_to(&mut self, shared: &Shared) -> Seq {
+    pub(super) fn received_up_to(&mut self, shard: &Shard) -> Seq {
         // The clock first: see the module's documentation.
-        let clock = Seq::new(self.watermark.max(shared.handed_out()));
+        let clock = Seq::new(self.watermark.max(shard.handed_out()));
         let live = self.inputs.iter_mut().filter(|state| !state.is_finished);
         live.map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }
@@ -269,22 +269,22 @@ impl<M: 'static> InputSet<M> {
         &mut self,
         step: WaitStep,
         found: bool,
-        shared: &Shared,
+        shard: &Shard,
         parker: &Arc<Parker>,
     ) {
         for state in self.inputs.iter_mut().filter(|state| state.has_dependencies) {
-            state.input.handle_step(step, found, shared, parker);
+            state.input.handle_step(step, found, shard, parker);
         }
     }
 
     /// Makes sure that every input wakes `parker`, before the merge parks there.
-    pub(super) fn request_wakeups(&mut self, shared: &Shared, parker: &Arc<Parker>) {
-        shared.notify_drain();
+    pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) {
+        shard.notify_drain();
         for state in self.inputs.iter_mut().filter(|state| !state.is_finished) {
             state.input.request_wakeups();
             if !std::mem::replace(&mut state.wakes_merge, true) {
                 let (inbox, parker) = (state.input.inbox().clone(), parker.clone());
-                shared.submit_change(Change::SetParker { inbox, parker });
+                shard.submit_change(Change::SetParker { inbox, parker });
             }
         }
     }

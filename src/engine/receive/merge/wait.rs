@@ -3,7 +3,7 @@
 use super::Merge;
 use super::input_set::{NextEvent, Selection};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shared, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Caller, Shard, Unfinished, WaitFor, WaitStep};
 use crate::engine::error::{RecvTimeoutError, TryRecvError};
 use crate::engine::receive::Event;
 use crate::engine::wait::Deadline;
@@ -11,8 +11,8 @@ use crate::engine::wait::Deadline;
 impl<M: 'static> Merge<M> {
     /// Finds whether a message or a notice comes next, or the end. None if it is too early to say.
     pub(super) fn try_message(&mut self) -> Option<NextEvent> {
-        let Some(shared) = &self.shared else { return Some(NextEvent::Closed) };
-        match self.inputs.select_past_gaps(shared) {
+        let Some(shard) = &self.shard else { return Some(NextEvent::Closed) };
+        match self.inputs.select_past_gaps(shard) {
             Selection::Ready => Some(NextEvent::Message),
             Selection::Notice => Some(NextEvent::Notice),
             Selection::Empty | Selection::Blocked => None,
@@ -22,8 +22,8 @@ impl<M: 'static> Merge<M> {
 
     /// Finds whether a message or a notice comes next, or the clock has moved, or the end.
     pub(super) fn try_event(&mut self) -> Option<NextEvent> {
-        let Some(shared) = &self.shared else { return Some(NextEvent::Closed) };
-        let selection = self.inputs.select(shared);
+        let Some(shard) = &self.shard else { return Some(NextEvent::Closed) };
+        let selection = self.inputs.select(shard);
         match selection {
             Selection::Ready => return Some(NextEvent::Message),
             Selection::Notice => return Some(NextEvent::Notice),
@@ -51,7 +51,7 @@ impl<M: 'static> Merge<M> {
     /// Finds the next event, at the latest after a pass and a sweep.
     pub(super) fn try_next_event(&mut self) -> Result<NextEvent, TryRecvError> {
         self.try_with_pass(Self::try_event).or_else(|empty| {
-            self.shared.as_ref().ok_or(empty)?.sweep_for_waiter();
+            self.shard.as_ref().ok_or(empty)?.sweep_for_waiter();
             self.try_event().ok_or(empty)
         })
     }
@@ -62,7 +62,7 @@ impl<M: 'static> Merge<M> {
         find: fn(&mut Self) -> Option<NextEvent>,
     ) -> Result<NextEvent, TryRecvError> {
         let found = find(self).or_else(|| {
-            self.shared.as_ref()?.pass_for_try(|| self.inputs.need_pass());
+            self.shard.as_ref()?.pass_for_try(|| self.inputs.need_pass());
             find(self)
         });
         found.ok_or(TryRecvError::Empty)
@@ -106,11 +106,11 @@ impl<M: 'static> Merge<M> {
         deadline: Option<Deadline>,
         find: fn(&mut Self) -> Option<NextEvent>,
     ) -> Result<NextEvent, RecvTimeoutError> {
-        let Some(shared) = self.shared.clone() else { return Ok(NextEvent::Closed) };
+        let Some(shard) = self.shard.clone() else { return Ok(NextEvent::Closed) };
         let parker = self.parker.clone();
         let found =
-            shared.wait(&parker, deadline, what, |step| self.handle_step(step, &shared, find));
-        self.end_wait(found, &shared)
+            shard.wait(&parker, deadline, what, |step| self.handle_step(step, &shard, find));
+        self.end_wait(found, &shard)
     }
 
     /// How the merge has to wait for the next message.
@@ -119,7 +119,7 @@ impl<M: 'static> Merge<M> {
             return WaitFor::DependentEvent;
         }
         // In a follower, any idle forwarder can hold back a message.
-        let follows = self.shared.as_ref().is_some_and(|shared| shared.is_follower());
+        let follows = self.shard.as_ref().is_some_and(|shard| shard.is_follower());
         if follows { WaitFor::Event } else { WaitFor::EAGER }
     }
 
@@ -127,28 +127,28 @@ impl<M: 'static> Merge<M> {
     pub(super) fn handle_step(
         &mut self,
         step: WaitStep,
-        shared: &Shared,
+        shard: &Shard,
         find: fn(&mut Self) -> Option<NextEvent>,
     ) -> Option<NextEvent> {
         let found = match step {
             WaitStep::Check => find(self),
             WaitStep::BeforePark => {
-                self.inputs.request_wakeups(shared, &self.parker);
+                self.inputs.request_wakeups(shard, &self.parker);
                 None
             }
         };
-        self.inputs.handle_step(step, found.is_some(), shared, &self.parker);
+        self.inputs.handle_step(step, found.is_some(), shard, &self.parker);
         found
     }
 
     pub(super) fn end_wait(
         &mut self,
         found: Result<NextEvent, Unfinished>,
-        shared: &Shared,
+        shard: &Shard,
     ) -> Result<NextEvent, RecvTimeoutError> {
         if found.is_err() {
             // Removes the receivers from the waiter lists of others.
-            self.inputs.handle_step(WaitStep::Check, true, shared, &self.parker);
+            self.inputs.handle_step(WaitStep::Check, true, shard, &self.parker);
         }
         found.map_err(|unfinished| match unfinished {
             Unfinished::Timeout => RecvTimeoutError::Timeout,
@@ -204,9 +204,9 @@ impl<M: 'static> Merge<M> {
         mut f: impl FnMut(Seq, M),
     ) -> usize {
         let taken = self.take_at_hand(max, &mut f);
-        match &self.shared {
-            Some(shared) if taken < max && !shared.is_manual() && self.inputs.need_pass() => {
-                shared.pass_for(caller, || true);
+        match &self.shard {
+            Some(shard) if taken < max && !shard.is_manual() && self.inputs.need_pass() => {
+                shard.pass_for(caller, || true);
                 taken + self.take_at_hand(max - taken, f)
             }
             _ => taken,
@@ -214,10 +214,10 @@ impl<M: 'static> Merge<M> {
     }
 
     fn take_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, M)) -> usize {
-        let Self { shared, inputs, last_seq, .. } = self;
-        let Some(shared) = shared else { return 0 };
+        let Self { shard, inputs, last_seq, .. } = self;
+        let Some(shard) = shard else { return 0 };
         let mut taken = 0;
-        while taken < max && inputs.select(shared) == Selection::Ready {
+        while taken < max && inputs.select(shard) == Selection::Ready {
             let more = inputs.take_batch(max - taken, &mut |seq, value| {
                 *last_seq = seq.max(*last_seq);
                 f(seq, value);

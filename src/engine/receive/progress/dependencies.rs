@@ -16,12 +16,12 @@
 use crossbeam_utils::CachePadded;
 
 use super::{Progress, ProgressCell, ProgressWaiters};
+use crate::engine::board::OnceFlags;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shared, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, WaitFor, WaitStep};
 use crate::engine::error::{BehindError, RecvError, RecvTimeoutError};
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::{Receiver, to_result};
-use crate::engine::shared::OnceFlags;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
 
@@ -39,7 +39,7 @@ pub(crate) struct Dependencies {
     /// The receiver's published progress; none until it is asked for.
     progress: Option<Arc<ProgressCell>>,
     /// The engine, if other threads can follow the progress.
-    shared: Option<Arc<Shared>>,
+    shard: Option<Arc<Shard>>,
     /// Those of the engine, once other receivers depend on this one, or this one on them.
     once_flags: Arc<CachePadded<OnceFlags>>,
     /// The last progress that was published.
@@ -100,9 +100,9 @@ impl Dependencies {
         if let Some(cell) = &self.progress
             && seq > self.published
         {
-            if let Some(shared) = &self.shared {
+            if let Some(shard) = &self.shard {
                 // A thread that reads the progress has to see the states that the receiver has published.
-                shared.settle_marks();
+                shard.settle_marks();
             }
             self.published = seq;
             cell.publish(seq);
@@ -124,8 +124,8 @@ impl Dependencies {
     /// The receiver is dropped. It holds back no other, unless it is a stage that [ends early](super::stage).
     pub(crate) fn leave(&self, clock: u64) {
         if let Some(cell) = &self.progress {
-            if let Some(shared) = &self.shared {
-                shared.settle_marks();
+            if let Some(shard) = &self.shard {
+                shard.settle_marks();
             }
             cell.leave(clock);
         }
@@ -266,11 +266,11 @@ impl Dependencies {
         &mut self,
         step: WaitStep,
         found: bool,
-        shared: &Shared,
+        shard: &Shard,
         parker: &Arc<Parker>,
     ) {
         let Some(ahead) = &self.ahead else { return };
-        let waiters = &shared.global.clock_waiters;
+        let waiters = &shard.global.clock_waiters;
         if (step == WaitStep::BeforePark || found)
             && let Some((others, clock)) = self.waits.take()
         {
@@ -306,11 +306,11 @@ impl<T: Send + 'static> Receiver<T> {
     /// From then on, the receiver publishes its progress each time that it asks for more. That costs a store, and a
     /// check whether a thread or task waits for it. A receiver without such a handle pays a branch.
     pub fn progress(&mut self) -> Progress {
-        let Self { shared, endpoint, events, .. } = self;
+        let Self { shard, endpoint, events, .. } = self;
         let last_seq = events.last_seq();
         let dependencies = events.dependencies.get_or_insert_default();
-        dependencies.shared.get_or_insert_with(|| shared.clone());
-        dependencies.once_flags = shared.global.once_flags.clone();
+        dependencies.shard.get_or_insert_with(|| shard.clone());
+        dependencies.once_flags = shard.global.once_flags.clone();
         let cell = dependencies.progress.get_or_insert_with(|| {
             // The last event that was returned may not be handled yet.
             dependencies.published = last_seq.get().saturating_sub(1);
@@ -318,7 +318,7 @@ impl<T: Send + 'static> Receiver<T> {
             endpoint.set_progress(&cell);
             cell
         });
-        Progress::of(shared.clone(), endpoint, cell.clone())
+        Progress::of(shard.clone(), endpoint, cell.clone())
     }
 
     /// Puts this receiver behind others: it receives a message only after each of them has handled everything up to it.
@@ -361,10 +361,10 @@ impl<T: Send + 'static> Receiver<T> {
     /// of them keep receiving. If two of them are given the same sequence number, by a broadcast, they wait for each
     /// other for ever.
     pub fn behind(&mut self, others: &[Progress]) -> Result<(), BehindError> {
-        let Self { shared, events, .. } = self;
+        let Self { shard, events, .. } = self;
         let dependencies = events.dependencies.get_or_insert_default();
         for other in others {
-            if !other.is_of(shared) {
+            if !other.is_of(shard) {
                 return Err(BehindError::Foreign);
             }
             if dependencies.progress.as_ref().is_some_and(|cell| other.includes(cell)) {
@@ -373,7 +373,7 @@ impl<T: Send + 'static> Receiver<T> {
         }
         if !others.is_empty() {
             dependencies.add(others);
-            dependencies.once_flags = shared.global.once_flags.clone();
+            dependencies.once_flags = shard.global.once_flags.clone();
             // The fast path must not assign sequence numbers while dependencies hold a message back.
             events.fast_path_uses = None;
         }
@@ -446,11 +446,11 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// True when everything up to `seq` was taken; false if there is something to take.
     fn wait_to_catch_up(&mut self, seq: Seq) -> Result<bool, RecvError> {
-        let Self { shared, endpoint, events, .. } = self;
+        let Self { shard, endpoint, events, .. } = self;
         let parker = endpoint.inbox.parker();
         let found = match events.try_caught_up(seq) {
             Some(found) => Ok(found),
-            None => shared.wait(parker, None, WaitFor::Seq(seq.get()), |step| {
+            None => shard.wait(parker, None, WaitFor::Seq(seq.get()), |step| {
                 events.handle_step(step, |events| events.try_caught_up(seq))
             }),
         };

@@ -10,9 +10,9 @@
 //! the failure only when it finds nothing more. So it may return nothing else afterwards, and ends.
 
 use super::Progress;
+use crate::engine::board::AnyReceiver;
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
-use crate::engine::shared::AnyReceiver;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Makes this receiver a stage, which says itself what it has handled. Returns its [progress](Progress).
@@ -67,15 +67,15 @@ impl<T: Send + 'static> Receiver<T> {
             return;
         }
         // First the flag and the clock, then the look.
-        let has_sources = !(self.endpoint.inbox.is_closed() || self.shared.is_poisoned());
-        let clock = self.shared.handed_out_to(|| self.endpoint.has_unassigned());
+        let has_sources = !(self.endpoint.inbox.is_closed() || self.shard.is_poisoned());
+        let clock = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
         self.events.publish_handled();
         if let Some(dependencies) = &mut self.events.dependencies
             && (has_sources || self.endpoint.depth() > 0 || dependencies.has_undeclared())
         {
             dependencies.end_early(clock, self.endpoint.name.as_deref());
             // All receivers behind it wait for the clock. A receiver that adds itself to the list later finds the end.
-            let global = &self.shared.global;
+            let global = &self.shard.global;
             global.once_flags.note_ended_stage();
             global.clock_waiters.wake(u64::MAX);
         }

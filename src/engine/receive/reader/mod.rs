@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 use super::endpoint::{Endpoint, IncomingLane};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shared};
+use crate::engine::driver::{Caller, Shard};
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, MessageRef, Notice, NoticeKeys, PendingNotice, Run,
 };
@@ -36,7 +36,7 @@ const NEVER: u64 = u64::MAX;
 
 /// See the module's documentation.
 pub(super) struct RunReader<T> {
-    shared: Arc<Shared>,
+    shard: Arc<Shard>,
     pub(super) endpoint: Arc<Endpoint<T>>,
     inbox: InboxReader,
     /// The lane of the last run. The run may be consumed.
@@ -75,10 +75,10 @@ struct CurrentLane<T> {
 }
 
 impl<T: Send + 'static> RunReader<T> {
-    pub(super) fn new(shared: Arc<Shared>, endpoint: Arc<Endpoint<T>>) -> Self {
+    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint<T>>) -> Self {
         let inbox = InboxReader::new(endpoint.inbox.clone());
         Self {
-            shared,
+            shard,
             endpoint,
             inbox,
             current: None,
@@ -397,7 +397,7 @@ impl<T: Send + 'static> RunReader<T> {
             return false;
         }
         lane.prefetch();
-        let (found, deferred) = self.shared.assign_own_lane(state, inbox, has_next);
+        let (found, deferred) = self.shard.assign_own_lane(state, inbox, has_next);
         // After the light barrier of the claim.
         let (has_notice, has_waiter) = (inbox.notices.has_any(), state.parker().has_seq_waiter());
         match (found, &mut self.current) {
@@ -424,7 +424,7 @@ impl<T: Send + 'static> RunReader<T> {
         if has_waiter && let Some(current) = &self.current {
             current.lane.state().parker().wake_rarely();
         }
-        self.shared.run_deferred(deferred);
+        self.shard.run_deferred(deferred);
         found.is_some()
     }
 

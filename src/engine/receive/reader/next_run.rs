@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use super::RunReader;
+use crate::engine::board::AnyReceiver;
 use crate::engine::lane::Run;
-use crate::engine::shared::AnyReceiver;
 
 impl<T: Send + 'static> RunReader<T> {
     /// Begins the next run, or finds the notice that comes before it. False if there is neither.
@@ -22,7 +22,7 @@ impl<T: Send + 'static> RunReader<T> {
         }
         // Last, because it can call a hook, which can panic.
         if needs_pass {
-            self.shared.request_pass();
+            self.shard.request_pass();
         }
         run.is_some()
     }
@@ -59,7 +59,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[cold]
     fn find_notice_before(&mut self, run: Option<Run>, needs_pass: &mut bool) -> Option<Run> {
         // First how far runs are handed out, then the look that finds none.
-        let is_closed = self.inbox().is_closed() || self.shared.is_poisoned();
+        let is_closed = self.inbox().is_closed() || self.shard.is_poisoned();
         let handed_out = if is_closed { u64::MAX } else { self.handed_out() };
         let run = run.or_else(|| self.take_run(needs_pass));
 
@@ -74,7 +74,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Returns the number up to which everything for the receiver is handed out, and no less than before. The
     /// look that follows finds each run and each notice up to there.
     pub(in crate::engine::receive) fn handed_out(&mut self) -> u64 {
-        self.note_handed_out(self.shared.handed_out_to(|| self.endpoint.has_unassigned()));
+        self.note_handed_out(self.shard.handed_out_to(|| self.endpoint.has_unassigned()));
         self.handed_out
     }
 

@@ -176,7 +176,7 @@ impl Outbox {
         wait: &mut TargetWait,
         cx: &Context<'_>,
     ) -> Poll<()> {
-        let Self { shared, log, log_tail, log_limit, targets, .. } = self;
+        let Self { shard, log, log_tail, log_limit, targets, .. } = self;
         let Some(lane) = find_lane(targets, to) else { return Poll::Ready(()) };
         let mut check_log = || {
             *log_limit = log.state().head() + log.capacity();
@@ -186,13 +186,13 @@ impl Outbox {
         if check_log().is_none() {
             let check = |step| if step == WaitStep::Check { check_log() } else { None };
             let parker = log.state().parker();
-            if ready!(shared.poll(&mut wait.log, parker, cx, WaitFor::EAGER, check)).is_err() {
+            if ready!(shard.poll(&mut wait.log, parker, cx, WaitFor::EAGER, check)).is_err() {
                 return Poll::Ready(());
             }
         }
         if !lane.producer.has_free_slot() {
             // If the lane is closed, `send` returns the error.
-            ready!(wait.lane.poll(shared, &mut lane.producer, cx)).ok();
+            ready!(wait.lane.poll(shard, &mut lane.producer, cx)).ok();
         }
         Poll::Ready(())
     }

@@ -32,10 +32,10 @@ impl Outbox {
         &mut self,
         group: &Group<T>,
     ) -> Result<GroupTarget<T>, AddressError> {
-        if !self.shared.is_of_same_engine(group.shared()) {
+        if !self.shard.is_of_same_engine(group.shard()) {
             return Err(AddressError::Foreign);
         }
-        let _united = self.shared.unite(group.shared());
+        let _united = self.shard.unite(group.shard());
         if let Some(owner) = group.state.owner.get() {
             self.log.state().tally.get_or_init(|| owner.tally.clone());
         }

@@ -24,7 +24,8 @@ use super::any_box::AnyBox;
 use super::key_hash::mix;
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use super::target_writer::TargetWriter;
-use crate::engine::driver::{Shared, TaskWait, WaitFor, WaitStep};
+use crate::engine::board::Change;
+use crate::engine::driver::{Shard, TaskWait, WaitFor, WaitStep};
 use crate::engine::error::{AddressError, Reason};
 use crate::engine::lane::{Lane, Producer};
 use crate::engine::receive::Endpoint;
@@ -32,7 +33,6 @@ use crate::engine::send::backpressure::BackpressureTrace;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
 use crate::engine::send::members::Role;
-use crate::engine::shared::Change;
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, unique_id};
@@ -197,7 +197,7 @@ impl Outbox {
         group: GroupTarget<T>,
         selection: Selection,
     ) -> Option<TargetWriter<'_, T>> {
-        let Self { shared, log, log_tail, log_limit, targets, groups, .. } = self;
+        let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
         let routes = groups.get_mut(group.index)?.routes::<T>(group.id)?;
         if routes.generation != Some(routes.group.state.generation()) || routes.members.is_empty() {
             return None;
@@ -206,7 +206,7 @@ impl Outbox {
         let MemberRoute { target, is_pool: false, .. } = routes.members[first] else { return None };
         let lane = find_lane(targets, target).filter(|lane| lane.producer.free_slots() > 0)?;
         routes.end_turn(first, selection);
-        Some(TargetWriter::new(shared, log, log_tail, log_limit, lane, target.index))
+        Some(TargetWriter::new(shard, log, log_tail, log_limit, lane, target.index))
     }
 
     /// Selects a member. With `waits`, the call blocks the thread until the member's lane has a free slot, or is
@@ -235,12 +235,12 @@ impl Outbox {
         selection: Selection,
         waits: bool,
     ) -> Result<Target<T>, Reason> {
-        let selected = self.select_member_with(group, selection, |shared, parker, label, check| {
+        let selected = self.select_member_with(group, selection, |shard, parker, label, check| {
             if !waits {
                 return Poll::Ready(None);
             }
             let found = BackpressureTrace::run(None, Option::is_some, |trace, deadline| {
-                shared.wait(parker, deadline, WaitFor::EAGER, |step| {
+                shard.wait(parker, deadline, WaitFor::EAGER, |step| {
                     trace.record(step, label);
                     check(step)
                 })
@@ -261,8 +261,8 @@ impl Outbox {
         task_wait: &mut TaskWait,
         cx: &Context<'_>,
     ) -> Poll<Result<Target<T>, Reason>> {
-        self.select_member_with(group, selection, |shared, parker, _, check| {
-            shared.poll(task_wait, parker, cx, WaitFor::EAGER, check).map(Result::ok)
+        self.select_member_with(group, selection, |shard, parker, _, check| {
+            shard.poll(task_wait, parker, cx, WaitFor::EAGER, check).map(Result::ok)
         })
     }
 
@@ -273,7 +273,7 @@ impl Outbox {
         group: GroupTarget<T>,
         selection: Selection,
         mut wait: impl FnMut(
-            &Arc<Shared>,
+            &Arc<Shard>,
             &Arc<Parker>,
             &dyn Fn() -> Option<Label>,
             &mut dyn FnMut(WaitStep) -> Option<Option<usize>>,
@@ -283,7 +283,7 @@ impl Outbox {
             if let Err(reason) = self.refresh_members(group) {
                 return Poll::Ready(Err(reason));
             }
-            let Self { shared, log, targets, groups, .. } = self;
+            let Self { shard, log, targets, groups, .. } = self;
             let routes = groups.get_mut(group.index).and_then(|entry| entry.routes::<T>(group.id));
             let Some(routes) = routes else { return Poll::Ready(Err(Reason::UnknownTarget)) };
             if routes.members.is_empty() {
@@ -309,7 +309,7 @@ impl Outbox {
                     },
                     WaitStep::BeforePark => None,
                 };
-                match ready!(wait(shared, parker, &receiver, &mut check)) {
+                match ready!(wait(shard, parker, &receiver, &mut check)) {
                     // The members have changed.
                     Some(None) => continue,
                     Some(found) => selected = found,
@@ -347,7 +347,7 @@ impl Outbox {
             members,
         });
         let mut producer = Producer::new(lane);
-        if self.shared.is_closing() || to.state.is_closed() {
+        if self.shard.is_closing() || to.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();
         }
@@ -388,7 +388,7 @@ impl Outbox {
     /// Whether a send to one member has failed only because that member has gone.
     pub(super) fn has_lost_member(&self, reason: Reason) -> bool {
         match reason {
-            Reason::Closed => !self.shared.is_closing(),
+            Reason::Closed => !self.shard.is_closing(),
             // The lane is retired, unless the whole outbox is fenced.
             Reason::Fenced => {
                 self.log.state().wait_until_resumed();

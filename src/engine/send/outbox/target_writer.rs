@@ -7,7 +7,7 @@
 //! wake it.
 
 use super::target::TargetLane;
-use crate::engine::driver::{Shared, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, WaitFor, WaitStep};
 use crate::engine::error::{Reason, SendError};
 use crate::engine::lane::{NEEDS_PASS, REVOKED, SUSPENDED, TargetLog};
 use crate::engine::send::backpressure::{BackpressureTrace, receiver_with_full_inbox};
@@ -16,7 +16,7 @@ use crate::engine::send::lane_protocol::{closed_reason, finish_publish, wait_for
 
 /// Borrows what an outbox needs to send to one target.
 pub(super) struct TargetWriter<'a, T: Send + 'static> {
-    shared: &'a Shared,
+    shard: &'a Shard,
     log: &'a TargetLog,
     /// The outbox's [`log_tail`](super::Outbox::log_tail).
     log_tail: &'a mut u64,
@@ -55,9 +55,8 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
 
     fn wait_for_free_slots(&mut self) -> bool {
         let producer = &mut self.lane.producer;
-        wait_for_log_entries(self.shared, self.log, *self.log_tail, self.log_limit)
-            && (producer.has_free_slot()
-                || wait_for_free_slots(self.shared, producer, None).is_ok())
+        wait_for_log_entries(self.shard, self.log, *self.log_tail, self.log_limit)
+            && (producer.has_free_slot() || wait_for_free_slots(self.shard, producer, None).is_ok())
     }
 
     fn reason(&self) -> Reason {
@@ -71,7 +70,7 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
 
 impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     pub(super) fn new(
-        shared: &'a Shared,
+        shard: &'a Shard,
         log: &'a TargetLog,
         log_tail: &'a mut u64,
         log_limit: &'a mut u64,
@@ -79,7 +78,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         index: u16,
     ) -> Self {
         let published = lane.producer.tail();
-        Self { shared, log, log_tail, log_limit, lane, index, published }
+        Self { shard, log, log_tail, log_limit, lane, index, published }
     }
 
     /// How many values were written and not published.
@@ -135,7 +134,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         let flags = flags | self.lane.producer.state().complete_flags(flags);
         if flags & NEEDS_PASS != 0 {
             // For the log, since the dispatcher polls that, and not the lanes of an outbox.
-            self.shared.notify_dispatcher(self.log.state());
+            self.shard.notify_dispatcher(self.log.state());
         }
         if flags & (REVOKED | SUSPENDED) != 0 {
             self.log.state().wait_until_resumed();
@@ -145,7 +144,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
                 return returned;
             }
         }
-        finish_publish(self.shared, &mut self.lane.producer, flags & !NEEDS_PASS, count)
+        finish_publish(self.shard, &mut self.lane.producer, flags & !NEEDS_PASS, count)
     }
 
     /// The outbox was fenced at the position `end` of its log: takes back the values after that.
@@ -183,7 +182,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
 }
 
 /// Blocks the thread until the log has a free entry. Returns false if the outbox is closed.
-fn wait_for_log_entries(shared: &Shared, log: &TargetLog, tail: u64, limit: &mut u64) -> bool {
+fn wait_for_log_entries(shard: &Shard, log: &TargetLog, tail: u64, limit: &mut u64) -> bool {
     let mut check = || {
         if log.state().is_revoked() {
             return Some(false);
@@ -200,8 +199,8 @@ fn wait_for_log_entries(shared: &Shared, log: &TargetLog, tail: u64, limit: &mut
         None,
         |&has_entry| has_entry,
         |trace, deadline| {
-            shared.wait(log.state().parker(), deadline, WaitFor::EAGER, |step| {
-                trace.record(step, || receiver_with_full_inbox(shared, log.state()));
+            shard.wait(log.state().parker(), deadline, WaitFor::EAGER, |step| {
+                trace.record(step, || receiver_with_full_inbox(shard, log.state()));
                 match step {
                     WaitStep::Check => check(),
                     WaitStep::BeforePark => None,

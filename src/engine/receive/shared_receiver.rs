@@ -160,8 +160,8 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     /// Returns whether no source is left, so that only messages that were already sent can still come.
     pub fn is_closed(&self) -> bool {
-        let Address { shared, endpoint } = &self.queue.address;
-        endpoint.inbox.is_closed() || shared.is_poisoned()
+        let Address { shard, endpoint } = &self.queue.address;
+        endpoint.inbox.is_closed() || shard.is_poisoned()
     }
 
     /// Returns how many messages were sent and not received yet, as of some moment during the call.
@@ -179,10 +179,9 @@ impl<T: Send + 'static> SharedReceiver<T> {
             Ok(outcome) => return to_result(outcome),
             Err(call) => call,
         };
-        let found =
-            self.queue.address.shared.wait(&call.parker, deadline, WaitFor::EAGER, |step| {
-                if step == WaitStep::Check { call.take_outcome() } else { None }
-            });
+        let found = self.queue.address.shard.wait(&call.parker, deadline, WaitFor::EAGER, |step| {
+            if step == WaitStep::Check { call.take_outcome() } else { None }
+        });
         match found {
             Ok(outcome) => to_result(to_outcome(outcome)),
             Err(Unfinished::Timeout) if self.queue.cancel(&call) => Err(RecvTimeoutError::Timeout),
@@ -270,10 +269,10 @@ impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
                 Err(call) => receiving.call.insert(call),
             },
         };
-        let shared = &receiving.queue.address.shared;
+        let shard = &receiving.queue.address.shard;
         let check = |step| if step == WaitStep::Check { call.take_outcome() } else { None };
         let wait = &mut receiving.task_wait;
-        let found = ready!(shared.poll(wait, &call.parker, cx, WaitFor::EAGER, check));
+        let found = ready!(shard.poll(wait, &call.parker, cx, WaitFor::EAGER, check));
         let outcome = found.or_else(|_| {
             // The engine is closed, and the wake-up that tells the call so may be on its way.
             call.take_outcome().ok_or(())

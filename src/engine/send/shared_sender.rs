@@ -117,7 +117,7 @@ impl<T: Send + 'static> SharedSender<T> {
         match self.queue.try_send(value) {
             Err(TrySendError::Full(value)) => {
                 // The receiver may be waiting for the messages that fill the lane, which a pass hands out.
-                self.queue.shared().pass_for_try(|| self.queue.awaits_seq());
+                self.queue.shard().pass_for_try(|| self.queue.awaits_seq());
                 self.queue.try_send(value)
             }
             result => result,
@@ -142,7 +142,7 @@ impl<T: Send + 'static> SharedSender<T> {
         };
         let deadline = Deadline::after(timeout);
         let found =
-            self.queue.shared().wait(&call.parker, deadline, WaitFor::EAGER, |step| match step {
+            self.queue.shard().wait(&call.parker, deadline, WaitFor::EAGER, |step| match step {
                 WaitStep::Check => call.take_outcome(),
                 WaitStep::BeforePark => None,
             });
@@ -234,7 +234,7 @@ impl<T: Send + 'static> SharedSender<T> {
     }
 
     fn wait(&self, call: &Arc<SendCall<T>>, what: WaitFor) -> Outcome<T> {
-        let found = self.queue.shared().wait(&call.parker, None, what, |step| match step {
+        let found = self.queue.shard().wait(&call.parker, None, what, |step| match step {
             WaitStep::Check => call.take_outcome(),
             WaitStep::BeforePark => None,
         });
@@ -347,7 +347,7 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
         let check = |step| if step == WaitStep::Check { call.take_outcome() } else { None };
         let what = if self.needs_seq { WaitFor::OwnSeq } else { WaitFor::EAGER };
         let found =
-            ready!(self.queue.shared().poll(&mut self.task_wait, &call.parker, cx, what, check));
+            ready!(self.queue.shard().poll(&mut self.task_wait, &call.parker, cx, what, check));
         let outcome = found.unwrap_or_else(|_| self.queue.final_outcome(call));
         self.call = None;
         Poll::Ready(outcome)
