@@ -47,6 +47,20 @@ fn until_asleep(engine: &Engine) -> u64 {
     before.unwrap()
 }
 
+/// Waits until the dispatcher thread of this name is parked. On Linux, the kernel tells a parked thread from one that
+/// only waits for a core.
+fn until_parked(engine: &Engine, name: &str) {
+    until_asleep(engine);
+    if cfg!(target_os = "linux") {
+        let sleeping = format!("({name}) S ");
+        let is_it = |thread: std::fs::DirEntry| {
+            std::fs::read_to_string(thread.path().join("stat"))
+                .is_ok_and(|it| it.contains(&sleeping))
+        };
+        until(|| std::fs::read_dir("/proc/self/task").unwrap().flatten().any(is_it));
+    }
+}
+
 /// Goal: O1, O2, O4 and O5 hold with each idle strategy, beside receivers of all kinds. Method: as in `promises`: three
 /// authors, three receivers, small lanes and inboxes; besides one outbox, and a thread that waits for the clock.
 #[test]
@@ -335,16 +349,16 @@ fn a_waker_that_panics_in_it_leaves_the_others_working() {
             let mut waits: Vec<_> = (0..3).map(|_| clock.reached(Seq::new(round))).collect();
             // A task wakes itself, and does not park, while the dispatcher thread holds the list of waiters.
             for wait in &mut waits {
-                until_asleep(&engine);
+                until_parked(&engine, "panics");
                 poll_until_asleep(wait, Waker::noop());
             }
             let wakers = [Waker::from(good.clone()), Waker::from(bad.clone()), good.clone().into()];
             for (wait, waker) in waits.iter_mut().zip(&wakers) {
-                until_asleep(&engine);
+                until_parked(&engine, "panics");
                 assert!(poll_once(wait, waker).is_pending());
             }
             // So that the dispatcher thread wakes them, and no other.
-            until_asleep(&engine);
+            until_parked(&engine, "panics");
             tx.send(round).unwrap();
             until(|| good.0.lock().len() == 2);
             until(|| bad.0.lock().len() == 1);
