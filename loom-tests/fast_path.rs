@@ -16,6 +16,7 @@ models! {
     o3_on_the_fast_path, 2, 8;
     a_wait_for_the_clock_ends_with_the_fast_path, 2, 200;
     a_request_meets_the_fast_path, 2, 1000;
+    the_fast_path_keeps_a_run_that_a_look_has_begun, 2, 1000;
 }
 
 /// A receiver that has had one message, and may take the fast path for the next.
@@ -156,4 +157,25 @@ fn a_request_meets_the_fast_path() {
     let _ends = (sleeper.join().unwrap(), sender.join().unwrap());
     note(&engine);
     drop((tx, rx));
+}
+
+/// A receiver with a progress looks for a run once more after it has found no event. A pass can hand one out in
+/// between, and another message can follow: the fast path must not number that one before the run is read.
+fn the_fast_path_keeps_a_run_that_a_look_has_begun() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = brisk(&engine);
+    let _progress = rx.progress();
+    let sender = thread::spawn({
+        let engine = engine.clone();
+        move || {
+            tx.send(1).unwrap();
+            pass_each_shard(&engine);
+            tx.send(2).unwrap();
+            tx
+        }
+    });
+    for value in [1, 2] {
+        assert_eq!(rx.recv_event(), Ok(Event::Message(Seq::new(value + 1), value)));
+    }
+    let _tx = sender.join().unwrap();
 }

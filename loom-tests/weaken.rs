@@ -60,11 +60,6 @@ const SURVIVORS: &[(&str, &str)] = &[
     ),
     ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
-        "close.drain.heavy=AcqRel",
-        "the light barriers of the pass that follows are fences here, and none in the product",
-    ),
-    ("close.drain.heavy=none", "as close.drain.heavy=AcqRel"),
-    (
         "close.receiver.light=AcqRel",
         "a receiver has passed the light barrier of its last head, or a heavy one when it leaves",
     ),
@@ -91,11 +86,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "the closing thread has passed a heavy barrier just before, which releases as well",
     ),
     (
-        "shared.heavy=AcqRel",
-        "the request that follows runs a pass, whose light barriers are fences here, and none in the product",
-    ),
-    ("shared.heavy=none", "as shared.heavy=AcqRel"),
-    (
         "lane.taken.publish=Relaxed",
         "needed for a lane of which the dispatcher had not heard; others have the position from the fence",
     ),
@@ -111,8 +101,6 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
     ("wait.nap.fence=AcqRel", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
     ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
-    ("wait.task.fence=AcqRel", "close.receiver.light=none", "a_task_on_fences_wakes_for_a_message"),
-    ("wait.task.fence=none", "close.receiver.light=none", "a_task_on_fences_wakes_for_a_message"),
     ("wait.fence=AcqRel", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
     ("wait.fence=none", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
     ("park.fence=AcqRel", "pass.light=none", "a_parked_task_wakes_for_another_lane"),

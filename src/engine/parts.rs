@@ -63,6 +63,11 @@ pub fn hold_shard<T, R>(receiver: &crate::Address<T>, work: impl FnOnce() -> R) 
     receiver.shard.try_query(|_| work()).expect("no other thread runs a pass of this shard")
 }
 
+/// Has a receiver begin its next run without reading it, and then spin for more, as a wait for an event can.
+pub fn begin_run_and_spin<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
+    receiver.begin_run_and_spin();
+}
+
 /// Returns how many changes of the topology wait for the next pass.
 pub fn pending_changes(engine: &Engine) -> usize {
     engine.shard.pending_changes()

@@ -2,13 +2,23 @@
 
 use std::pin::Pin;
 use std::sync::LazyLock;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use super::timer::{TimerThread, now};
 use super::unique_id;
 
 static TIMERS: LazyLock<TimerThread> = LazyLock::new(|| TimerThread::new("mainspring-timer"));
+
+/// Has a waker woken after a time. Returns false if the system refuses a thread for that.
+pub(crate) fn wake_after(time: Duration, waker: Waker) -> bool {
+    let key = unique_id();
+    let is_set = TIMERS.set(key, now() + time, waker);
+    if !is_set {
+        TIMERS.clear(key);
+    }
+    is_set
+}
 
 /// A future that is ready at a time.
 pub(crate) struct Sleep {

@@ -64,3 +64,27 @@ fn every_file_is_declared_as_a_module() {
         }
     });
 }
+
+/// The parker defines the parking steps, and only the runner takes them.
+#[test]
+fn only_the_runner_parks() {
+    const STEPS: [&str; 6] = [
+        ".register_thread(",
+        ".register_waker(",
+        ".unregister(",
+        ".confirm_fences(",
+        "parker.park(",
+        "stalls.increment(",
+    ];
+    check(|file, complain| {
+        let may_park = ["src/engine/driver/runner/", "src/engine/wait/parker.rs"];
+        if file.path.starts_with("src/engine/")
+            && !may_park.iter().any(|it| file.path.starts_with(it))
+        {
+            let has_step = |line: &str| STEPS.iter().any(|step| line.contains(step));
+            for (number, _) in file.lines().filter(|(_, line)| has_step(line)) {
+                complain(number, "a parking step outside of the runner");
+            }
+        }
+    });
+}

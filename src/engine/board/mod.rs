@@ -152,7 +152,7 @@ impl Board {
     pub(crate) fn cap(&self, clock: u64, has_unassigned: impl FnOnce() -> bool) -> u64 {
         let above = self.reservations.cap(clock);
         let is_for_others =
-            above < clock && self.reservations.has_several_receivers() && !has_unassigned();
+            above < clock && self.reservations.may_be_for_others() && !has_unassigned();
         // The floor last: it covers the runs of a pass that has begun meanwhile.
         self.floor.cap_below(clock, if is_for_others { clock } else { above })
     }

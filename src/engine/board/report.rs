@@ -140,6 +140,14 @@ impl ReceiverStats {
             passed,
         });
     }
+
+    /// Counts as unread what a shared receiver has taken out of its lanes, beyond the `passed_on` first messages.
+    pub(crate) fn hold_back_above(&mut self, passed_on: u64) {
+        let held = self.received.saturating_sub(passed_on);
+        self.received -= held;
+        self.depth += held;
+        self.lag += held;
+    }
 }
 
 /// A receiver of messages of any type, for reports.

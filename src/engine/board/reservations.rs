@@ -39,8 +39,8 @@ pub(crate) struct Reservations {
     above: AtomicU64,
     /// A [`Backlog`]. Written by the holder of the shard, as is the next field.
     backlog: AtomicU8,
-    /// Whether a reservation may concern only some of the shard's receivers.
-    has_several_receivers: AtomicBool,
+    /// Whether a reservation may concern only some of the shard's receivers, or none.
+    may_be_for_others: AtomicBool,
     list: Stack<Arc<Reservation>>,
 }
 
@@ -77,7 +77,7 @@ impl Default for Reservations {
         Self {
             above: AtomicU64::new(NONE),
             backlog: AtomicU8::new(Backlog::None as u8),
-            has_several_receivers: AtomicBool::new(false),
+            may_be_for_others: AtomicBool::new(false),
             list: Stack::default(),
         }
     }
@@ -93,10 +93,10 @@ impl Reservations {
         if above < OPEN { clock.min(above) } else { clock }
     }
 
-    /// Whether a reservation that limits the [`cap`](Self::cap) may concern only some of the shard's receivers.
-    pub(crate) fn has_several_receivers(&self) -> bool {
+    /// Whether a reservation that limits the [`cap`](Self::cap) may be for others than a given receiver.
+    pub(crate) fn may_be_for_others(&self) -> bool {
         // Relaxed: written before the sweep found the shard free. An old value only keeps the cap.
-        self.has_several_receivers.load(Relaxed)
+        self.may_be_for_others.load(Relaxed)
     }
 
     // The sweep's side.
@@ -149,10 +149,10 @@ impl Reservations {
     }
 
     /// Tells the sweeper what a pass has left.
-    pub(crate) fn describe_shard(&self, backlog: Backlog, has_several_receivers: bool) {
+    pub(crate) fn describe_shard(&self, backlog: Backlog, may_be_for_others: bool) {
         // Relaxed, both: the release of the shard publishes them.
         self.backlog.store(backlog as u8, Relaxed);
-        self.has_several_receivers.store(has_several_receivers, Relaxed);
+        self.may_be_for_others.store(may_be_for_others, Relaxed);
     }
 }
 

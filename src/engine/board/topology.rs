@@ -17,6 +17,8 @@ pub(crate) enum Change {
     AddReceiver { inbox: Arc<Inbox>, memberships: Vec<Membership> },
     /// A sender joins. `key` is the lane's key at the receiver.
     AddLane { lane: Arc<LaneState>, inbox: Arc<Inbox>, key: u32 },
+    /// A sender was cloned after its receiver had closed. It sends nothing, but a gate can wait for its end.
+    AddClosedLane { lane: Arc<LaneState> },
     /// A broadcaster joins, with its members. If it was made from a sender, its messages come after the sender's lane
     /// `after`, which has ended.
     AddBroadcaster { lane: Arc<LaneState>, after: Option<Arc<LaneState>>, members: Vec<Membership> },

@@ -85,7 +85,7 @@ impl SourceState {
             broadcast.members.iter_mut().for_each(|member| rewrite(&mut member.route));
         };
         match &mut self.kind {
-            SourceKind::Lane { route, .. } => rewrite(route),
+            SourceKind::Lane { route, .. } => route.iter_mut().for_each(rewrite),
             SourceKind::Broadcast(broadcast) => rewrite_members(broadcast),
             SourceKind::Outbox(outbox) => {
                 for target in outbox.targets.iter_mut().flatten() {

@@ -65,7 +65,6 @@ impl Dispatcher {
                 }
                 SourceKind::Forwarder(_) => unreachable!("a follower has no sweeps"),
             } {}
-            // A source whose receiver has gone is released.
             if let Some(source) = sources.get_mut(id) {
                 source.is_reserved = false;
                 served.push(id);
@@ -127,12 +126,13 @@ fn run_lane_turn(
     let keeps_flags = sources.keeps_flags();
     let source = &mut sources[id];
     let SourceKind::Lane { lane, route } = &source.kind else { unreachable!("it is a lane") };
-    let (route, rest) = (*route, source.tail - source.assigned);
-    let destination = &mut destinations[route.destination];
-    if destination.gone || (source.ended && source.tail == 0) {
-        release_lane(id, route.destination, sources, destinations);
+    let is_unknown = source.ended && source.tail == 0;
+    let route = route.filter(|route| !destinations[route.destination].gone && !is_unknown);
+    let Some(route) = route else {
+        disconnect_lane(id, sources, destinations);
         return false;
-    }
+    };
+    let (destination, rest) = (&mut destinations[route.destination], source.tail - source.assigned);
     // Before the entry is written: the receiver that reads it may park, and set the flag again.
     lane.clear_needs_pass(keeps_flags);
     let never_waits = source.ended || source.is_reserved;
@@ -145,22 +145,29 @@ fn run_lane_turn(
     let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
     destination.hand_out(run, never_waits, false);
     source.assigned += len;
-    lane.set_assigned(source.assigned, sequencer.last());
+    if len > 0 {
+        lane.set_assigned(source.assigned, sequencer.last());
+    }
     destinations.wake_receiver(route.destination);
     if ended {
-        release_lane(id, route.destination, sources, destinations);
+        disconnect_lane(id, sources, destinations);
         return false;
     }
     len < rest
 }
 
-/// Removes a lane: all of its messages have numbers, or its receiver has gone.
-fn release_lane(
-    id: usize,
-    destination: usize,
-    sources: &mut Sources,
-    destinations: &mut Destinations,
-) {
-    sources.release(id);
-    destinations.end_source(destination);
+/// Takes a lane from its receiver: all of its messages have numbers, or the receiver has gone.
+///
+/// The lane stays a source until its sender ends, because gates wait for that. Its messages get no numbers.
+fn disconnect_lane(id: usize, sources: &mut Sources, destinations: &mut Destinations) {
+    let source = &mut sources[id];
+    let SourceKind::Lane { route, .. } = &mut source.kind else { unreachable!("it is a lane") };
+    let route = route.take();
+    source.assigned = source.tail;
+    if source.ended {
+        sources.release(id);
+    }
+    if let Some(route) = route {
+        destinations.end_source(route.destination);
+    }
 }

@@ -68,7 +68,9 @@ fn assign_run(
     let first_seq = sequencer.assign(len);
     let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: source.ended };
     source.assigned += len;
-    source.state().set_assigned(source.assigned, sequencer.last());
+    if len > 0 {
+        source.state().set_assigned(source.assigned, sequencer.last());
+    }
     let (is_known, never_waits) = (source.assigned > 0, source.ended || source.is_reserved);
     end_wait(id, sources, destinations);
     if members.iter().all(|member| member.start > start) {

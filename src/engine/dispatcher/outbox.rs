@@ -61,11 +61,12 @@ impl OutboxTurn<'_> {
     pub(super) fn run(mut self, granted: Option<usize>) -> bool {
         let id = self.id;
         let before = self.sources[id].assigned;
-        let mut step = Step::Next;
+        let (mut step, mut last_seq) = (Step::Next, 0);
         while step == Step::Next {
             let next_mark =
                 marks::assign_due_marks(id, self.sequencer, self.sources, self.wake_ups);
             let source = &self.sources[id];
+            let start = source.assigned;
             let turn_end = if source.ended { source.tail } else { before + TURN_MAX };
             step = if source.assigned == source.tail {
                 Step::Done
@@ -85,11 +86,15 @@ impl OutboxTurn<'_> {
                     self.assign_step(in_a_row, granted)
                 }
             };
+            // Not after the loop: the marks behind the last message get their numbers there.
+            if self.sources[id].assigned != start {
+                last_seq = self.sequencer.last();
+            }
         }
         let source = &self.sources[id];
         if source.assigned != before {
             // For a writer that waits for the sequence numbers.
-            source.state().set_assigned(source.assigned, self.sequencer.last());
+            source.state().set_assigned(source.assigned, last_seq);
             // Then the log has free entries.
             source.state().publish_head(source.assigned);
             self.sources.wake_writer(id);

@@ -78,7 +78,8 @@ impl Phase {
 pub(super) enum SourceKind {
     Lane {
         lane: Arc<LaneState>,
-        route: Route,
+        /// None if the receiver has gone.
+        route: Option<Route>,
     },
     Broadcast(Broadcast),
     Outbox(OutboxState),

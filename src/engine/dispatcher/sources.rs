@@ -31,6 +31,8 @@ pub(super) struct Sources {
     members_joined: bool,
     /// How many passes have begun.
     passes: u64,
+    /// How many sources are broadcasters, outboxes or forwarders.
+    branching: usize,
     slab: Slab<SourceState>,
 }
 
@@ -47,6 +49,7 @@ impl Sources {
             revoked_to_wake: Vec::new(),
             needs_pass: false,
             members_joined: false,
+            branching: 0,
         }
     }
 
@@ -83,6 +86,7 @@ impl Sources {
         source.can_idle =
             self.active.may_idle(id) && ready.reserve(id) && Mechanism::IdleLanes.is_on();
         source.state().set_id(super::to_id(id));
+        self.branching += usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         entry.insert(source);
         id
     }
@@ -117,13 +121,20 @@ impl Sources {
         (ids, tickets)
     }
 
-    /// Removes a source: all of its messages have their numbers, or its receiver has gone.
+    /// Whether a source can have messages for other receivers than one, or for none.
+    #[inline]
+    pub(super) fn has_branching(&self) -> bool {
+        self.branching > 0
+    }
+
+    /// Removes a source that has ended: all of its messages have their numbers, or never get any.
     pub(super) fn release(&mut self, id: usize) -> SourceState {
         if self.slab[id].revoked_at != NO_POSITION {
             // The writer may wait for the number of its last message.
             self.wake_revoked(id);
         }
         let mut source = self.slab.remove(id);
+        self.branching -= usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         source.state().release();
         self.active.set_stale();
         for gate in std::mem::take(&mut source.gates) {

@@ -1,7 +1,7 @@
 //! Changes of the topology: sources and receivers that join, end and leave.
 //!
-//! The dispatcher releases lazily what has gone. A source that finds that its receiver has left is removed; an outbox
-//! skips the messages to that receiver. A destination is removed with the last source that refers to it.
+//! The dispatcher releases lazily what has gone. A source whose receiver has left skips the messages to that receiver,
+//! and stays until it ends itself. A destination is removed with the last route to it.
 
 use std::collections::VecDeque;
 
@@ -77,7 +77,7 @@ impl Shutdown {
                 self.close_lane(explicit_seqs.state());
                 destination::close_inbox(inbox);
             }
-            Change::EndLane { lane } => self.close_lane(lane),
+            Change::AddClosedLane { lane } | Change::EndLane { lane } => self.close_lane(lane),
             Change::AddOutbox { log }
             | Change::EndOutbox { log }
             | Change::RetireTarget { log, .. }
@@ -167,10 +167,13 @@ impl Dispatcher {
                 self.destinations.add(inbox, self.sequencer.now());
                 self.add_members(memberships);
             }
-            Change::AddLane { lane, inbox, key } => match self.destinations.connect(&inbox, key) {
-                Some(route) => self.add_source(SourceKind::Lane { lane, route }),
-                None => lane.release(),
-            },
+            Change::AddLane { lane, inbox, key } => {
+                let route = self.destinations.connect(&inbox, key);
+                self.add_source(SourceKind::Lane { lane, route });
+            }
+            Change::AddClosedLane { lane } => {
+                self.add_source(SourceKind::Lane { lane, route: None })
+            }
             Change::AddBroadcaster { lane, after, members } => {
                 self.add_source(SourceKind::Broadcast(Broadcast::new(lane, after)));
                 self.add_members(members);

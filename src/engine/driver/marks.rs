@@ -7,11 +7,9 @@
 //! after it has done everything else that other threads wait for. So a callback that blocks delays no pass. If there is
 //! a dispatcher thread, it runs them. `board/callbacks.rs` keeps their order.
 
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
-use super::Shard;
-use super::block::{Unfinished, WaitFor, WaitStep};
-use super::poll::TaskWait;
+use super::{Condition, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::board::{ANSWER_WAITER, Chain, DONE_LINK, Mark, TICKET_WAITER};
 use crate::engine::clock::Seq;
 use crate::engine::error::WaitError;
@@ -20,12 +18,30 @@ use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, drop_catching};
 
-/// A task's wait for a mark.
-#[derive(Default)]
-pub(crate) struct MarkWait {
-    task_wait: TaskWait,
-    /// Made when the task has to park.
-    parker: Option<Arc<Parker>>,
+/// A mark has its [outcome](Shard::mark_outcome).
+///
+/// The thread that assigns the number publishes it, and wakes the waiter after the clock has reached the number.
+struct MarkDone<'a> {
+    shard: &'a Shard,
+    mark: &'a Mark,
+    kind: WaitFor,
+    outcome: Option<Result<Seq, WaitError>>,
+}
+
+impl Condition for MarkDone<'_> {
+    fn kind(&self) -> WaitFor {
+        self.kind
+    }
+
+    fn look(&mut self) -> bool {
+        self.outcome = self.shard.mark_outcome(self.mark);
+        self.outcome.is_some()
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        let index = if self.kind == WaitFor::Answer { ANSWER_WAITER } else { TICKET_WAITER };
+        self.mark.register_waiter(index, parker);
+    }
 }
 
 impl Shard {
@@ -100,44 +116,33 @@ impl Shard {
     pub(crate) fn wait_for_mark(
         &self,
         mark: &Mark,
-        what: WaitFor,
+        kind: WaitFor,
         deadline: Option<Deadline>,
     ) -> Option<Result<Seq, WaitError>> {
-        if let Some(outcome) = self.mark_outcome(mark) {
-            return Some(outcome);
+        let mut done = MarkDone { shard: self, mark, kind, outcome: None };
+        if !done.look() && self.wait(&mut done, deadline) == Err(Unfinished::Poisoned) {
+            return Some(Err(WaitError));
         }
-        let parker = Arc::new(Parker::default());
-        let waiter = |step| self.handle_mark_step(mark, what, &parker, step);
-        match self.wait(&parker, deadline, what, waiter) {
-            Ok(outcome) => Some(outcome),
-            Err(Unfinished::Poisoned) => Some(Err(WaitError)),
-            Err(Unfinished::Timeout) => None,
-        }
+        done.outcome
     }
 
     /// Polls a task's wait until a mark has its [outcome](Self::mark_outcome).
     pub(crate) fn poll_for_mark(
         self: &Arc<Self>,
         mark: &Mark,
-        what: WaitFor,
-        mark_wait: &mut Option<MarkWait>,
+        kind: WaitFor,
+        task_wait: &mut TaskWait,
         cx: &Context<'_>,
     ) -> Poll<Result<Seq, WaitError>> {
         if let Some(outcome) = self.mark_outcome(mark) {
-            *mark_wait = None;
+            task_wait.finish();
             return Poll::Ready(outcome);
         }
-        let MarkWait { task_wait, parker } = mark_wait.get_or_insert_default();
-        if parker.is_none()
-            && self.may_poll_again()
-            && self.yield_task_once(task_wait, cx, || false)
-        {
+        if self.may_poll_again() && self.yield_task_once(task_wait, cx, || false) {
             return Poll::Pending;
         }
-        let parker = &*parker.get_or_insert_default();
-        let waiter = |step| self.handle_mark_step(mark, what, parker, step);
-        let found = ready!(self.poll(task_wait, parker, cx, what, waiter));
-        Poll::Ready(found.unwrap_or(Err(WaitError)))
+        let mut done = MarkDone { shard: self, mark, kind, outcome: None };
+        self.poll(&mut done, task_wait, cx).map(|_| done.outcome.unwrap_or(Err(WaitError)))
     }
 
     /// The outcome of a mark. None before the clock has reached the mark's number.
@@ -147,24 +152,6 @@ impl Shard {
         // With manual passes, the clock moves at the end of the pass, which wakes the waiter.
         let is_ahead = self.is_manual() && outcome.is_ok_and(|seq| seq.get() > self.now());
         (!is_ahead).then_some(outcome)
-    }
-
-    /// A step of a wait for a mark. The thread that assigns the number wakes the waiter after the clock has reached it.
-    fn handle_mark_step(
-        &self,
-        mark: &Mark,
-        what: WaitFor,
-        parker: &Arc<Parker>,
-        step: WaitStep,
-    ) -> Option<Result<Seq, WaitError>> {
-        match step {
-            WaitStep::Check => self.mark_outcome(mark),
-            WaitStep::BeforePark => {
-                let index = if what == WaitFor::Answer { ANSWER_WAITER } else { TICKET_WAITER };
-                mark.register_waiter(index, parker);
-                None
-            }
-        }
     }
 
     /// Wakes the waiters of marks that have an outcome.

@@ -17,12 +17,11 @@
 //! that it runs wakers, and only then the pass that was requested. A waker can take long, or wait for the caller. So
 //! the caller does not rely on that pass: it also looks for a free shard, now and then.
 
-use super::Shard;
 use super::mode::Drive;
-use crate::engine::wait::{Deadline, Parker};
+use super::{Condition, Shard, WaitFor};
+use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{self, Arc, Mutex, Ordering::Relaxed};
-use crate::sync::{SPIN_ROUNDS, TRY_POLL_INTERVAL, YIELD_ROUNDS};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// The callers that wait for a pass.
 #[derive(Default)]
@@ -40,13 +39,18 @@ struct TicketList {
 }
 
 impl PassTickets {
-    fn take(&self, parker: &Arc<Parker>) {
+    fn take(&self, parker: &Arc<Parker>) -> u64 {
         let mut list = self.list.lock();
         list.last += 1;
         let ticket = list.last;
         list.waiting.push((ticket, parker.clone()));
         // Relaxed: the request for a pass, which follows, passes it on. A pass that sees it earlier takes the lock.
         self.is_waited_for.store(true, Relaxed);
+        ticket
+    }
+
+    fn is_served(&self, ticket: u64) -> bool {
+        self.list.lock().waiting.first().is_none_or(|(oldest, _)| *oldest > ticket)
     }
 
     /// A pass begins. Returns the last ticket that it will serve.
@@ -127,30 +131,44 @@ impl Shard {
         if self.is_poisoned() {
             return false;
         }
-        let parker = Arc::new(Parker::default());
-        parker.register_thread();
-        self.pass_tickets.take(&parker);
+        let parker = Arc::default();
+        let ticket = self.pass_tickets.take(&parker);
         self.request_pass();
         if self.is_poisoned() || self.dispatcher.is_retired() {
             // The end of a shard wakes only the callers that had their ticket before.
             return false;
         }
-        for round in 0.. {
-            if !parker.has_waiter_unfenced() {
-                break;
-            }
-            if let Some(held) = self.try_lock() {
-                self.run_passes_and_callbacks(held);
-                return true;
-            }
-            if round < SPIN_ROUNDS {
-                (0..1 << round).for_each(|_| sync::pause());
-            } else if round < SPIN_ROUNDS + YIELD_ROUNDS {
-                sync::yield_now();
-            } else {
-                parker.park(TRY_POLL_INTERVAL.and_then(Deadline::after));
-            }
+        let mut passed = Passed { shard: self, ticket, parker, has_run_pass: false };
+        self.wait(&mut passed, None).is_ok() && passed.has_run_pass
+    }
+}
+
+/// A pass has served a ticket, or the waiter has found the shard free and has run a pass itself.
+///
+/// The thread that ends the pass publishes that under the lock of the tickets, and wakes the waiter.
+struct Passed<'a> {
+    shard: &'a Shard,
+    ticket: u64,
+    parker: Arc<Parker>,
+    has_run_pass: bool,
+}
+
+impl Condition for Passed<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Pass
+    }
+
+    fn look(&mut self) -> bool {
+        if self.shard.pass_tickets.is_served(self.ticket) {
+            return true;
         }
-        false
+        let Some(held) = self.shard.try_lock() else { return false };
+        self.shard.run_passes_and_callbacks(held);
+        self.has_run_pass = true;
+        true
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(&self.parker)
     }
 }

@@ -256,7 +256,7 @@ impl Listed {
 
     fn is_forgotten(&mut self) -> bool {
         let state = self.origin.state();
-        if state.is_released() || self.shard.strong_count() == 0 {
+        if state.is_released() || state.has_receiver_left() || self.shard.strong_count() == 0 {
             return true;
         }
         if !std::mem::take(&mut self.is_leaving) {

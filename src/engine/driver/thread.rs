@@ -16,8 +16,9 @@
 //! requests a pass publishes, passes a light barrier, and reads `has_ended`. All this also happens if the dispatcher
 //! thread panics.
 
-use super::Shard;
 use super::mode::{Driver, Idle};
+use super::runner::pause_after;
+use super::{Condition, Shard, WaitFor};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{self, Arc, Ordering::Relaxed, SPIN_ROUNDS, YIELD_ROUNDS};
@@ -93,30 +94,34 @@ fn run(shard: &Arc<Shard>, idle: Idle) {
         }
         match idle {
             Idle::Spin => sync::pause(),
-            _ if idle_rounds < SPIN_ROUNDS => (0..1 << idle_rounds).for_each(|_| sync::pause()),
             Idle::Park if idle_rounds >= SPIN_ROUNDS + YIELD_ROUNDS => {
-                park(shard);
+                shard.park_once(&mut HasWork(shard), None);
                 idle_rounds = 0;
             }
-            Idle::Yield | Idle::Park => sync::yield_now(),
+            Idle::Yield | Idle::Park => pause_after(idle_rounds),
         }
         idle_rounds = idle_rounds.saturating_add(1);
     }
 }
 
-/// Parks the thread, unless a full pass that begins after this moment does something.
-fn park(shard: &Shard) {
-    let DispatcherThread { parker, .. } = &shard.engine.thread;
-    parker.register_thread();
-    let id = shard.global.clock_waiters.add(parker, 0);
-    // Pairs with the light barriers of the threads that request a pass, or stop this thread.
-    heavy!("drive.thread.heavy");
-    if shard.pass_or_request() || shard.engine.thread.must_stop() || shard.is_poisoned() {
-        parker.unregister();
-    } else {
-        parker.park(None);
+/// A full pass has done something, or the dispatcher thread has to end.
+///
+/// A thread that requests a pass, or stops the dispatcher thread, has published that and wakes the thread's parker.
+struct HasWork<'a>(&'a Shard);
+
+impl Condition for HasWork<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Work
     }
-    shard.global.clock_waiters.remove(id);
+
+    fn look(&mut self) -> bool {
+        let Self(shard) = self;
+        shard.pass_or_request() || shard.engine.thread.must_stop() || shard.is_poisoned()
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(&self.0.engine.thread.parker)
+    }
 }
 
 /// Leaves the passes to other threads when the dispatcher thread ends, also by a panic.

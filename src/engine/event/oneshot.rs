@@ -25,7 +25,7 @@ use std::task::{Wake, Waker};
 
 use crate::engine::board::{ANSWER_WAITER, Mark, MarkKind};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{Condition, Shard, WaitFor};
 use crate::engine::error::{AnswerError, WaitError};
 use crate::engine::wait::{Parker, WakerCell};
 use crate::sync::{Arc, Mutex, wake_task};
@@ -128,7 +128,7 @@ impl<R> OneShot<R> {
     }
 
     /// Has the end of the answer wake this waker. A last check has to follow.
-    pub(super) fn register_replier(&self, waker: Waker) {
+    fn register_replier(&self, waker: Waker) {
         let previous = self.inner.lock().replier.replace(waker);
         drop(previous);
     }
@@ -208,6 +208,44 @@ impl<R> OneShot<R> {
             State::Marked(mark, _) => mark.outcome(self.shard.clock()),
             State::Unanswered | State::Finished => Some(Err(WaitError)),
         }
+    }
+}
+
+/// The `Reply` was sent or dropped. It publishes that under the lock, and wakes the asker.
+pub(super) struct Replied<'a, R> {
+    pub(super) oneshot: &'a OneShot<R>,
+    pub(super) found: Option<Found<R>>,
+}
+
+impl<R> Condition for Replied<'_, R> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Answer
+    }
+
+    fn look(&mut self) -> bool {
+        self.found = self.oneshot.look();
+        self.found.is_some()
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        self.oneshot.register_asker(parker.waker());
+    }
+}
+
+/// The `Answer` was dropped. It publishes that under the lock, and wakes the replier.
+pub(super) struct Abandoned<'a, R>(pub(super) &'a OneShot<R>);
+
+impl<R> Condition for Abandoned<'_, R> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Answer
+    }
+
+    fn look(&mut self) -> bool {
+        self.0.has_no_answer()
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        self.0.register_replier(parker.waker());
     }
 }
 

@@ -9,12 +9,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use super::oneshot::{Found, OneShot};
+use super::oneshot::{Abandoned, Found, OneShot, Replied};
 use super::ticket::Ticket;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{MarkWait, Shard, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
-use crate::engine::wait::{Deadline, Parker, ThreadBudget, WaiterId};
+use crate::engine::wait::{Deadline, ThreadBudget, WaiterId};
 use crate::sync::Arc;
 
 /// Answers a question, once. It travels in the request.
@@ -51,7 +51,7 @@ pub struct Reply<R> {
     /// Whether `send` or `submit` was called.
     sent: bool,
     /// The wait of [`closed`](Self::closed). Made when a task waits there.
-    end_wait: Option<Box<(TaskWait, Arc<Parker>)>>,
+    end_wait: Option<Box<TaskWait>>,
 }
 
 /// Waits for the answer to a question, as a thread or as a task.
@@ -105,7 +105,7 @@ pub struct Answer<R> {
     /// Set while the task is registered for the end of the engine.
     close_id: Option<WaiterId>,
     /// Made when a task waits for a mark.
-    mark_wait: Option<Box<Option<MarkWait>>>,
+    mark_wait: Option<Box<TaskWait>>,
     budget: ThreadBudget,
     /// The number of the value, if that was taken.
     taken: Option<Seq>,
@@ -219,17 +219,11 @@ impl<R> Reply<R> {
                 return Poll::Ready(());
             }
             let Self { oneshot, end_wait, .. } = self;
-            let (task_wait, parker) = &mut **end_wait.get_or_insert_default();
-            let parker = &*parker;
-            let check = |step| match step {
-                WaitStep::Check => oneshot.has_no_answer().then_some(()),
-                WaitStep::BeforePark => {
-                    oneshot.register_replier(parker.waker());
-                    None
-                }
-            };
             // Fails if the engine is closed.
-            oneshot.shard.poll(task_wait, parker, cx, WaitFor::Answer, check).map(drop)
+            oneshot
+                .shard
+                .poll(&mut Abandoned(oneshot), end_wait.get_or_insert_default(), cx)
+                .map(drop)
         })
     }
 }
@@ -317,16 +311,9 @@ impl<R> Answer<R> {
 
     /// None if the time is up.
     fn wait_for_reply(&self, deadline: Option<Deadline>) -> Option<Found<R>> {
-        let (oneshot, parker) = (&self.oneshot, Arc::new(Parker::default()));
-        let check = |step| match step {
-            WaitStep::Check => oneshot.look(),
-            WaitStep::BeforePark => {
-                oneshot.register_asker(parker.waker());
-                None
-            }
-        };
-        match oneshot.shard.wait(&parker, deadline, WaitFor::Answer, check) {
-            Ok(found) => Some(found),
+        let mut replied = Replied { oneshot: &self.oneshot, found: None };
+        match self.oneshot.shard.wait(&mut replied, deadline) {
+            Ok(()) => replied.found,
             Err(Unfinished::Poisoned) => Some(Found::Outcome(Err(AnswerError::Closed))),
             Err(Unfinished::Timeout) => None,
         }

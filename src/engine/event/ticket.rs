@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::engine::board::Mark;
 use crate::engine::clock::{Seq, Withdrawal};
-use crate::engine::driver::{MarkWait, Shard, WaitFor};
+use crate::engine::driver::{Shard, TaskWait, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::lane::TargetLog;
 use crate::engine::wait::{Deadline, ThreadBudget};
@@ -48,7 +48,7 @@ pub struct Prepared {
 pub struct Ticket {
     shard: Arc<Shard>,
     mark: Arc<Mark>,
-    mark_wait: Option<MarkWait>,
+    task_wait: TaskWait,
     budget: ThreadBudget,
 }
 
@@ -112,7 +112,7 @@ impl Drop for Prepared {
 
 impl Ticket {
     pub(crate) fn new(shard: Arc<Shard>, mark: Arc<Mark>) -> Self {
-        Self { shard, mark, mark_wait: None, budget: ThreadBudget::default() }
+        Self { shard, mark, task_wait: TaskWait::default(), budget: ThreadBudget::default() }
     }
 
     /// A reference to the mark that does not keep it.
@@ -177,7 +177,7 @@ impl Ticket {
     /// None if the time is up.
     fn wait_until(&mut self, deadline: Option<Deadline>) -> Option<Result<Seq, WaitError>> {
         // The thread replaces the registration of a task.
-        self.mark_wait = None;
+        self.task_wait.finish();
         self.shard.wait_for_mark(&self.mark, WaitFor::Mark, deadline)
     }
 }
@@ -188,8 +188,8 @@ impl Future for Ticket {
     /// Ready once the number is known and the clock has reached it. It can be polled again after that, with the same
     /// result.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { shard, mark, mark_wait, budget } = self.get_mut();
-        let outcome = shard.poll_for_mark(mark, WaitFor::Mark, mark_wait, cx);
+        let Self { shard, mark, task_wait, budget } = self.get_mut();
+        let outcome = shard.poll_for_mark(mark, WaitFor::Mark, task_wait, cx);
         budget.confirm(outcome, cx)
     }
 }

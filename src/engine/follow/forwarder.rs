@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::engine::board::Change;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{Shard, TaskWait};
 use crate::engine::error::{
     AddressError, AdvanceError, ForwardError, ForwardReason, ForwardTimeoutError, TryForwardError,
 };
@@ -21,7 +21,7 @@ use crate::engine::lane::{
 };
 use crate::engine::receive::{Address, Endpoint, OutgoingLane, Receiver};
 use crate::engine::send::{
-    CapacityError, CapacityWait, Group, detect_close, finish_publish, wait_for_free_slots,
+    CapacityError, Group, detect_close, finish_publish, poll_free_slots, wait_for_free_slots,
 };
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::{Deadline, ThreadBudget};
@@ -66,7 +66,7 @@ pub struct Forwarder<T: Send + 'static> {
 
 /// The receivers of a forwarder.
 enum Recipients<T: Send + 'static> {
-    Receiver { endpoint: Arc<Endpoint<T>>, key: u32 },
+    Receiver { endpoint: Arc<Endpoint>, key: u32 },
     Group(Group<T>),
 }
 
@@ -97,10 +97,7 @@ impl<T: Send + 'static> Forwarder<T> {
     }
 
     /// Opens a lane to a receiver.
-    pub(crate) fn join(
-        shard: Arc<Shard>,
-        endpoint: Arc<Endpoint<T>>,
-    ) -> Result<Self, AddressError> {
+    pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
         let lane = Lane::new(endpoint.capacity, Arc::default(), None);
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), endpoint.capacity);
         let outgoing = endpoint.open_lane(&shard, lane, |_, key| Change::AddForwarder {
@@ -117,7 +114,7 @@ impl<T: Send + 'static> Forwarder<T> {
         OutgoingLane { producer, key }: OutgoingLane<T>,
         explicit_seqs: Arc<ExplicitSeqs>,
         shard: Arc<Shard>,
-        endpoint: Arc<Endpoint<T>>,
+        endpoint: Arc<Endpoint>,
     ) -> Self {
         // Joining has set this to what was settled.
         let passed = explicit_seqs.state().advanced_to();
@@ -137,6 +134,8 @@ impl<T: Send + 'static> Forwarder<T> {
             let outgoing = OutgoingLane::closed(to.endpoint.capacity);
             let explicit_seqs =
                 ExplicitSeqs::new(outgoing.producer.lane().state().clone(), to.endpoint.capacity);
+            // The dispatcher is never told of the lane.
+            explicit_seqs.state().release();
             explicit_seqs.state().advance_to(to.shard.clock().now());
             Self::new(outgoing, explicit_seqs, to.shard.clone(), to.endpoint.clone())
         })
@@ -145,7 +144,7 @@ impl<T: Send + 'static> Forwarder<T> {
     /// Opens a lane to all members of a group, which they share.
     pub(crate) fn to_group(group: Group<T>, lane: Arc<Lane<T>>) -> Self {
         let explicit_seqs = ExplicitSeqs::new(lane.state().clone(), lane.capacity());
-        group.state.add_lane(&lane, Some(explicit_seqs.clone()), |members| {
+        group.state.add_lane(lane.clone(), Some(explicit_seqs.clone()), |members| {
             Change::AddGroupForwarder { explicit_seqs: explicit_seqs.clone(), members }
         });
         let (shard, passed) = (group.shard().clone(), explicit_seqs.state().advanced_to());
@@ -221,15 +220,18 @@ impl<T: Send + 'static> Forwarder<T> {
         seq: Seq,
         value: T,
     ) -> impl Future<Output = Result<(), ForwardError<T>>> + Send + '_ {
-        let (mut wait, mut budget) = (CapacityWait::default(), ThreadBudget::default());
+        let (mut wait, mut budget) = (TaskWait::default(), ThreadBudget::default());
         let mut value = Some(value);
         poll_fn(move |cx| {
             ready!(budget.poll_proceed(cx));
             loop {
                 let refused =
                     self.try_push(seq, value.take().expect("polled after it was ready"))?;
-                let Some(refused) = refused else { return Poll::Ready(Ok(())) };
-                match wait.poll(&self.shard, &mut self.producer, cx) {
+                let Some(refused) = refused else {
+                    wait.end(|| true);
+                    return Poll::Ready(Ok(()));
+                };
+                match poll_free_slots(&self.shard, &mut self.producer, &mut wait, cx) {
                     Poll::Ready(Ok(())) => value = Some(refused),
                     Poll::Ready(Err(_)) => return Poll::Ready(Err(closed(seq, refused))),
                     Poll::Pending => {
@@ -336,9 +338,7 @@ impl<T: Send + 'static> Forwarder<T> {
     /// Returns the receiver's address; none if this forwards to a group.
     pub fn address(&self) -> Option<Address<T>> {
         match &self.to {
-            Recipients::Receiver { endpoint, .. } => {
-                Some(Address { shard: self.shard.clone(), endpoint: endpoint.clone() })
-            }
+            Recipients::Receiver { endpoint, .. } => Some(Address::new(&self.shard, endpoint)),
             Recipients::Group(_) => None,
         }
     }
@@ -429,10 +429,9 @@ impl<T: Send + 'static> Clone for Forwarder<T> {
     /// Creates a forwarder to the same receiver or group, on a lane of its own. It joins now.
     fn clone(&self) -> Self {
         match &self.to {
-            Recipients::Receiver { endpoint, .. } => Self::join_or_closed(&Address {
-                shard: self.shard.clone(),
-                endpoint: endpoint.clone(),
-            }),
+            Recipients::Receiver { endpoint, .. } => {
+                Self::join_or_closed(&Address::new(&self.shard, endpoint))
+            }
             Recipients::Group(group) => {
                 let lane = self.producer.lane().new_like().expect("a group's lane is shared");
                 Self::to_group(group.clone(), lane)
@@ -450,7 +449,7 @@ impl<T: Send + 'static> Drop for Forwarder<T> {
             }
             Recipients::Group(group) => {
                 // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
-                group.state.remove_lane(self.producer.lane(), self.producer.tail() > 0);
+                group.state.remove_lane(self.producer.lane().state(), self.producer.tail() > 0);
                 self.producer.end();
                 group.state.prune_forwarded();
             }

@@ -2,13 +2,12 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Shard, TaskWait, Unfinished};
 use crate::engine::error::{WaitError, WaitTimeoutError};
-use crate::engine::wait::{Deadline, Parker, ThreadBudget};
+use crate::engine::wait::{Deadline, ThreadBudget};
 use crate::sync::Arc;
 
 /// Tells the last sequence number that was assigned, and waits for a number.
@@ -85,7 +84,7 @@ impl Clock {
     ///
     /// If the engine is closed.
     pub fn wait_for(&self, seq: Seq) -> Result<Seq, WaitError> {
-        self.wait(seq, None).map_err(|_| WaitError)
+        self.shard.wait_for_clock(seq, None).map_err(|_| WaitError)
     }
 
     /// Waits until the clock has reached `seq`, for `timeout` at most, and returns its number then.
@@ -98,10 +97,7 @@ impl Clock {
     ///
     /// If the time is up, or the engine is closed.
     pub fn wait_for_timeout(&self, seq: Seq, timeout: Duration) -> Result<Seq, WaitTimeoutError> {
-        self.wait(seq, Deadline::after(timeout)).map_err(|unfinished| match unfinished {
-            Unfinished::Timeout => WaitTimeoutError::Timeout,
-            Unfinished::Poisoned => WaitTimeoutError::Closed,
-        })
+        self.shard.wait_for_clock(seq, Deadline::after(timeout)).map_err(Unfinished::into)
     }
 
     /// Returns a future that is ready when the clock has reached `seq`, with the clock's number then.
@@ -128,35 +124,12 @@ impl Clock {
         &self,
         seq: Seq,
     ) -> impl Future<Output = Result<Seq, WaitError>> + Send + Sync + Unpin + use<> {
-        let (clock, mut task_wait) = (self.clone(), TaskWait::default());
-        let (mut parker, mut budget) = (None, ThreadBudget::default());
-        let mut poll = move |cx: &Context<'_>| {
-            if let Some(now) = clock.now_if_reached(seq) {
-                return Poll::Ready(Ok(now));
-            }
-            let parker = parker.get_or_insert_with(Arc::<Parker>::default);
-            let check =
-                |step| if step == WaitStep::Check { clock.now_if_reached(seq) } else { None };
-            let what = WaitFor::Seq(seq.get());
-            let now = ready!(clock.shard.poll(&mut task_wait, parker, cx, what, check));
-            Poll::Ready(now.map_err(|_| WaitError))
-        };
-        poll_fn(move |cx| budget.confirm(poll(cx), cx))
-    }
-
-    fn wait(&self, seq: Seq, deadline: Option<Deadline>) -> Result<Seq, Unfinished> {
-        if let Some(now) = self.now_if_reached(seq) {
-            return Ok(now);
-        }
-        let parker = Arc::new(Parker::default());
-        self.shard.wait(&parker, deadline, WaitFor::Seq(seq.get()), |step| match step {
-            WaitStep::Check => self.now_if_reached(seq),
-            WaitStep::BeforePark => None,
+        let shard = self.shard.clone();
+        let (mut task_wait, mut budget) = (TaskWait::default(), ThreadBudget::default());
+        poll_fn(move |cx| {
+            let now = shard.poll_for_clock(seq, &mut task_wait, cx).map_err(|_| WaitError);
+            budget.confirm(now, cx)
         })
-    }
-
-    fn now_if_reached(&self, seq: Seq) -> Option<Seq> {
-        Some(self.now()).filter(|&now| now >= seq)
     }
 }
 

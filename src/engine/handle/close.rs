@@ -34,12 +34,12 @@ use std::time::Duration;
 
 use crate::engine::board::{HeldUp, LaneStats, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{CloseAttempt, Shard};
+use crate::engine::driver::{CloseAttempt, Condition, Shard, WaitFor};
 use crate::engine::lane::LaneState;
 use crate::engine::stats::Stats;
 use crate::engine::trace;
-use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, CLOSE_POLL_INTERVAL, back_off};
+use crate::engine::wait::{Deadline, Parker, WaiterId};
+use crate::sync::{Arc, back_off};
 
 /// A report on a closed engine: what was not received, and why. Returned by [`Engine::close`](crate::Engine::close).
 ///
@@ -238,25 +238,34 @@ fn parker_of(lane: &LaneState) -> Arc<Parker> {
 
 /// Runs passes until everything is received, the time is up, or the engine is closed.
 fn drain(shard: &Shard, deadline: Option<Deadline>) {
-    let parker = Arc::new(Parker::default());
-    loop {
-        parker.register_thread();
-        let waiter = shard.engine.drain_waiters.add(&parker, 0);
-        // Pairs with the heavy barriers of receivers that park or are dropped: they see this waiter, or the check below
-        // sees what they have read.
-        heavy!("close.drain.heavy");
-        shard.shards().iter().for_each(|shard| shard.run_until_idle());
-        let has_ended = shard.is_poisoned() || drain_end(shard, deadline).is_some();
-        if !has_ended {
-            let next_check = CLOSE_POLL_INTERVAL.and_then(Deadline::after);
-            let next_check = next_check.filter(|next_check| next_check.is_before(deadline));
-            parker.park(next_check.or(deadline));
-        }
-        parker.unregister();
-        shard.engine.drain_waiters.remove(waiter);
-        if has_ended {
-            return;
-        }
+    let mut drained = Drained { shard, deadline, id: None };
+    while !shard.park_once(&mut drained, deadline) {}
+}
+
+/// The drain has ended. Receivers publish their heads, and wake the waiters of the drain when they park or leave.
+struct Drained<'a> {
+    shard: &'a Shard,
+    deadline: Option<Deadline>,
+    /// The place among the waiters of the drain.
+    id: Option<WaiterId>,
+}
+
+impl Condition for Drained<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Drain
+    }
+
+    fn look(&mut self) -> bool {
+        self.shard.shards().iter().for_each(|shard| shard.run_until_idle());
+        self.shard.is_poisoned() || drain_end(self.shard, self.deadline).is_some()
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        self.id = Some(self.shard.engine.drain_waiters.add(parker, 0));
+    }
+
+    fn withdraw(&mut self) {
+        self.id.take().into_iter().for_each(|id| self.shard.engine.drain_waiters.remove(id));
     }
 }
 

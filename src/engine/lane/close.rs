@@ -23,9 +23,9 @@ use crate::sync::{Ordering::Relaxed, back_off};
 impl LaneState {
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
 
-    /// Whether the receiver has left. For a caller that has seen a sign of that before.
+    /// Whether the receiver has left.
     pub(crate) fn has_receiver_left(&self) -> bool {
-        // Relaxed: seen before.
+        // Relaxed: a caller that relies on the answer has seen a sign of it before.
         self.sender.flags.load(Relaxed) & RECEIVER_GONE != 0
     }
 

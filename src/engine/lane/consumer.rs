@@ -20,6 +20,7 @@ use std::ops::Deref;
 use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
+use crate::engine::clock::Seq;
 use crate::sync::{Arc, Local};
 
 /// A sender passes fences for this many messages after its receiver has parked. They cost about as much as the heavy
@@ -143,9 +144,13 @@ impl<T> Consumer<T> {
     }
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
-    /// as read. None also if the subscriber was removed.
+    /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to an empty `lost`.
     #[inline(always)]
-    pub(crate) fn pop<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
+    pub(crate) fn pop(
+        &mut self,
+        next_seq: impl FnOnce() -> Seq,
+        lost: &mut Option<Seq>,
+    ) -> Option<(Seq, T)> {
         let Some(cursor) = self.cursor.as_deref().filter(|_| self.has_more()) else {
             return self.pop_moved(next_seq);
         };
@@ -153,14 +158,14 @@ impl<T> Consumer<T> {
             self.skip_granted();
             return None;
         }
-        let message = self.lane.clone_at(cursor, &mut self.head, next_seq);
+        let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
         self.lane.state().wake_sender();
         Some(message)
     }
 
     /// [Pops](Self::pop) a message, unless it has to be cloned.
     #[inline(always)]
-    pub(crate) fn pop_moved<N>(&mut self, next_seq: impl FnOnce() -> N) -> Option<(N, T)> {
+    pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
         let head = self.head;
         if head == self.granted || self.cursor.is_some() {
             return None;
@@ -226,11 +231,12 @@ impl<T> Consumer<T> {
 
     /// Passes a [chunk](Self::begin_chunk) of messages to `f`, each with the result of `next_seq`. Returns how many.
     #[inline(always)]
-    pub(crate) fn pop_chunk<N>(
+    pub(crate) fn pop_chunk(
         &mut self,
         max: u64,
-        mut next_seq: impl FnMut() -> N,
-        mut f: impl FnMut(N, T),
+        mut next_seq: impl FnMut() -> Seq,
+        lost: &mut Option<Seq>,
+        mut f: impl FnMut(Seq, T),
     ) -> usize {
         let len = self.begin_chunk(max);
         let (lane, mut head) = (&self.lane, Local::of(&mut self.head));
@@ -252,7 +258,7 @@ impl<T> Consumer<T> {
                 return count;
             }
             // The cursor is not marked as reading while `f` runs: a subscriber that is stuck there can be removed.
-            let (seq, value) = lane.clone_at(cursor, &mut head.value, &mut next_seq);
+            let (seq, value) = lane.clone_at(cursor, &mut head.value, next_seq(), lost);
             f(seq, value);
         }
         len as usize
@@ -321,6 +327,11 @@ impl<T> Consumer<T> {
         }
     }
 
+    /// Returns how many messages a single receiver was lent and has forgotten, and that are still in their slots.
+    pub(crate) fn forgotten(&self) -> u64 {
+        if self.owes_slots && self.cursor.is_none() { self.head - self.state().head() } else { 0 }
+    }
+
     /// Notes that the lane has ended, and that all of it was read.
     pub(crate) fn finish(&self) {
         if let Some(cursor) = &self.cursor {
@@ -333,21 +344,20 @@ impl<T> Consumer<T> {
 impl<T> LaneRef<T> {
     /// Clones the message at a subscriber's head, which is marked as READING, and publishes the next head.
     #[inline(always)]
-    fn clone_at<N>(
+    fn clone_at(
         &self,
         cursor: &SubscriberCursor,
         head: &mut u64,
-        next_seq: impl FnOnce() -> N,
-    ) -> (N, T) {
-        let clone =
-            self.subscribers.as_ref().expect("a cursor is of a lane with subscribers").clone;
+        seq: Seq,
+        lost: &mut Option<Seq>,
+    ) -> (Seq, T) {
+        let clone = self.clone.expect("a cursor is of a lane with subscribers");
         // SAFETY: a run has named the message (I2). The cursor says READING at its position, so the producer does not
         // drop it (I4) until the head is published, which is after the last use of the reference.
         let value = unsafe { borrow_slot(self.slot(*head)) };
         // Before the clone, which may panic: it is not tried again.
         *head += 1;
-        let seq = next_seq();
-        let guard = ReadGuard { cursor, lane: self.state(), head: *head };
+        let guard = ReadGuard { cursor, lane: self.state(), head: *head, seq, lost };
         let value = clone(value);
         cursor.advance(guard.head);
         std::mem::forget(guard);
@@ -360,11 +370,14 @@ struct ReadGuard<'a> {
     cursor: &'a SubscriberCursor,
     lane: &'a LaneState,
     head: u64,
+    seq: Seq,
+    lost: &'a mut Option<Seq>,
 }
 
 impl Drop for ReadGuard<'_> {
     #[inline(always)]
     fn drop(&mut self) {
+        self.lost.get_or_insert(self.seq);
         self.cursor.advance(self.head);
         self.lane.wake_sender();
     }
@@ -436,7 +449,7 @@ impl<T> Drop for MessageRef<'_, T> {
 ///
 /// The caller calls this once for a lane, after [`LaneState::set_receiver_gone`] and a heavy barrier. The lane's
 /// consumer, if there ever was one, is gone or will not be used again. `take` does not panic.
-pub(crate) fn drain<T>(lane: &Lane<T>, take: &mut impl FnMut(T)) -> u64 {
+pub(crate) fn drain<T>(lane: &Lane<T>, take: &mut dyn FnMut(T)) -> u64 {
     let start = lane.state.head();
     let mut head = start;
     loop {

@@ -9,14 +9,14 @@
 //! dropped twice.
 
 use std::mem::{MaybeUninit, needs_drop};
+use std::ops::Range;
 
 use super::drain::UnreadMessages;
 use super::keys::Keys;
 use super::ring::{Lane, LaneRef};
 use super::state::LaneState;
-use super::subscriber::SubscriberCursor;
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Local, Ordering::Relaxed, UnsafeCell, drop_catching, resume_panic};
+use super::subscriber::{CursorCache, SubscriberCursor};
+use crate::sync::{Arc, Local, UnsafeCell, drop_catching, resume_panic};
 
 /// The write end of a lane.
 pub(crate) struct Producer<T> {
@@ -25,25 +25,26 @@ pub(crate) struct Producer<T> {
     tail: u64,
     /// Positions below are free. An old value is too low, never too high.
     limit: u64,
+    /// How many of the messages before `tail` have returned to the sender, because the receiver had left.
+    returned: u64,
     /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
     is_closed: bool,
     /// In the lane of a broadcaster.
     cursors: CursorCache,
 }
 
-/// A copy of the list of a lane's subscribers.
-#[derive(Default)]
-struct CursorCache {
-    cursors: Vec<Arc<SubscriberCursor>>,
-    /// The generation of the list when it was copied.
-    generation: u64,
-}
-
 impl<T> Producer<T> {
     /// Makes the write end. The component that has made the lane calls this at most once.
     pub(crate) fn new(lane: Arc<Lane<T>>) -> Self {
         let lane = LaneRef::new(lane);
-        Self { lane, tail: 0, limit: 0, is_closed: false, cursors: CursorCache::default() }
+        Self {
+            lane,
+            tail: 0,
+            limit: 0,
+            returned: 0,
+            is_closed: false,
+            cursors: CursorCache::default(),
+        }
     }
 
     pub(crate) fn lane(&self) -> &Arc<Lane<T>> {
@@ -58,6 +59,11 @@ impl<T> Producer<T> {
     /// Returns how many messages were pushed since the lane began.
     pub(crate) fn tail(&self) -> u64 {
         self.tail
+    }
+
+    /// Returns how many of the last messages have come back, because the receiver had left.
+    pub(crate) fn returned(&self) -> u64 {
+        self.returned
     }
 
     /// Sets the hash of the next message's key.
@@ -138,8 +144,7 @@ impl<T> Producer<T> {
     /// number.
     pub(crate) fn needs_pass(&self) -> bool {
         let Some(subscribers) = &self.lane.subscribers else { return false };
-        self.state().assigned() < self.tail
-            || subscribers.list.lock().iter().any(|cursor| cursor.is_joining())
+        self.state().assigned() < self.tail || subscribers.is_any_joining()
     }
 
     fn allocate(&self) {
@@ -156,11 +161,7 @@ impl<T> Producer<T> {
     pub(crate) fn reclaim(&mut self) {
         let Some(subscribers) = &self.lane.subscribers else { return };
         let head = self.state().head();
-        let free = self.cursors.free_up_to(self.lane.state(), &subscribers.generation, |cursors| {
-            let mut list = subscribers.list.lock();
-            list.retain(|cursor| cursor.needed_from().is_some());
-            cursors.clone_from(&list);
-        });
+        let free = subscribers.free_up_to(self.lane.state(), &mut self.cursors);
         if free <= head {
             return;
         }
@@ -180,10 +181,7 @@ impl<T> Producer<T> {
 
     /// Returns the subscriber that is furthest behind, and its head.
     pub(crate) fn slowest(&self) -> Option<(Arc<SubscriberCursor>, u64)> {
-        let list = self.lane.subscribers.as_ref()?.list.lock();
-        let heads = list.iter().filter_map(|cursor| Some((cursor, cursor.position()?)));
-        let (cursor, head) = heads.min_by_key(|&(_, head)| head)?;
-        Some((cursor.clone(), head))
+        self.lane.subscribers.as_ref()?.slowest()
     }
 
     /// Returns how many messages the slowest subscriber has yet to read.
@@ -219,12 +217,25 @@ impl<T> Producer<T> {
         unread: &mut Vec<T>,
     ) -> Vec<T> {
         self.state().set_head_as_sender(self.tail);
+        let first = head.max(self.tail.saturating_sub(count as u64));
+        self.returned += self.tail - first;
         // SAFETY: the receiver has drained up to `head`, and touches no slot any more (DRAINED, Acquire). So the slots
         // of head..tail hold messages (I1) that belong to the producer. The head has just been moved past them.
-        let mut values: Vec<T> =
-            (head..self.tail).map(|position| unsafe { self.lane.read(position) }).collect();
-        let returned = values.split_off(values.len().saturating_sub(count));
-        unread.append(&mut values);
+        unsafe { self.move_out(head..self.tail, count, unread) }
+    }
+
+    /// Moves the messages at some positions out. Returns the last `count`, in order. The others go to `unread`.
+    ///
+    /// # Safety
+    ///
+    /// The slots hold messages (I1) that belong to the producer, and that count as moved already.
+    unsafe fn move_out(&self, positions: Range<u64>, count: usize, unread: &mut Vec<T>) -> Vec<T> {
+        let (mut returned, end) = (Vec::new(), positions.end);
+        for position in positions {
+            let values = if end - position > count as u64 { &mut *unread } else { &mut returned };
+            // SAFETY: the caller promises it, and the loop visits each position once.
+            values.push(unsafe { self.lane.read(position) });
+        }
         returned
     }
 
@@ -247,11 +258,7 @@ impl<T> Producer<T> {
         // SAFETY: the messages were published (I1). No run will name them, since the lane, or its outbox's log, ends
         // before them. A receiver that leaves drains no further than to `position` (TAKEN_BACK, `drain_end`). So they
         // belong to the producer, and the tail has just been moved before them.
-        let read = |at| unsafe { self.lane.read(at) };
-        let mut values: Vec<T> = (position..end).map(read).collect();
-        let returned = values.split_off(values.len().saturating_sub(count));
-        unread.append(&mut values);
-        Some(returned)
+        Some(unsafe { self.move_out(position..end, count, unread) })
     }
 
     /// Takes back those of the last `count` messages that will never have a sequence number, in order, after the engine
@@ -265,7 +272,7 @@ impl<T> Producer<T> {
         // SAFETY: the messages were published (I1). No run will name them, since no pass runs any more (CLOSED). A
         // receiver that leaves drains only messages with a sequence number (`drain_end`). So they belong to the
         // producer, and the tail has just been moved before them.
-        (self.tail..end).map(|position| unsafe { self.lane.read(position) }).collect()
+        unsafe { self.move_out(self.tail..end, count, &mut Vec::new()) }
     }
 
     /// Takes back the last message, which will never have a sequence number, after a pass has panicked.
@@ -300,30 +307,5 @@ impl<T> Producer<T> {
     /// Whether a fence has revoked the sender.
     pub(crate) fn is_revoked(&self) -> bool {
         self.state().is_revoked()
-    }
-}
-
-impl CursorCache {
-    /// Returns the position up to which every subscriber has passed. It does not exceed the messages with a sequence
-    /// number, since a new subscriber begins after those.
-    fn free_up_to(
-        &mut self,
-        lane: &LaneState,
-        generation: &AtomicU64,
-        refresh: impl Fn(&mut Vec<Arc<SubscriberCursor>>),
-    ) -> u64 {
-        loop {
-            let heads = self.cursors.iter().filter_map(|cursor| cursor.needed_from());
-            let free = heads.fold(lane.assigned(), u64::min);
-            // Read after the heads, which were read with Acquire. Relaxed: the dispatcher adds a new subscriber before
-            // it assigns the sequence numbers that the subscriber may read. So the addition precedes every head and
-            // every count that lies beyond the subscriber's start, and is visible here if one of them is.
-            let now = generation.load(Relaxed);
-            if now == self.generation {
-                return free;
-            }
-            self.generation = now;
-            refresh(&mut self.cursors);
-        }
     }
 }

@@ -12,15 +12,15 @@
 //!
 //! *Source.* Lamport's ring (1977), with the cached indices of FastForward and MCRingBuffer.
 
+use std::any::Any;
 use std::mem::{MaybeUninit, needs_drop};
 use std::ops::Deref;
 
 use super::state::LaneState;
-use super::subscriber::SubscriberCursor;
+use super::subscriber::Subscribers;
 use super::target_log::TargetLog;
 use crate::engine::wait::Parker;
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, UnsafeCell, drop_catching, resume_panic};
+use crate::sync::{Arc, UnsafeCell, drop_catching, resume_panic};
 
 /// The largest capacity of a lane: the longest run that an inbox entry can express.
 pub(crate) const CAPACITY_MAX: usize = 1 << 31;
@@ -36,20 +36,56 @@ pub(crate) struct Lane<T> {
     /// Of an outbox's lane: the log of the outbox.
     pub(super) target_log: Option<Arc<TargetLog>>,
     /// Of a broadcaster's lane.
-    pub(super) subscribers: Option<Subscribers<T>>,
+    pub(super) subscribers: Option<Subscribers>,
+    /// Of a broadcaster's lane: how a subscriber gets a message of its own.
+    pub(super) clone: Option<fn(&T) -> T>,
 }
 
-/// The subscribers of a broadcaster's lane.
-pub(super) struct Subscribers<T> {
-    pub(super) clone: fn(&T) -> T,
-    pub(super) list: Mutex<Vec<Arc<SubscriberCursor>>>,
-    /// How many subscribers were ever added.
-    pub(super) generation: AtomicU64,
+/// A lane, for code that touches no message.
+pub(crate) trait AnyLane: Any + Send + Sync {
+    /// Returns the indices and flags.
+    fn state(&self) -> &Arc<LaneState>;
+
+    /// Returns how many messages the lane can hold.
+    fn capacity(&self) -> usize;
+
+    /// Returns the log of the outbox that this lane belongs to.
+    fn target_log(&self) -> Option<&Arc<TargetLog>>;
+
+    /// Returns the subscribers of a broadcaster's lane.
+    fn subscribers(&self) -> Option<&Subscribers>;
 }
 
-impl<T> Subscribers<T> {
-    fn new(clone: fn(&T) -> T) -> Self {
-        Self { clone, list: Mutex::new(Vec::new()), generation: AtomicU64::new(0) }
+impl<T: Send + 'static> AnyLane for Lane<T> {
+    fn state(&self) -> &Arc<LaneState> {
+        &self.state
+    }
+
+    fn capacity(&self) -> usize {
+        self.capacity
+    }
+
+    fn target_log(&self) -> Option<&Arc<TargetLog>> {
+        self.target_log.as_ref()
+    }
+
+    fn subscribers(&self) -> Option<&Subscribers> {
+        self.subscribers.as_ref()
+    }
+}
+
+impl<T: Send + 'static> Lane<T> {
+    /// Gives a lane the type of its messages back.
+    ///
+    /// # Panics
+    ///
+    /// If they are of another type. The public handles rule that out.
+    pub(crate) fn of(lane: Arc<dyn AnyLane>) -> Arc<Self> {
+        let lane: Arc<dyn Any + Send + Sync> = lane;
+        let Ok(lane) = lane.downcast() else {
+            unreachable!("a receiver has lanes of its own type")
+        };
+        lane
     }
 }
 
@@ -97,15 +133,14 @@ impl<T> Lane<T> {
     where
         T: Clone + Sync,
     {
-        let subscribers = Some(Subscribers::new(T::clone));
-        Self::create(capacity, LaneState::new(parker, None), target_log, subscribers)
+        Self::create(capacity, LaneState::new(parker, None), target_log, Some(T::clone))
     }
 
     fn create(
         capacity: usize,
         state: LaneState,
         target_log: Option<Arc<TargetLog>>,
-        subscribers: Option<Subscribers<T>>,
+        clone: Option<fn(&T) -> T>,
     ) -> Arc<Self> {
         assert!((1..=CAPACITY_MAX).contains(&capacity), "lane of {capacity} slots");
         Arc::new(Self {
@@ -113,33 +148,15 @@ impl<T> Lane<T> {
             slots: UnsafeCell::new(Box::default()),
             capacity: capacity.next_power_of_two(),
             target_log,
-            subscribers,
+            subscribers: clone.is_some().then(Subscribers::default),
+            clone,
         })
     }
 
     /// Makes an empty lane of the same kind and capacity. None if this lane cannot have subscribers.
     pub(crate) fn new_like(&self) -> Option<Arc<Self>> {
-        let subscribers = Subscribers::new(self.subscribers.as_ref()?.clone);
         let state = LaneState::new(Arc::default(), None);
-        Some(Self::create(self.capacity, state, None, Some(subscribers)))
-    }
-
-    /// Adds a subscriber. It reads the messages that get sequence numbers after the dispatcher has heard of it.
-    pub(crate) fn add_subscriber(&self, cursor: &Arc<SubscriberCursor>) {
-        let Some(subscribers) = &self.subscribers else { return };
-        let mut list = subscribers.list.lock();
-        if list.len() == list.capacity() {
-            list.retain(|cursor| cursor.needed_from().is_some());
-        }
-        list.push(cursor.clone());
-        // Relaxed: a sender that must see this has read a head that moved after the dispatcher had heard of the
-        // subscriber, which came after this. See `CursorCache::free_up_to`.
-        subscribers.generation.fetch_add(1, Relaxed);
-    }
-
-    /// Returns the log of the outbox that this lane belongs to.
-    pub(crate) fn target_log(&self) -> Option<&Arc<TargetLog>> {
-        self.target_log.as_ref()
+        Some(Self::create(self.capacity, state, None, Some(self.clone?)))
     }
 
     /// Returns the indices and flags.

@@ -3,6 +3,7 @@
 use super::consumer::Consumer;
 use super::producer::Producer;
 use super::ring::Lane;
+use crate::engine::clock::Seq;
 use crate::sync::Arc;
 
 /// The ring of a lane without a dispatcher. One thread at a time uses it, so `push` can tell `pop` what is readable.
@@ -29,6 +30,6 @@ impl<T> Ring<T> {
     /// Removes the first value.
     pub fn pop(&mut self) -> Option<T> {
         self.consumer.grant(self.producer.tail() - self.consumer.granted());
-        self.consumer.pop(|| ()).map(|((), value)| value)
+        self.consumer.pop_moved(|| Seq::ZERO).map(|(_, value)| value)
     }
 }

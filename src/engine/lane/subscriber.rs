@@ -35,10 +35,10 @@
 
 use crossbeam_utils::CachePadded;
 
-use super::state::LaneCounts;
+use super::state::{LaneCounts, LaneState};
 use crate::engine::trace::LabelCell;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Ordering::Relaxed};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// In `head`: the subscriber is reading messages from this position on.
 const READING: u64 = 1 << 62;
@@ -187,6 +187,12 @@ impl SubscriberCursor {
         self.line.head.load(Relaxed) == JOINING
     }
 
+    /// Returns the position after the subscriber's last message, or the highest one while it is a member.
+    pub(crate) fn end(&self) -> u64 {
+        // Relaxed: an old value is too high. The caller then takes a message for its own that is not.
+        self.end.load(Relaxed)
+    }
+
     /// Returns the subscriber's head. None before it was added, after it has finished, and after its removal.
     pub(crate) fn position(&self) -> Option<u64> {
         let is_joining = self.is_joining();
@@ -225,5 +231,68 @@ impl SubscriberCursor {
         }
         let own = |position: u64| position.min(end).saturating_sub(start);
         LaneCounts { sent: own(lane.sent), assigned: own(lane.assigned), received }
+    }
+}
+
+/// The subscribers of a broadcaster's lane.
+#[derive(Default)]
+pub(crate) struct Subscribers {
+    list: Mutex<Vec<Arc<SubscriberCursor>>>,
+    /// How many subscribers were ever added.
+    generation: AtomicU64,
+}
+
+/// The sender's copy of the list of subscribers.
+#[derive(Default)]
+pub(super) struct CursorCache {
+    cursors: Vec<Arc<SubscriberCursor>>,
+    /// The generation of the list when it was copied.
+    generation: u64,
+}
+
+impl Subscribers {
+    /// Adds a subscriber. It reads the messages that get sequence numbers after the dispatcher has heard of it.
+    pub(crate) fn add(&self, cursor: &Arc<SubscriberCursor>) {
+        let mut list = self.list.lock();
+        if list.len() == list.capacity() {
+            list.retain(|cursor| cursor.needed_from().is_some());
+        }
+        list.push(cursor.clone());
+        // Relaxed: a sender that must see this has read a head that moved after the dispatcher had heard of the
+        // subscriber, which came after this. See `free_up_to`.
+        self.generation.fetch_add(1, Relaxed);
+    }
+
+    /// Whether the dispatcher has yet to add one of the subscribers.
+    pub(super) fn is_any_joining(&self) -> bool {
+        self.list.lock().iter().any(|cursor| cursor.is_joining())
+    }
+
+    /// Returns the subscriber that is furthest behind, and its head.
+    pub(super) fn slowest(&self) -> Option<(Arc<SubscriberCursor>, u64)> {
+        let list = self.list.lock();
+        let heads = list.iter().filter_map(|cursor| Some((cursor, cursor.position()?)));
+        let (cursor, head) = heads.min_by_key(|&(_, head)| head)?;
+        Some((cursor.clone(), head))
+    }
+
+    /// Returns the position up to which every subscriber has passed. It does not exceed the messages with a sequence
+    /// number, since a new subscriber begins after those.
+    pub(super) fn free_up_to(&self, lane: &LaneState, cache: &mut CursorCache) -> u64 {
+        loop {
+            let heads = cache.cursors.iter().filter_map(|cursor| cursor.needed_from());
+            let free = heads.fold(lane.assigned(), u64::min);
+            // Read after the heads, which were read with Acquire. Relaxed: the dispatcher adds a new subscriber before
+            // it assigns the sequence numbers that the subscriber may read. So the addition precedes every head and
+            // every count that lies beyond the subscriber's start, and is visible here if one of them is.
+            let now = self.generation.load(Relaxed);
+            if now == cache.generation {
+                return free;
+            }
+            cache.generation = now;
+            let mut list = self.list.lock();
+            list.retain(|cursor| cursor.needed_from().is_some());
+            cache.cursors.clone_from(&list);
+        }
     }
 }

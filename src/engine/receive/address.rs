@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::marker::PhantomData;
 
 use super::Receiver;
 use super::endpoint::Endpoint;
@@ -22,10 +23,17 @@ use crate::sync::Arc;
 /// ```
 pub struct Address<T> {
     pub(crate) shard: Arc<Shard>,
-    pub(crate) endpoint: Arc<Endpoint<T>>,
+    pub(crate) endpoint: Arc<Endpoint>,
+    /// The type of the receiver's messages.
+    of: PhantomData<fn(T) -> T>,
 }
 
 impl<T> Address<T> {
+    /// Names the receiver of an endpoint, whose messages are of the type `T`.
+    pub(crate) fn new(shard: &Arc<Shard>, endpoint: &Arc<Endpoint>) -> Self {
+        Self { shard: shard.clone(), endpoint: endpoint.clone(), of: PhantomData }
+    }
+
     /// Returns the name that the receiver was given.
     pub fn name(&self) -> Option<&str> {
         self.endpoint.name.as_deref()
@@ -41,7 +49,7 @@ impl<T> Address<T> {
 
 impl<T> Clone for Address<T> {
     fn clone(&self) -> Self {
-        Self { shard: self.shard.clone(), endpoint: self.endpoint.clone() }
+        Self::new(&self.shard, &self.endpoint)
     }
 }
 

@@ -5,9 +5,9 @@ use super::endpoint::IncomingLane;
 use crate::engine::clock::Seq;
 
 /// The messages that had been sent to a receiver at one moment, with or without sequence numbers.
-pub(crate) struct Backlog<T>(Vec<(IncomingLane<T>, u64)>);
+pub(crate) struct Backlog(Vec<(IncomingLane, u64)>);
 
-impl<T> Backlog<T> {
+impl Backlog {
     /// Whether the receiver has received all of them that it will ever get.
     pub(crate) fn is_received(&self) -> bool {
         self.0.iter().all(|(lane, sent)| {
@@ -18,8 +18,8 @@ impl<T> Backlog<T> {
 }
 
 impl<T: Send + 'static> Address<T> {
-    pub(crate) fn backlog(&self) -> Backlog<T> {
-        let with_count = |lane: IncomingLane<T>| {
+    pub(crate) fn backlog(&self) -> Backlog {
+        let with_count = |lane: IncomingLane| {
             let sent = lane.counts().sent;
             (lane, sent)
         };

@@ -4,6 +4,7 @@
 //! of that looks once more. A batch that had nothing at hand has looked already.
 
 use super::event_reader::EventReader;
+use super::forms::{CallStep, Reader};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::sync::Local;
@@ -64,20 +65,15 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
-    /// A batch begins.
-    pub(super) fn begin_batch(&mut self) {
-        self.has_looked = false;
-    }
-
-    /// A pass is run for the receiver, which looks after that.
-    pub(super) fn note_pass(&mut self) {
-        self.has_looked = true;
-    }
-
-    /// The receiver has nothing at hand, and waits. With a dispatcher thread, a wait often ends with the first of many
-    /// messages, so that does not count as a look.
-    pub(super) fn note_wait(&mut self) {
-        self.has_looked |= self.fast_path_uses.is_some();
+    /// Notes whether the call has looked for messages itself.
+    #[inline]
+    pub(super) fn note_step(&mut self, step: CallStep) {
+        match step {
+            CallStep::BatchBegins => self.has_looked = false,
+            CallStep::HasRunPass => self.has_looked = true,
+            // With a dispatcher thread, a wait often ends with the first of many messages, so that is no look.
+            CallStep::Waits => self.has_looked |= self.fast_path_uses.is_some(),
+        }
     }
 
     /// Looks, once, for messages that were sent since those at hand, which were taken.

@@ -6,8 +6,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use super::Receiver;
-use super::event_reader::EventReader;
-use super::future::WaitGuard;
+use super::forms::WaitGuard;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
@@ -84,7 +83,9 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline]
     pub fn recv_ref(&mut self) -> Result<Ref<'_, T>, RecvError> {
         while !self.events.begin_lending() {
-            self.ensure_message(None).map_err(RecvTimeoutError::without_limit)?;
+            self.waiter
+                .ensure_message(&mut self.events, None)
+                .map_err(RecvTimeoutError::without_limit)?;
         }
         self.lend().ok_or(RecvError::Closed)
     }
@@ -102,7 +103,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// and [`Notice`](TryRecvError::Notice) if a [notice](crate::Notice) comes next.
     pub fn try_recv_ref(&mut self) -> Result<Ref<'_, T>, TryRecvError> {
         while !self.events.begin_lending() {
-            self.try_with_pass(EventReader::try_message)?;
+            self.waiter.try_ensure_message(&mut self.events)?;
         }
         self.lend().ok_or(TryRecvError::Empty)
     }
@@ -120,7 +121,7 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn recv_ref_timeout(&mut self, timeout: Duration) -> Result<Ref<'_, T>, RecvTimeoutError> {
         let deadline = Deadline::after(timeout);
         while !self.events.begin_lending() {
-            self.ensure_message(deadline)?;
+            self.waiter.ensure_message(&mut self.events, deadline)?;
         }
         self.lend().ok_or(RecvTimeoutError::Closed)
     }
@@ -174,13 +175,9 @@ impl<T: Send + 'static> Receiver<T> {
         max: usize,
         mut f: impl FnMut(Seq, &T),
     ) -> Result<usize, RecvError> {
-        let mut taken = 0;
-        self.events.begin_batch();
-        while max > 0 && taken == 0 {
-            self.ensure_message(None).map_err(RecvTimeoutError::without_limit)?;
-            taken = self.events.lend_batch(max, Caller::Thread, &mut f);
-        }
-        Ok(taken)
+        self.waiter.recv_batch(&mut self.events, max, |events| {
+            events.lend_batch(max, Caller::Thread, &mut f)
+        })
     }
 
     /// Lends the messages that are there now, up to `max`, to `f`. Returns how many.
@@ -206,13 +203,9 @@ impl<T: Send + 'static> Receiver<T> {
         max: usize,
         mut f: impl FnMut(Seq, &T),
     ) -> Result<usize, TryRecvError> {
-        let mut taken = 0;
-        self.events.begin_batch();
-        while max > 0 && taken == 0 {
-            self.try_with_pass(EventReader::try_message)?;
-            taken = self.events.lend_batch(max, Caller::Thread, &mut f);
-        }
-        Ok(taken)
+        self.waiter.try_recv_batch(&mut self.events, max, |events| {
+            events.lend_batch(max, Caller::Thread, &mut f)
+        })
     }
 
     fn lend(&mut self) -> Option<Ref<'_, T>> {

@@ -9,12 +9,14 @@
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
 
-use super::{IncomingLane, Receiver};
+use super::progress::Dependencies;
+use super::{Endpoint, IncomingLane, Receiver};
 use crate::engine::board::AnyReceiver;
 use crate::engine::board::Change;
-use crate::engine::lane::drain;
+use crate::engine::driver::Shard;
+use crate::engine::lane::{AnyLane, Lane, drain};
 use crate::engine::trace::{self, Participant};
-use crate::sync::{drop_catching, resume_panic};
+use crate::sync::{Arc, drop_catching, resume_panic};
 
 impl<T: Send + 'static> Receiver<T> {
     /// Ends the receiver, and returns the messages that it has not received.
@@ -37,52 +39,78 @@ impl<T: Send + 'static> Receiver<T> {
     /// ```
     pub fn into_unread(mut self) -> Vec<T> {
         let mut unread = Vec::new();
-        self.leave_lanes(false, |value| unread.push(value));
+        self.leave_lanes(false, &mut |value| unread.push(value));
         unread
     }
 
     /// Ends the receiver. Passes the unread messages of its own lanes to `take`, which does not panic.
-    fn leave_lanes(&mut self, are_discarded: bool, mut take: impl FnMut(T)) {
+    fn leave_lanes(&mut self, are_discarded: bool, take: &mut dyn FnMut(T)) {
         self.end_stage();
-        let handed_out = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
-        let incoming = self.endpoint.leave();
-        let depth = |incoming: &IncomingLane<T>| incoming.counts().depth();
-        let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
-        let mut discarded = of_groups.map(depth).sum();
-        for IncomingLane { lane, cursor } in &incoming {
-            match cursor {
-                // Other members may still read these messages: the broadcaster drops them.
-                Some(cursor) => cursor.finish(),
-                None => lane.state().set_receiver_gone(),
-            }
+        let forgotten = self.events.runs.forgotten();
+        if forgotten.is_none() {
+            // A member's cursor counts a forgotten message as received from now on.
+            self.events.runs.release_slots();
         }
-        // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
-        // And with the heavy barrier of a broadcaster that is full: it sees the finished cursor, or is woken below.
-        heavy!("receiver.leave.heavy");
-        // Before any destructor runs: a thread that closes the engine meanwhile has to count these messages, and must
-        // not wait for them.
-        let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
-        let expected = discarded + own_lanes().map(depth).sum::<u64>();
-        self.shard.add_discarding(expected);
-        self.endpoint.set_discards_counted();
-        for IncomingLane { lane, .. } in &incoming {
-            // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender.
-            lane.state().parker().wake();
-        }
-        if let Some(dependencies) = &mut self.events.dependencies {
-            dependencies.leave(handed_out);
-        }
-        let inbox = self.endpoint.inbox.clone();
-        self.shard.submit_change(Change::RemoveReceiver { inbox });
-        self.shard.notify_drain();
-        for IncomingLane { lane, .. } in own_lanes() {
-            let taken = drain(lane, &mut take);
-            discarded += if are_discarded { taken } else { 0 };
-        }
-        self.shard.add_discarded(discarded, expected);
-        drop(self.endpoint.take_notices());
-        trace::left(Participant::Receiver(&self.endpoint.label));
+        let mut take_unread = |lane: Arc<dyn AnyLane>| {
+            let forgotten = forgotten.filter(|(state, _)| *state == Arc::as_ptr(lane.state()));
+            let received = forgotten.map_or(0, |(_, count)| count);
+            let mut position = 0;
+            let drained = drain(&Lane::of(lane), &mut |value| {
+                position += 1;
+                if position > received { take(value) } else { drop_catching(value, &mut None) }
+            });
+            if are_discarded { drained - received } else { 0 }
+        };
+        leave(&self.shard, &self.endpoint, self.events.dependencies.as_deref(), &mut take_unread);
     }
+}
+
+/// Takes a receiver out of the engine. `take_unread` empties one of its own lanes, and returns how many messages that
+/// has discarded.
+fn leave(
+    shard: &Shard,
+    endpoint: &Endpoint,
+    dependencies: Option<&Dependencies>,
+    take_unread: &mut dyn FnMut(Arc<dyn AnyLane>) -> u64,
+) {
+    let handed_out = shard.handed_out_to(|| endpoint.has_unassigned());
+    let (incoming, held) = endpoint.leave();
+    let depth = |incoming: &IncomingLane| incoming.counts().depth();
+    let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
+    let mut discarded = held + of_groups.map(depth).sum::<u64>();
+    for IncomingLane { lane, cursor } in &incoming {
+        match cursor {
+            // Other members may still read these messages: the broadcaster drops them.
+            Some(cursor) => cursor.finish(),
+            None => lane.state().set_receiver_gone(),
+        }
+    }
+    // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
+    // And with the heavy barrier of a broadcaster that is full: it sees the finished cursor, or is woken below.
+    heavy!("receiver.leave.heavy");
+
+    // Before any destructor runs: a thread that closes the engine meanwhile has to count these messages, and must not
+    // wait for them.
+    let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
+    let expected = discarded + own_lanes().map(depth).sum::<u64>();
+    shard.add_discarding(expected);
+    endpoint.set_discards_counted();
+    for IncomingLane { lane, .. } in &incoming {
+        // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender.
+        lane.state().parker().wake();
+    }
+    if let Some(dependencies) = dependencies {
+        dependencies.leave(handed_out);
+    }
+    shard.submit_change(Change::RemoveReceiver { inbox: endpoint.inbox.clone() });
+    shard.notify_drain();
+
+    for IncomingLane { lane, .. } in own_lanes() {
+        discarded += take_unread(lane.clone());
+    }
+    shard.add_discarded(discarded, expected);
+    drop(endpoint.take_notices());
+    trace::left(Participant::Receiver(&endpoint.label));
 }
 
 impl<T: Send + 'static> Drop for Receiver<T> {
@@ -91,7 +119,7 @@ impl<T: Send + 'static> Drop for Receiver<T> {
             return; // by `into_unread`
         }
         let mut panic = None;
-        self.leave_lanes(true, |value| drop_catching(value, &mut panic));
+        self.leave_lanes(true, &mut |value| drop_catching(value, &mut panic));
         resume_panic(panic);
     }
 }

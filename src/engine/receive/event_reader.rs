@@ -5,13 +5,16 @@
 //! The receiver's clock covers only what its shard has handed out (`board/floor.rs`). So after a look that finds
 //! nothing, the receiver has everything up to that clock.
 
+use std::task::{Context, Poll};
+
 use super::endpoint::Endpoint;
-use super::event::{Event, Found};
+use super::forms::{CallStep, Next, Reader, Waiter};
 use super::progress::{Dependencies, LastNotice};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shard, WaitFor, WaitStep};
+use crate::engine::driver::{Caller, Shard, WaitFor};
 use crate::engine::lane::{MessageRef, Notice};
+use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// See the module's documentation.
@@ -20,6 +23,8 @@ pub(super) struct EventReader<T> {
     pub(super) runs: RunReader<T>,
     /// The sequence number of the last event that was returned.
     pub(super) last_seq: Seq,
+    /// The highest result of [`caught_up_to`](Self::caught_up_to).
+    pub(super) caught_up: Seq,
     /// The receiver was closed when it last looked at the clock, so it returns no further clock.
     last_clock_returned: bool,
     /// The batch that is under way has looked for messages itself, or has waited for them. So it need not look again.
@@ -29,11 +34,11 @@ pub(super) struct EventReader<T> {
     /// The receiver's published progress, and the receivers that it is behind; none for most.
     pub(super) dependencies: Option<Box<Dependencies>>,
     /// What is left to return after a stage in front of this receiver has ended early.
-    last_notice: Option<Box<LastNotice>>,
+    pub(super) last_notice: Option<Box<LastNotice>>,
 }
 
 impl<T: Send + 'static> EventReader<T> {
-    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint<T>>) -> Self {
+    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
         // The first message takes a pass, which counts as a use.
         let fast_path_uses = shard.allows_fast_path().then_some(1);
         let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
@@ -46,6 +51,7 @@ impl<T: Send + 'static> EventReader<T> {
             shard,
             runs,
             last_seq: Seq::ZERO,
+            caught_up: Seq::ZERO,
             last_clock_returned: false,
             has_looked: false,
             fast_path_uses,
@@ -54,31 +60,12 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
-    /// Whether a pass can find something. It cannot if the receiver waits for others.
-    pub(super) fn needs_pass(&self) -> bool {
-        let is_held_back = self.is_behind() && (self.runs.has_more() || self.runs.has_pending());
-        !is_held_back && self.runs.endpoint.needs_pass()
-    }
-
     pub(super) fn last_seq(&self) -> Seq {
         self.last_seq
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.runs.inbox().is_closed() | self.shard.is_poisoned() | self.last_notice.is_some()
-    }
-
-    /// Takes the next message that is there and may be returned.
-    #[inline]
-    pub(super) fn take(&mut self) -> Option<(Seq, T)> {
-        loop {
-            if let message @ Some(_) = self.take_from_run() {
-                return message;
-            }
-            if !self.find_run() {
-                return None;
-            }
-        }
     }
 
     /// Takes the next message of the current run.
@@ -123,35 +110,17 @@ impl<T: Send + 'static> EventReader<T> {
         Some(message)
     }
 
-    /// Finds whether a message or a notice comes next, or the end. None if it is too early to say.
-    pub(super) fn try_message(&mut self) -> Option<Found<()>> {
-        if let found @ Some(_) = self.try_next() {
-            return found;
-        }
-        if !self.is_closed() {
-            return None;
-        }
-        if self.last_notice.is_some() {
-            return Some(Found::Closed);
-        }
-        // The flag was read after the look that found nothing. Only a second look proves that nothing is left.
-        if !self.runs.find_next() {
-            return Some(Found::Closed);
-        }
-        // What was left may be only gaps.
-        self.try_next().or_else(|| (!self.runs.find_next()).then_some(Found::Closed))
-    }
-
-    fn try_next(&mut self) -> Option<Found<()>> {
+    /// Finds the message or notice that comes next, and passes over gaps on the way.
+    pub(super) fn find_past_gaps(&mut self) -> Option<Next> {
         while !self.find_run() {
             if !self.may_take_notice() {
                 return None;
             }
             if !self.pass_gap() {
-                return Some(Found::Notice);
+                return Some(Next::Notice);
             }
         }
-        Some(Found::Item(()))
+        Some(Next::Message)
     }
 
     /// Whether a gap comes next, as of the last look.
@@ -160,7 +129,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Passes over the gap that comes next. False if there is none that may be returned.
-    fn pass_gap(&mut self) -> bool {
+    pub(super) fn pass_gap(&mut self) -> bool {
         self.has_gap() && self.may_take_notice() && self.take_notice().is_some()
     }
 
@@ -174,18 +143,8 @@ impl<T: Send + 'static> EventReader<T> {
         self.last_notice.as_ref().map_or_else(|| self.runs.notice_seq(), |it| it.seq())
     }
 
-    /// Takes the notice that comes next.
-    pub(super) fn take_notice(&mut self) -> Option<(Seq, Notice)> {
-        if let Some(last_notice) = &mut self.last_notice {
-            return last_notice.take();
-        }
-        let notice = self.runs.take_notice()?;
-        self.begin_quiet(notice.0);
-        Some(notice)
-    }
-
     /// Returns a notice or the clock, which a stage need not declare handled.
-    fn begin_quiet(&mut self, seq: Seq) {
+    pub(super) fn begin_quiet(&mut self, seq: Seq) {
         if let Some(dependencies) = &mut self.dependencies {
             dependencies.begin_quiet(self.last_seq, seq);
         }
@@ -217,6 +176,7 @@ impl<T: Send + 'static> EventReader<T> {
             }
         }
         if let Some(dependencies) = &mut self.dependencies {
+            dependencies.note_loss(&mut self.runs.first_lost);
             // Everything before the next message is handled, including messages that were skipped.
             let passed = self.runs.consumed_up_to();
             dependencies.publish(next.map_or(passed, |next| next - 1));
@@ -246,7 +206,8 @@ impl<T: Send + 'static> EventReader<T> {
     /// Publishes that everything returned before is handled.
     pub(super) fn publish_handled(&mut self) {
         if let Some(dependencies) = &mut self.dependencies {
-            dependencies.publish_handled(self.last_seq, self.runs.consumed_up_to());
+            let consumed = self.runs.consumed_up_to();
+            dependencies.publish_handled(self.last_seq, consumed, &mut self.runs.first_lost);
         }
     }
 
@@ -274,43 +235,6 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.has_more() && self.find_run()
     }
 
-    /// Takes the next message or notice, else the clock if it has moved, else finds the end.
-    pub(super) fn try_event(&mut self) -> Option<Found<Event<T>>> {
-        // Most often there is a message. Then the clock, whose cache line the dispatcher needs, is not read.
-        if (self.runs.has_more() || self.runs.has_pending())
-            && let Some((seq, value)) = self.take()
-        {
-            return Some(Found::Item(Event::Message(seq, value)));
-        }
-        // First the flag and the clock, then the look: see the module's documentation.
-        let closed = self.is_closed();
-        let now = self.now();
-        if let Some((seq, value)) = self.take() {
-            return Some(Found::Item(Event::Message(seq, value)));
-        }
-        if self.may_take_notice()
-            && let Some((seq, notice)) = self.take_notice()
-        {
-            return Some(Found::Item(Event::Notice(seq, notice)));
-        }
-        if self.last_notice.is_some() {
-            return Some(Found::Closed);
-        }
-        let (now, closed) = if self.dependencies.is_some() {
-            self.cap_to_dependencies(now, closed)
-        } else {
-            (now, closed)
-        };
-        let joined = || self.runs.inbox().joined_at().map_or(now, Seq::new);
-        let has_moved = now > self.last_seq && now > joined() && !self.last_clock_returned;
-        self.last_clock_returned = closed;
-        if has_moved {
-            self.begin_quiet(now);
-            return Some(Found::Item(Event::Clock(now)));
-        }
-        closed.then_some(Found::Closed)
-    }
-
     /// How much of the clock, and whether the end, may be returned while dependencies hold back a message.
     fn cap_to_dependencies(&mut self, now: Seq, closed: bool) -> (Seq, bool) {
         let Some(dependencies) = &mut self.dependencies else { return (now, closed) };
@@ -321,61 +245,21 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
-    /// True if everything up to `seq` was taken and the clock has reached `seq`; false if something up to `seq` can be
-    /// taken now.
-    pub(super) fn try_caught_up(&mut self, seq: Seq) -> Option<Found<bool>> {
-        // First the flag and the clock, then the look: see the module's documentation.
-        let closed = self.is_closed();
-        let mut now = self.now();
-        let mut next = self.peek();
-        while next.is_some_and(|next| next <= seq.get()) && self.pass_gap() {
-            next = self.peek();
-        }
-        let ends = self.last_notice.is_some();
-        if !ends && next.is_some_and(|next| next <= seq.get()) {
-            if self.has_gap() {
-                return None; // dependencies hold it back
-            }
-            return self.try_next().map(|found| match found {
-                Found::Item(()) => Found::Item(false),
-                Found::Closed => Found::Closed,
-                Found::Notice => Found::Notice,
-            });
-        }
-        if let Some(dependencies) = &mut self.dependencies {
-            now = now.min(Seq::new(dependencies.cap_clock(now.get().min(seq.get()))));
-        }
-        if now >= seq {
-            return Some(Found::Item(true));
-        }
-        if ends {
-            return Some(if next.is_some() { Found::Notice } else { Found::Closed });
-        }
-        (closed && next.is_none()).then_some(Found::Closed)
-    }
-
-    /// The receiver has received and handled everything up to `seq`.
-    pub(super) fn advance_to(&mut self, seq: Seq) {
-        if seq > self.last_seq {
-            self.begin_quiet(seq);
-        }
-        self.publish_handled();
-    }
-
     /// Up to where the receiver has received everything that was meant for it.
     pub(super) fn caught_up_to(&mut self) -> Seq {
         // First the clock, then the look: see the module's documentation.
         let now = self.now();
-        // A message can be received before the clock has reached it.
-        self.last_seq.max(self.received_up_to(now))
+        let received = self.received_up_to(now.get());
+        // A message can be received before the clock has reached it. A new dependency can lower the cap.
+        self.caught_up = self.caught_up.max(self.last_seq).max(Seq::new(self.cap_clock(received)));
+        self.caught_up
     }
 
     /// Up to where the receiver has received everything, as the next message and `clock` tell. The clock was read
     /// before the call.
-    pub(super) fn received_up_to(&mut self, clock: Seq) -> Seq {
-        self.runs.note_handed_out(clock.get());
-        let reached = self.runs.next_seq().map_or_else(|| clock.get(), |next| next - 1);
-        Seq::new(self.cap_clock(reached))
+    pub(super) fn received_up_to(&mut self, clock: u64) -> u64 {
+        self.runs.note_handed_out(clock);
+        self.runs.next_seq().map_or(clock, |next| next - 1)
     }
 
     /// How much of the clock may be returned.
@@ -384,28 +268,96 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Up to where everything for the receiver is handed out. Never falls.
-    fn now(&mut self) -> Seq {
+    pub(super) fn now(&mut self) -> Seq {
         Seq::new(self.runs.handed_out())
     }
+}
 
-    /// How the receiver has to wait for the next event.
-    pub(super) fn kind_of_event_wait(&self) -> WaitFor {
-        if self.is_behind() { WaitFor::DependentEvent } else { WaitFor::Event }
+impl<T: Send + 'static> Reader for EventReader<T> {
+    type Message = T;
+
+    #[inline(always)]
+    fn find_ready(&mut self) -> bool {
+        self.find_ready_in_lane() || self.find_run()
     }
 
-    pub(super) fn is_behind(&self) -> bool {
+    fn find_message(&mut self) -> Option<Next> {
+        if let found @ Some(_) = self.find_past_gaps() {
+            return found;
+        }
+        if !self.is_closed() {
+            return None;
+        }
+        // The flag was read after the look that found nothing. Only a second look proves that nothing is left.
+        if self.last_notice.is_some() || !self.runs.find_next() {
+            return Some(Next::Closed);
+        }
+        // What was left may be only gaps.
+        self.find_past_gaps().or_else(|| (!self.runs.find_next()).then_some(Next::Closed))
+    }
+
+    fn find_event(&mut self) -> Option<Next> {
+        // Most often there is a message. Then the clock, whose cache line the dispatcher needs, is not read.
+        if (self.runs.has_more() || self.runs.has_pending()) && self.find_run() {
+            return Some(Next::Message);
+        }
+        // First the flag and the clock, then the look: see the module's documentation.
+        let closed = self.is_closed();
+        let now = self.now();
+        if self.find_run() {
+            return Some(Next::Message);
+        }
+        if self.may_take_notice() {
+            return Some(Next::Notice);
+        }
+        if self.last_notice.is_some() {
+            return Some(Next::Closed);
+        }
+
+        let (now, closed) = self.cap_to_dependencies(now, closed);
+        let joined = || self.runs.inbox().joined_at().map_or(now, Seq::new);
+        let has_moved = now > self.last_seq && now > joined() && !self.last_clock_returned;
+        self.last_clock_returned = closed;
+        if has_moved { Some(Next::Clock(now)) } else { closed.then_some(Next::Closed) }
+    }
+
+    #[inline(always)]
+    fn take_at_hand(&mut self) -> Option<(Seq, T)> {
+        self.take_from_run()
+    }
+
+    #[inline(always)]
+    fn take_message(&mut self) -> Option<(Seq, T)> {
+        self.take_from_run()
+    }
+
+    fn take_notice(&mut self) -> Option<(Seq, Notice)> {
+        if let Some(last_notice) = &mut self.last_notice {
+            return last_notice.take();
+        }
+        let notice = self.runs.take_notice()?;
+        self.begin_quiet(notice.0);
+        Some(notice)
+    }
+
+    fn take_clock(&mut self, clock: Seq) {
+        self.begin_quiet(clock);
+    }
+
+    fn needs_pass(&self) -> bool {
+        let is_held_back = self.is_behind() && (self.runs.has_more() || self.runs.has_pending());
+        !is_held_back && self.runs.endpoint.needs_pass()
+    }
+
+    fn has_unblocked_lane(&mut self) -> bool {
+        std::mem::take(&mut self.runs.has_unblocked_lane)
+    }
+
+    fn is_behind(&self) -> bool {
         self.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_behind())
     }
 
-    /// How the receiver has to wait for the next message.
-    pub(super) fn kind_of_wait(&self, caller: Caller) -> WaitFor {
-        if self.is_behind() {
-            return WaitFor::DependentEvent;
-        }
-        if self.shard.is_follower() {
-            // Any idle forwarder of the follower can hold back a message, even one with another receiver.
-            return WaitFor::Event;
-        }
+    fn kind_of_plain_wait(&self, caller: Caller) -> WaitFor {
         WaitFor::Message {
             polls: self.runs.pace,
             one_lane: self.waits_for_one_lane(),
@@ -413,56 +365,45 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
-    /// Whether the receiver waits for the next message of one lane, and reads that lane's tail itself.
-    #[inline]
-    pub(super) fn waits_for_one_lane(&self) -> bool {
-        self.runs.is_one_by_one() & self.fast_path_uses.is_some() & self.dependencies.is_none()
-    }
-
-    /// Ends a wait: removes the receiver from the waiter lists of others.
-    pub(super) fn end_wait<R, E>(&mut self, found: Result<R, E>) -> Result<R, E> {
-        if let Some(dependencies) = &mut self.dependencies
-            && found.is_err()
-        {
-            let parker = self.runs.inbox().parker();
-            dependencies.handle_step(WaitStep::Check, true, &self.shard, parker);
-        }
-        found
-    }
-
-    /// Does one step of a wait for a message.
-    #[inline]
-    pub(super) fn handle_message_step(
-        &mut self,
-        step: WaitStep,
-        what: WaitFor,
-        caller: Caller,
-    ) -> Option<Found<()>> {
-        if step == WaitStep::BeforePark && what.is_fenced() {
+    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>) {
+        if kind.is_fenced() {
             self.runs.request_fences(caller);
         }
-        self.handle_step(step, Self::try_message)
+        self.runs.request_wakeups();
+        self.shard.notify_drain();
+        if let Some(dependencies) = &mut self.dependencies {
+            dependencies.announce(parker);
+        }
     }
 
-    /// Does one step of a wait.
-    #[inline]
-    pub(super) fn handle_step<R>(
-        &mut self,
-        step: WaitStep,
-        find: impl Fn(&mut Self) -> Option<Found<R>>,
-    ) -> Option<Found<R>> {
-        let found = match step {
-            WaitStep::Check => find(self),
-            WaitStep::BeforePark => {
-                self.runs.request_wakeups();
-                self.shard.notify_drain();
-                None
-            }
-        };
-        if let Some(dependencies) = &mut self.dependencies {
-            let parker = self.runs.inbox().parker();
-            dependencies.handle_step(step, found.is_some(), &self.shard, parker);
+    fn after_empty_look(&mut self, parker: &Parker) {
+        if let Some(dependencies) = &self.dependencies {
+            dependencies.after_empty_look(parker);
         }
-        found
+    }
+
+    fn withdraw(&mut self) {
+        if let Some(dependencies) = &mut self.dependencies {
+            dependencies.withdraw();
+        }
+    }
+
+    #[inline]
+    fn spin(&mut self) -> bool {
+        self.spin_on_lane()
+    }
+
+    fn spins_after(&self, nth_look: u32) -> bool {
+        self.spins_between_yields(nth_look)
+    }
+
+    #[inline(always)]
+    fn poll_ready(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> Poll<bool> {
+        self.poll_lane(waiter, cx)
+    }
+
+    #[inline]
+    fn note(&mut self, step: CallStep) {
+        self.note_step(step);
     }
 }

@@ -9,11 +9,14 @@
 //! Now and then the receiver runs a full pass instead, for its other lanes, and a sweep for all other receivers. It
 //! also leaves to a pass what it must not decide alone: see `dispatcher/fast_path.rs`.
 
-use super::event::Found;
+use std::task::{Context, Poll};
+
+use super::Receiver;
 use super::event_reader::EventReader;
+use super::forms::Waiter;
 use crate::engine::clock::Seq;
-use crate::engine::driver::WaitStep;
-use crate::sync::{FAST_PATH_POLLS, LINGER, Mechanism, SPIN_ROUNDS, pause};
+use crate::engine::driver::spin_until;
+use crate::sync::{LINGER, Mechanism, SPIN_ROUNDS};
 
 /// A receiver of several lanes runs a full pass in place of every 64th use of the fast path.
 const FULL_PASS_INTERVAL: u32 = 64;
@@ -25,12 +28,6 @@ const FULL_PASS_INTERVAL: u32 = 64;
 const FULL_PASS_INTERVAL_ONE_LANE: u32 = 256;
 
 impl<T: Send + 'static> EventReader<T> {
-    /// Finds a message without waiting, and without a pass for the other lanes.
-    #[inline(always)]
-    pub(super) fn find_ready(&mut self) -> bool {
-        self.find_ready_in_lane() || self.find_run()
-    }
-
     /// Finds a message of the current lane without waiting. False if there are dependencies, which need more checks.
     #[inline(always)]
     pub(super) fn find_ready_in_lane(&mut self) -> bool {
@@ -49,47 +46,72 @@ impl<T: Send + 'static> EventReader<T> {
         self.take_plain()
     }
 
+    /// Whether the receiver waits for the next message of one lane, and reads that lane's tail itself.
+    #[inline]
+    pub(super) fn waits_for_one_lane(&self) -> bool {
+        self.runs.is_one_by_one() & self.fast_path_uses.is_some() & self.dependencies.is_none()
+    }
+
+    /// Polls a receiver that may wait for one lane only. That parks without a pass if it can: its sender wakes it
+    /// directly. Ready with false if the wait needs a pass.
+    #[inline(always)]
+    pub(super) fn poll_lane(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> Poll<bool> {
+        if self.find_ready_in_lane() {
+            return Poll::Ready(true);
+        }
+        if self.waits_for_one_lane() {
+            let Waiter { parker, task_wait, .. } = waiter;
+            if task_wait.is_still_parked(cx)
+                || self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending())
+            {
+                return Poll::Pending;
+            }
+            if Mechanism::DirectWake.is_on()
+                && self.runs.are_others_armed()
+                && self.shard.park_without_pass(task_wait, parker, cx)
+            {
+                if !self.has_pending() {
+                    return Poll::Pending;
+                }
+                task_wait.finish();
+            }
+        }
+        Poll::Ready(self.find_ready_in_lane() || self.find_run())
+    }
+
     /// The last look before the receiver parks without a pass: whether there may be something.
     ///
     /// By `|`, here and in the functions called: nearly always all of them have to look, and a branch costs more.
     #[inline(always)]
-    pub(super) fn has_pending(&self) -> bool {
+    fn has_pending(&self) -> bool {
         self.runs.is_fast_path_worthwhile() | self.runs.has_pending() | self.is_closed()
     }
 
-    /// Spins for the next message; after a burst, for about half as many messages as that had. None if the wait has to
+    /// Spins for the next message; after a burst, for about half as many messages as that had. False if the wait has to
     /// go on with a full pass.
     #[inline]
-    pub(super) fn spin<R>(
-        &mut self,
-        find: impl Fn(&mut Self) -> Option<Found<R>>,
-    ) -> Option<Found<R>> {
+    pub(super) fn spin_on_lane(&mut self) -> bool {
         if self.fast_path_uses.is_none() || !self.runs.supports_fast_path() {
-            return None;
+            return false;
         }
         // The last look may have begun a run, and returned nothing of it. The fast path would overwrite that run.
         if self.runs.has_more() {
-            return find(self);
+            return true;
         }
-        for _ in 0..FAST_PATH_POLLS {
+        spin_until(|| {
             if self.runs.is_fast_path_worthwhile() {
                 self.take_fast_path();
-                return find(self);
-            } else if self.runs.has_pending() {
-                return find(self);
+                return true;
             }
-            pause();
-        }
-        None
+            self.runs.has_pending()
+        })
     }
 
-    /// Spins again after the nth step of a thread's wait, since a message that comes during a yield waits for its end.
-    /// The first yields come at once: the sender may need this core.
-    pub(super) fn spin_between_yields(&mut self, step: WaitStep, nth: u64) -> Option<Found<()>> {
-        let has_yielded = step == WaitStep::Check && nth > u64::from(SPIN_ROUNDS) + 2;
+    /// Whether a thread spins again after the nth look of its wait, since a message that comes during a yield waits for
+    /// its end. The first yields come at once: the sender may need this core.
+    pub(super) fn spins_between_yields(&self, nth: u32) -> bool {
         let lingers = LINGER.is_some() && Mechanism::Lingering.is_on();
-        (has_yielded && lingers && self.waits_for_one_lane())
-            .then(|| self.spin(Self::try_message))?
+        nth > SPIN_ROUNDS + 2 && lingers && self.waits_for_one_lane()
     }
 
     /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers
@@ -112,5 +134,13 @@ impl<T: Send + 'static> EventReader<T> {
         }
         // That is a look at all lanes if the others have their wake-up flags: their senders run passes.
         self.has_looked |= self.runs.assign_own_lane() & has_one;
+    }
+}
+
+impl<T: Send + 'static> Receiver<T> {
+    /// Does what a wait for an event does if a run comes just after its first look: begins the run, and spins.
+    pub(crate) fn begin_run_and_spin(&mut self) {
+        self.events.runs.find_run();
+        self.events.spin_on_lane();
     }
 }

@@ -12,11 +12,11 @@ use futures_core::Stream;
 use futures_core::stream::FusedStream;
 
 use super::event_reader::EventReader;
-use super::{Event, Receiver, to_result};
+use super::forms::{EventStream, Receiving, WaitGuard, Waiter};
+use super::{Event, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
-use crate::engine::error::{RecvError, RecvTimeoutError};
-use crate::sync::Mechanism;
+use crate::engine::error::RecvError;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -75,7 +75,7 @@ impl<T: Send + 'static> Receiver<T> {
     where
         F: FnMut(Seq, T) + Unpin + 'a,
     {
-        self.batch_async(max, move |events| events.take_batch(max, Caller::Task, &mut f))
+        WaitGuard::new(self).batch(max, move |events| events.take_batch(max, Caller::Task, &mut f))
     }
 
     /// Waits as a task for a message, then lends it and the messages behind it, up to `max`, to `f`. Returns how many.
@@ -104,39 +104,7 @@ impl<T: Send + 'static> Receiver<T> {
     where
         F: FnMut(Seq, &T) + Unpin + 'a,
     {
-        self.batch_async(max, move |events| events.lend_batch(max, Caller::Task, &mut f))
-    }
-
-    /// Waits for messages, and lets `take` have them. It returns how many it has taken.
-    fn batch_async<'a, F>(
-        &'a mut self,
-        max: usize,
-        mut take: F,
-    ) -> impl Future<Output = Result<usize, RecvError>> + Unpin + use<'a, T, F>
-    where
-        F: FnMut(&mut EventReader<T>) -> usize + Unpin + 'a,
-    {
-        let (guard, mut has_begun) = (WaitGuard::new(self), false);
-        poll_fn(move |cx| {
-            let mut taken = 0;
-            let receiver = &mut *guard.0;
-            ready!(receiver.budget.poll_proceed(cx));
-            if max == 0 {
-                return receiver.budget.record(Poll::Ready(Ok(0)));
-            }
-            match std::mem::replace(&mut has_begun, true) {
-                false => receiver.events.begin_batch(),
-                true => receiver.events.note_wait(),
-            }
-            while taken == 0 {
-                let found = receiver.poll_run(cx);
-                if let Err(error) = ready!(receiver.budget.record(found)) {
-                    return Poll::Ready(Err(error.without_limit()));
-                }
-                taken = take(&mut receiver.events);
-            }
-            Poll::Ready(Ok(taken))
-        })
+        WaitGuard::new(self).batch(max, move |events| events.lend_batch(max, Caller::Task, &mut f))
     }
 
     /// Receives the next event; the task waits until there is one.
@@ -154,8 +122,8 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn recv_event_async(
         &mut self,
     ) -> impl Future<Output = Result<Event<T>, RecvError>> + Send + Unpin + '_ {
-        let guard = WaitGuard::new(self);
-        poll_fn(move |cx| guard.0.poll_event(cx))
+        let mut guard = WaitGuard::new(self);
+        poll_fn(move |cx| guard.poll_event(cx))
     }
 
     /// Returns a `Stream` of events: messages, [notices](crate::Notice), and the news that the clock has moved.
@@ -181,35 +149,18 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// Safe: dropping the stream loses no event.
     pub fn events(&mut self) -> impl FusedStream<Item = Event<T>> + Send + Unpin + '_ {
-        let guard = WaitGuard::new(self);
-        EventStream::new(move |cx: &Context<'_>| guard.0.poll_event(cx))
+        let mut guard = WaitGuard::new(self);
+        EventStream::new(move |cx: &Context<'_>| guard.poll_event(cx))
     }
 
     /// Returns how many [notices](crate::Notice) the receiver has passed over while it was used as a `Stream`.
     pub fn passed_notices(&self) -> u64 {
-        self.stream.passed_notices
-    }
-
-    fn poll_event(&mut self, cx: &Context<'_>) -> Poll<Result<Event<T>, RecvError>> {
-        ready!(self.budget.poll_proceed(cx));
-        let found = self.poll_next_event(cx);
-        self.budget.record(found)
-    }
-
-    fn poll_next_event(&mut self, cx: &Context<'_>) -> Poll<Result<Event<T>, RecvError>> {
-        let Self { shard, endpoint, events, task_wait, .. } = self;
-        if let Some(found) = events.try_event() {
-            return Poll::Ready(to_result(Ok(found)).map_err(RecvTimeoutError::without_limit));
-        }
-        let (what, parker) = (events.kind_of_event_wait(), endpoint.inbox.parker());
-        let end = |step| events.handle_step(step, EventReader::try_event);
-        let found = ready!(shard.poll(task_wait, parker, cx, what, end));
-        Poll::Ready(to_result(events.end_wait(found)).map_err(RecvTimeoutError::without_limit))
+        self.waiter.passed_notices
     }
 
     #[inline(always)]
     pub(crate) fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        match self.budget.spend_on(|| self.events.take_plain()) {
+        match self.waiter.budget.spend_on(|| self.events.take_plain()) {
             Some(message) => Poll::Ready(Ok(message)),
             None => self.poll_other_message(cx),
         }
@@ -218,104 +169,27 @@ impl<T: Send + 'static> Receiver<T> {
     /// Apart from `poll_message`, which has to be small enough for the caller's loop.
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        ready!(self.budget.poll_proceed(cx));
-        let found = self.poll_next_message(cx);
-        self.budget.record(found)
+        self.waiter.poll_message(&mut self.events, cx)
     }
 
     /// Ready when the next message can be lent, which the caller has to do at once.
     pub(super) fn poll_lendable(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvError>> {
-        ready!(self.budget.poll_proceed(cx));
-        while !self.events.begin_lending() {
-            let found = self.poll_run(cx);
-            if let Err(error) = ready!(self.budget.record(found)) {
-                return Poll::Ready(Err(error.without_limit()));
-            }
+        let Self { waiter, events, .. } = self;
+        ready!(waiter.budget.poll_proceed(cx));
+        while !events.begin_lending() {
+            let found = waiter.poll_ensure_message(events, cx);
+            ready!(waiter.budget.record(found))?;
         }
         Poll::Ready(Ok(()))
     }
+}
 
-    /// Passes over notices, and counts them.
-    pub(super) fn poll_past_notices(
-        &mut self,
-        cx: &Context<'_>,
-    ) -> Poll<Result<(Seq, T), RecvError>> {
-        loop {
-            let found = ready!(self.poll_message(cx));
-            if !matches!(found, Err(RecvError::Notice)) {
-                return Poll::Ready(found);
-            }
-            self.pass_notice();
-        }
-    }
-
-    /// Passes over the notice that comes next.
-    pub(super) fn pass_notice(&mut self) {
-        self.stream.passed_notices += u64::from(self.events.take_notice().is_some());
-    }
+impl<T: Send + 'static> Receiving for Receiver<T> {
+    type Reader = EventReader<T>;
 
     #[inline]
-    fn poll_next_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        if let Some(message) = self.events.take_from_run() {
-            return Poll::Ready(Ok(message));
-        }
-        if let Err(error) = ready!(self.poll_run(cx)) {
-            return Poll::Ready(Err(error.without_limit()));
-        }
-        match self.events.take_from_run() {
-            Some(message) => Poll::Ready(Ok(message)),
-            None => Self::poll_again(cx),
-        }
-    }
-
-    /// Asks to be polled again: the message that was there is lost, since a group has removed the receiver.
-    #[cold]
-    fn poll_again(cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    }
-
-    /// Ready when the current run has a message left.
-    ///
-    /// A receiver that waits for one lane only parks without a pass if it can: its sender wakes it directly.
-    #[inline(always)]
-    fn poll_run(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvTimeoutError>> {
-        let Self { shard, endpoint, events, task_wait, .. } = self;
-        let parker = endpoint.inbox.parker();
-        if !events.find_ready_in_lane() {
-            if events.waits_for_one_lane() {
-                if task_wait.is_still_parked(cx)
-                    || shard.yield_task_once(task_wait, cx, || events.runs.has_pending())
-                {
-                    return Poll::Pending;
-                }
-                if Mechanism::DirectWake.is_on()
-                    && events.runs.are_others_armed()
-                    && shard.park_without_pass(task_wait, parker, cx)
-                {
-                    if !events.has_pending() {
-                        return Poll::Pending;
-                    }
-                    task_wait.finish();
-                }
-            }
-            if !events.find_ready() {
-                return self.poll_run_with_pass(cx);
-            }
-        }
-        task_wait.finish();
-        Poll::Ready(Ok(()))
-    }
-
-    #[cold]
-    fn poll_run_with_pass(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvTimeoutError>> {
-        let Self { shard, endpoint, events, task_wait, .. } = self;
-        let parker = endpoint.inbox.parker();
-        let what = events.kind_of_wait(Caller::Task);
-        let found = ready!(shard.poll(task_wait, parker, cx, what, |step| {
-            events.handle_message_step(step, what, Caller::Task)
-        }));
-        Poll::Ready(to_result(events.end_wait(found)))
+    fn parts(&mut self) -> (&mut Waiter, &mut EventReader<T>) {
+        (&mut self.waiter, &mut self.events)
     }
 }
 
@@ -331,85 +205,12 @@ impl<T: Send + 'static> Stream for Receiver<T> {
     /// when the next is asked for. So with combinators that work on several messages at a time, the receiver's
     /// [`progress`](Receiver::progress) tells only that the work on a message has begun.
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<(Seq, T)>> {
-        let receiver = self.get_mut();
-        let found = ready!(receiver.poll_past_notices(cx));
-        Poll::Ready(receiver.stream.end_if_closed(found))
+        Waiter::poll_stream(self.get_mut(), |receiver| receiver.poll_message(cx))
     }
 }
 
 impl<T: Send + 'static> FusedStream for Receiver<T> {
     fn is_terminated(&self) -> bool {
-        self.stream.has_ended
-    }
-}
-
-/// What a receiver or a merge has done as a `Stream` of messages.
-#[derive(Default)]
-pub(super) struct StreamState {
-    /// It has returned `None`.
-    pub(super) has_ended: bool,
-    pub(super) passed_notices: u64,
-}
-
-impl StreamState {
-    /// Turns the result of a poll into an item of the stream.
-    #[inline]
-    pub(super) fn end_if_closed<I>(&mut self, found: Result<I, RecvError>) -> Option<I> {
-        self.has_ended = found.is_err();
-        found.ok()
-    }
-}
-
-/// A stream of events, by a function that polls for the next.
-pub(super) struct EventStream<F> {
-    poll: F,
-    has_ended: bool,
-}
-
-impl<F> EventStream<F> {
-    pub(super) fn new(poll: F) -> Self {
-        Self { poll, has_ended: false }
-    }
-}
-
-impl<T, F> Stream for EventStream<F>
-where
-    F: FnMut(&Context<'_>) -> Poll<Result<Event<T>, RecvError>> + Unpin,
-{
-    type Item = Event<T>;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event<T>>> {
-        let Self { poll, has_ended } = self.get_mut();
-        let event = ready!(poll(cx));
-        *has_ended = event.is_err();
-        Poll::Ready(event.ok())
-    }
-}
-
-impl<T, F> FusedStream for EventStream<F>
-where
-    F: FnMut(&Context<'_>) -> Poll<Result<Event<T>, RecvError>> + Unpin,
-{
-    fn is_terminated(&self) -> bool {
-        self.has_ended
-    }
-}
-
-/// Ends the wait of a task when the future is dropped.
-pub(super) struct WaitGuard<'a, T: Send + 'static>(pub(super) &'a mut Receiver<T>);
-
-impl<'a, T: Send + 'static> WaitGuard<'a, T> {
-    #[inline]
-    pub(super) fn new(receiver: &'a mut Receiver<T>) -> Self {
-        // A task that parked here before may have waited for something else, and would be woken only for that.
-        receiver.task_wait.finish();
-        Self(receiver)
-    }
-}
-
-impl<T: Send + 'static> Drop for WaitGuard<'_, T> {
-    #[inline]
-    fn drop(&mut self) {
-        self.0.task_wait.finish();
+        self.waiter.has_ended
     }
 }

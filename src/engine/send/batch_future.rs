@@ -5,8 +5,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use super::batch::send_available;
-use super::lane_protocol::CapacityWait;
+use super::lane_protocol::poll_free_slots;
 use super::writer::Writer;
+use crate::engine::driver::TaskWait;
 use crate::engine::error::SendBatchError;
 
 /// Sends many values as a task: the future is ready when all of them were sent.
@@ -25,7 +26,7 @@ pub struct SendingBatch<'a, T: Send + 'static, I> {
     /// The value that waits for a free slot.
     next: Option<T>,
     sent: usize,
-    wait: CapacityWait,
+    wait: TaskWait,
 }
 
 impl<T: Send + 'static> Writer<T> {
@@ -33,7 +34,7 @@ impl<T: Send + 'static> Writer<T> {
         &mut self,
         values: I,
     ) -> SendingBatch<'_, T, I> {
-        let (values, wait) = (Some(values), CapacityWait::default());
+        let (values, wait) = (Some(values), TaskWait::default());
         SendingBatch { writer: self, values, next: None, sent: 0, wait }
     }
 }
@@ -68,10 +69,7 @@ impl<T: Send + 'static, I: Iterator<Item = T>> Future for SendingBatch<'_, T, I>
             ready!(sending.writer.budget.poll_proceed(cx));
             if sending.next.is_some() {
                 let Self { writer, wait, .. } = &mut *sending;
-                let found = match writer.producer.has_free_slot() {
-                    true => Poll::Ready(Ok(())),
-                    false => wait.poll(&writer.shard, &mut writer.producer, cx),
-                };
+                let found = poll_free_slots(&writer.shard, &mut writer.producer, wait, cx);
                 if ready!(writer.budget.record(found)).is_err() {
                     let rest = sending.values.take().expect("polled after it was ready");
                     let returned = sending.next.take().into_iter().collect();

@@ -94,7 +94,7 @@ impl<T: Send + 'static> Group<T> {
     {
         let lane = Lane::broadcast(self.capacity(), Arc::default(), None);
         let state = lane.state().clone();
-        self.state.add_lane(&lane, None, |members| Change::AddBroadcaster {
+        self.state.add_lane(lane.clone(), None, |members| Change::AddBroadcaster {
             lane: state,
             after: predecessor,
             members,
@@ -372,7 +372,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     /// [`send_timeout`](Self::send_timeout) has run out of time, ask the broadcaster that was sending.
     pub fn slowest(&self) -> Option<Slowest<T>> {
         let (cursor, head) = self.writer.producer.slowest()?;
-        let member = self.group.state.member_of(&cursor)?;
+        let member = Address::new(self.group.shard(), &self.group.state.member_of(&cursor)?);
         Some(Slowest { member, behind: self.writer.producer.tail().saturating_sub(head) })
     }
 
@@ -396,6 +396,13 @@ impl<T: Send + 'static> Broadcaster<T> {
     /// [fence](crate::Marker::fence).
     pub fn source(&self) -> Source {
         self.writer.source()
+    }
+
+    /// Returns whether nothing more can be sent: a fence has ended this broadcaster, or the engine is closed.
+    ///
+    /// A group without members does not close its broadcasters.
+    pub fn is_closed(&self) -> bool {
+        self.writer.is_closed()
     }
 
     /// Returns how many messages the slowest member has not received, at some moment during the call.
@@ -425,7 +432,7 @@ impl<T: Send + 'static> Drop for Broadcaster<T> {
     fn drop(&mut self) {
         // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
         let producer = &self.writer.producer;
-        self.group.state.remove_lane(producer.lane(), producer.tail() > 0);
+        self.group.state.remove_lane(producer.lane().state(), producer.tail() > 0);
         self.writer.producer.end();
         self.writer.announce_end();
         trace::left(Participant::Broadcaster(self.group.name()));

@@ -4,10 +4,10 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use super::lane_protocol::{CapacityWait, detect_close};
-use super::writer::Writer;
+use super::lane_protocol::{detect_close, poll_free_slots};
+use super::writer::{SeqDecided, Writer};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{WaitFor, WaitStep};
+use crate::engine::driver::{Condition, TaskWait};
 use crate::engine::error::SendError;
 
 /// Sends a value as a task: the future is ready when the lane has had a free slot for it.
@@ -36,7 +36,7 @@ use crate::engine::error::SendError;
 pub struct Sending<'a, T: Send + 'static> {
     writer: &'a mut Writer<T>,
     value: Option<T>,
-    wait: Option<CapacityWait>,
+    wait: Option<TaskWait>,
 }
 
 /// Sends a value as a task: the future is ready when the value has its sequence number.
@@ -52,7 +52,7 @@ pub struct Sending<'a, T: Send + 'static> {
 pub struct Stamping<'a, T: Send + 'static> {
     writer: &'a mut Writer<T>,
     value: Option<T>,
-    wait: Option<CapacityWait>,
+    wait: Option<TaskWait>,
     /// The value was published, and has no sequence number yet.
     is_published: bool,
 }
@@ -64,6 +64,30 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(crate) fn send_stamped_async(&mut self, value: T) -> Stamping<'_, T> {
         Stamping { writer: self, value: Some(value), wait: None, is_published: false }
+    }
+
+    /// Writes the value of a future into the lane, when that has a free slot. Until then, the value stays in `place`.
+    fn poll_push(
+        &mut self,
+        mut value: T,
+        place: &mut Option<T>,
+        wait: &mut Option<TaskWait>,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), SendError<T>>> {
+        loop {
+            match poll_free_slots(&self.shard, &mut self.producer, wait.get_or_insert_default(), cx)
+            {
+                Poll::Ready(Ok(())) => match self.producer.push_if_known_free(value) {
+                    Ok(()) => return Poll::Ready(Ok(())),
+                    Err(refused) => value = refused,
+                },
+                Poll::Ready(Err(_)) => return Poll::Ready(Err(self.send_error(value))),
+                Poll::Pending => {
+                    *place = Some(value);
+                    return Poll::Pending;
+                }
+            }
+        }
     }
 }
 
@@ -85,25 +109,10 @@ impl<T: Send + 'static> Sending<'_, T> {
 
     #[cold]
     #[inline(never)]
-    fn wait_and_send(&mut self, mut value: T, cx: &Context<'_>) -> Poll<Result<(), SendError<T>>> {
-        loop {
-            let Self { writer, value: place, wait } = self;
-            match writer.producer.push(value) {
-                Ok(()) => return self.publish(),
-                Err(refused) => value = refused,
-            }
-            let wait = wait.get_or_insert_default();
-            match wait.poll(&writer.shard, &mut writer.producer, cx) {
-                Poll::Ready(Ok(())) => {}
-                Poll::Ready(Err(_)) => {
-                    let refused = writer.send_error(value);
-                    return writer.budget.record(Poll::Ready(Err(refused)));
-                }
-                Poll::Pending => {
-                    *place = Some(value);
-                    return Poll::Pending;
-                }
-            }
+    fn wait_and_send(&mut self, value: T, cx: &Context<'_>) -> Poll<Result<(), SendError<T>>> {
+        match ready!(self.writer.poll_push(value, &mut self.value, &mut self.wait, cx)) {
+            Ok(()) => self.publish(),
+            refused => self.writer.budget.record(Poll::Ready(refused)),
         }
     }
 }
@@ -138,37 +147,23 @@ impl<T: Send + 'static> Stamping<'_, T> {
     fn poll_seq(&mut self, cx: &Context<'_>) -> Poll<Result<Seq, SendError<T>>> {
         let Self { writer, value: place, wait, is_published } = self;
         if !*is_published {
-            let mut value = place.take().expect("polled after it was ready");
+            let value = place.take().expect("polled after it was ready");
             if detect_close(&mut writer.producer) {
                 return Poll::Ready(Err(writer.send_error(value)));
             }
-            while let Err(refused) = writer.producer.push(value) {
-                value = refused;
-                let wait = wait.get_or_insert_default();
-                match wait.poll(&writer.shard, &mut writer.producer, cx) {
-                    Poll::Ready(Ok(())) => {}
-                    Poll::Ready(Err(_)) => return Poll::Ready(Err(writer.send_error(value))),
-                    Poll::Pending => {
-                        *place = Some(value);
-                        return Poll::Pending;
-                    }
-                }
-            }
+            ready!(writer.poll_push(value, place, wait, cx))?;
             *is_published = true;
             if writer.publish_for_seq() {
                 writer.shard.notify_dispatcher(writer.producer.state());
             }
         }
-        let parker = writer.producer.state().parker().clone();
-        let check = |step| if step == WaitStep::Check { writer.seq_outcome() } else { None };
-        if let Some(outcome) = check(WaitStep::Check) {
-            *is_published = false;
-            return Poll::Ready(writer.finish_seq_wait(Some(outcome)).0);
+        let mut decided = SeqDecided::new(&writer.shard, &writer.producer);
+        if !decided.look() {
+            // If the engine is closed, there is no outcome.
+            ready!(writer.shard.poll(&mut decided, wait.get_or_insert_default(), cx)).ok();
         }
-        let task_wait = &mut wait.get_or_insert_default().task_wait;
-        let found = ready!(writer.shard.poll(task_wait, &parker, cx, WaitFor::OwnSeq, check));
         *is_published = false;
-        Poll::Ready(writer.finish_seq_wait(found.ok()).0)
+        Poll::Ready(writer.finish_seq_wait(decided.outcome).0)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `Group`: a set of receivers of one type, to which messages go together, or one by one.
 
 use std::fmt;
+use std::marker::PhantomData;
 
 use super::members::{GroupState, Role};
 use crate::engine::driver::Shard;
@@ -47,7 +48,9 @@ use crate::sync::Arc;
 /// A group is no source of its members, so it keeps none of them open. Its broadcasters are sources, and so are the
 /// outboxes to which the group was [added](crate::Outbox::add_group).
 pub struct Group<T: Send + 'static> {
-    pub(crate) state: Arc<GroupState<T>>,
+    pub(crate) state: Arc<GroupState>,
+    /// The type of the members' messages.
+    of: PhantomData<fn(T) -> T>,
 }
 
 impl<T: Send + 'static> Group<T> {
@@ -57,7 +60,7 @@ impl<T: Send + 'static> Group<T> {
         capacity: usize,
         inbox: usize,
     ) -> Self {
-        Self { state: Arc::new(GroupState::new(shard, name, capacity, inbox)) }
+        Self { state: Arc::new(GroupState::new(shard, name, capacity, inbox)), of: PhantomData }
     }
 
     /// Creates a receiver that is a member from the beginning.
@@ -134,7 +137,7 @@ impl<T: Send + 'static> Group<T> {
     /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
     /// that was for it alone. To rule that out, call [`Outbox::stamped`](crate::Outbox::stamped) first.
     pub fn leave(&self, member: &Address<T>) -> bool {
-        self.state.ask_owner_to_end(member, false)
+        self.state.ask_owner_to_end(&member.endpoint, false)
             || self.state.end_membership(&member.endpoint, false)
     }
 
@@ -149,15 +152,14 @@ impl<T: Send + 'static> Group<T> {
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.
     pub fn remove(&self, member: &Address<T>) -> bool {
-        self.state.ask_owner_to_end(member, true)
+        self.state.ask_owner_to_end(&member.endpoint, true)
             || self.state.end_membership(&member.endpoint, true)
     }
 
     /// Returns the members, in the order in which they joined.
     pub fn members(&self) -> Vec<Address<T>> {
-        let addresses = self.state.members_in_order().into_iter().map(|(.., address)| address);
-        // The box gives back the memory that the ids took.
-        addresses.collect::<Box<[_]>>().into_vec()
+        let members = self.state.members_in_order();
+        members.iter().map(|(.., endpoint)| Address::new(self.shard(), endpoint)).collect()
     }
 
     /// Returns how many members there are.
@@ -187,7 +189,7 @@ impl<T: Send + 'static> Group<T> {
 impl<T: Send + 'static> Clone for Group<T> {
     /// Creates another handle of the same group.
     fn clone(&self) -> Self {
-        Self { state: self.state.clone() }
+        Self { state: self.state.clone(), of: PhantomData }
     }
 }
 

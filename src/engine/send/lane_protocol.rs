@@ -3,20 +3,21 @@
 //! ```text
 //!   push ──▶ publish ──▶ flags set? ── no, nearly always ──▶ sent
 //!    │                       └── yes ──▶ finish_publish: wakes the receiver, returns what was not sent
-//!    └── the lane is full ──▶ wait_for_free_slots, or CapacityWait in a task ──▶ push again
+//!    └── the lane is full ──▶ wait_for_free_slots, or poll_free_slots in a task ──▶ push again
 //! ```
 //!
 //! A receiver that leaves, a fence and the end of the engine close a lane from outside. Its writer notices that in the
 //! flags after a publication, or by [`detect_close`] before the next one.
 
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
-use super::backpressure::{BackpressureTrace, blocking_receiver};
-use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Backpressure, Condition, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::Reason;
-use crate::engine::lane::{CLOSED, CLOSING, POISONED, Producer, RECEIVER_GONE, REVOKED, SUSPENDED};
-use crate::engine::trace;
-use crate::engine::wait::Deadline;
+use crate::engine::lane::{
+    CLOSED, CLOSING, LaneState, POISONED, Producer, RECEIVER_GONE, REVOKED, SUSPENDED,
+};
+use crate::engine::trace::Label;
+use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, CAPACITY_POLLS};
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
@@ -88,10 +89,6 @@ pub(crate) enum CapacityError {
     Closed,
 }
 
-/// How a sender waits for free slots.
-const FOR_CAPACITY: WaitFor =
-    WaitFor::Message { polls: CAPACITY_POLLS, one_lane: false, fenced: false };
-
 /// Blocks the thread until the lane has free slots. Everything that was pushed must have been published.
 #[cold]
 pub(crate) fn wait_for_free_slots<T>(
@@ -99,98 +96,76 @@ pub(crate) fn wait_for_free_slots<T>(
     producer: &mut Producer<T>,
     deadline: Option<Deadline>,
 ) -> Result<(), CapacityError> {
-    let parker = producer.lane().state().parker().clone();
-    producer.state().stalls.increment();
-    let mut goal = CapacityGoal::new(producer.lane().capacity());
-    let found = BackpressureTrace::run(deadline, Result::is_ok, |trace, deadline| {
-        shard.wait(&parker, deadline, FOR_CAPACITY, |step| {
-            trace.record(step, || blocking_receiver(shard, producer));
-            goal.check(producer, step)
-        })
-    });
-    found.unwrap_or_else(|unfinished| {
-        Err(match unfinished {
-            Unfinished::Timeout => CapacityError::Timeout,
-            Unfinished::Poisoned => CapacityError::Closed,
-        })
-    })
+    let waited = shard.wait(&mut FreeSlots(producer), deadline);
+    to_capacity(waited, producer.is_closed())
 }
 
-/// A task's wait for free slots, from one poll to the next.
-#[derive(Default)]
-pub(crate) struct CapacityWait {
-    /// Where the task parks. A future that has sent its value also waits here for the sequence number.
-    pub(super) task_wait: TaskWait,
-    goal: Option<CapacityGoal>,
-    trace: BackpressureTrace,
+/// Is ready when the lane has a free slot, or is closed. Everything that was pushed must have been published.
+pub(crate) fn poll_free_slots<T>(
+    shard: &Arc<Shard>,
+    producer: &mut Producer<T>,
+    task_wait: &mut TaskWait,
+    cx: &Context<'_>,
+) -> Poll<Result<(), CapacityError>> {
+    if producer.has_free_slot() {
+        task_wait.end(|| !producer.state().is_closed());
+        return Poll::Ready(Ok(()));
+    }
+    let waited = shard.poll(&mut FreeSlots(producer), task_wait, cx);
+    waited.map(|waited| to_capacity(waited, producer.is_closed()))
 }
 
-impl CapacityWait {
-    /// Is ready when the lane has free slots, or is closed. Everything that was pushed must have been published.
-    pub(crate) fn poll<T>(
-        &mut self,
-        shard: &Arc<Shard>,
-        producer: &mut Producer<T>,
-        cx: &Context<'_>,
-    ) -> Poll<Result<(), CapacityError>> {
-        let parker = producer.lane().state().parker().clone();
-        let goal = self.goal.get_or_insert_with(|| {
-            producer.state().stalls.increment();
-            CapacityGoal::new(producer.lane().capacity())
-        });
-        let trace = &mut self.trace;
-        let found = ready!(shard.poll(&mut self.task_wait, &parker, cx, FOR_CAPACITY, |step| {
-            trace.record(step, || blocking_receiver(shard, producer));
-            goal.check(producer, step)
-        }));
-        self.goal = None;
-        let found = found.unwrap_or(Err(CapacityError::Closed));
-        std::mem::take(&mut self.trace).finish(found.is_ok());
-        Poll::Ready(found)
+fn to_capacity(waited: Result<(), Unfinished>, is_closed: bool) -> Result<(), CapacityError> {
+    match waited {
+        Ok(()) if !is_closed => Ok(()),
+        Ok(()) | Err(Unfinished::Poisoned) => Err(CapacityError::Closed),
+        Err(Unfinished::Timeout) => Err(CapacityError::Timeout),
     }
 }
 
-impl Drop for CapacityWait {
-    fn drop(&mut self) {
-        if trace::ENABLED {
-            std::mem::take(&mut self.trace).finish(false);
-        }
-    }
-}
+/// How many looks of a spinning sender require that half of the lane is free.
+const LOOKS_FOR_HALF: u32 = 10;
 
-/// How many checks of a wait require that half of the lane is free.
-const CHECKS_FOR_HALF: u32 = 10;
-
-/// How many free slots end a wait.
+/// A lane has free slots, or is closed.
 ///
-/// At first, half of the lane must be free. With fewer slots the sender would soon find the lane full again, and each
-/// check takes the cache line of the lane's head from the receiver. Before the sender parks, one free slot is enough.
-struct CapacityGoal {
-    checks: u32,
-    free_min: u64,
-}
+/// The receiver publishes its head, and wakes the lane's parker. So does each component that closes the lane.
+pub(super) struct FreeSlots<'a, T>(pub(super) &'a mut Producer<T>);
 
-impl CapacityGoal {
-    fn new(capacity: usize) -> Self {
-        Self { checks: 0, free_min: capacity as u64 / 2 }
+impl<T> Condition for FreeSlots<'_, T> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Message { polls: CAPACITY_POLLS, one_lane: false, fenced: false }
     }
 
-    /// Takes one step of the wait. Returns `None` if the wait goes on.
-    fn check<T>(
-        &mut self,
-        producer: &mut Producer<T>,
-        step: WaitStep,
-    ) -> Option<Result<(), CapacityError>> {
-        self.checks += 1;
-        if step == WaitStep::BeforePark || self.checks > CHECKS_FOR_HALF {
-            self.free_min = 1;
-        }
-        match step {
-            WaitStep::Check if detect_close(producer) => Some(Err(CapacityError::Closed)),
-            WaitStep::Check => (producer.find_free_slot()
-                && producer.free_slots() >= self.free_min)
-                .then_some(Ok(())),
-            WaitStep::BeforePark => None,
-        }
+    fn look(&mut self) -> bool {
+        detect_close(self.0) || self.0.find_free_slot()
+    }
+
+    /// At first, half of the lane must be free. With fewer slots the sender would soon find the lane full again, and
+    /// each look takes the cache line of the lane's head from the receiver.
+    fn look_while_spinning(&mut self, nth: u32) -> bool {
+        let free_min = if nth > LOOKS_FOR_HALF { 1 } else { self.0.lane().capacity() as u64 / 2 };
+        self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(self.0.state().parker())
+    }
+
+    fn backpressure(&self) -> Option<&dyn Backpressure> {
+        Some(self)
+    }
+}
+
+impl<T> Backpressure for FreeSlots<'_, T> {
+    fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
+        visit(self.0.state());
+    }
+
+    fn slowest_member(&self) -> Option<Label> {
+        self.0.slowest()?.0.receiver_label.get()
+    }
+
+    fn needs_pass(&self) -> bool {
+        self.0.needs_pass()
     }
 }

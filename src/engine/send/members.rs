@@ -10,22 +10,24 @@
 //! group's lock, and the dispatcher learns of all these cursors by one change. So a broadcast reaches each receiver
 //! that was a member when the message got its sequence number.
 //!
-//! The lock is released before a pass is requested, since a pass can run user code.
+//! The lock is released before a pass is requested or an outbox is woken, since both can run user code.
 
 use std::sync::{OnceLock, Weak};
+
+use smallvec::SmallVec;
 
 use crate::engine::board::{Change, Membership};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{ExplicitSeqs, Lane, RemovalFlag, SubscriberCursor, Tally};
-use crate::engine::receive::{Address, Endpoint, IncomingLane};
+use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, RemovalFlag, SubscriberCursor, Tally};
+use crate::engine::receive::{Endpoint, IncomingLane};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
 /// What the handles of a group share.
-pub(crate) struct GroupState<T> {
+pub(crate) struct GroupState {
     pub(super) shard: Arc<Shard>,
     pub(super) name: Option<Box<str>>,
     /// The capacity of each broadcaster's lane, and of the lanes to a receiver that the group has made.
@@ -34,7 +36,7 @@ pub(crate) struct GroupState<T> {
     pub(super) inbox: usize,
     /// How often the members have changed. Written under the lock.
     generation: AtomicU64,
-    lists: Mutex<MemberLists<T>>,
+    lists: Mutex<MemberLists>,
     pub(super) owner: OnceLock<Owner>,
 }
 
@@ -69,11 +71,11 @@ pub(crate) enum Role {
     Recorder,
 }
 
-struct MemberLists<T> {
-    members: Vec<Member<T>>,
+struct MemberLists {
+    members: Vec<Member>,
     /// Receivers that have left the group, and still have messages of the group to read.
-    former: Vec<Member<T>>,
-    lanes: Vec<GroupLane<T>>,
+    former: Vec<Member>,
+    lanes: Vec<GroupLane>,
     /// How many receivers have ever joined.
     joined: u64,
     /// Where outboxes park that wait for a free slot at any member.
@@ -81,13 +83,13 @@ struct MemberLists<T> {
 }
 
 /// A lane to all members. If it is a forwarder's, the sequence numbers of its messages, too.
-struct GroupLane<T> {
-    lane: Arc<Lane<T>>,
+struct GroupLane {
+    lane: Arc<dyn AnyLane>,
     explicit_seqs: Option<Arc<ExplicitSeqs>>,
 }
 
-struct Member<T> {
-    endpoint: Arc<Endpoint<T>>,
+struct Member {
+    endpoint: Arc<Endpoint>,
     /// How many receivers had joined before this one.
     ordinal: u64,
     /// Names the member when a key selects one.
@@ -98,7 +100,7 @@ struct Member<T> {
     memberships: Vec<Membership>,
 }
 
-impl<T: Send + 'static> GroupState<T> {
+impl GroupState {
     pub(super) fn new(
         shard: Arc<Shard>,
         name: Option<Box<str>>,
@@ -123,17 +125,17 @@ impl<T: Send + 'static> GroupState<T> {
     }
 
     /// Lets the owner end a membership. False if there is none, or it leaves that to the caller.
-    pub(super) fn ask_owner_to_end(&self, member: &Address<T>, at_once: bool) -> bool {
-        self.owner.get().is_some_and(|owner| (owner.end_member)(member.id(), at_once))
+    pub(super) fn ask_owner_to_end(&self, member: &Endpoint, at_once: bool) -> bool {
+        self.owner.get().is_some_and(|owner| (owner.end_member)(member.id, at_once))
     }
 
     #[cfg(feature = "net")]
-    pub(super) fn lanes(&self) -> Vec<Arc<Lane<T>>> {
+    pub(super) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
         self.lists.lock().lanes.iter().map(|known| known.lane.clone()).collect()
     }
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
-    pub(super) fn add_receiver(&self, endpoint: Arc<Endpoint<T>>, id: Option<u64>, role: Role) {
+    pub(super) fn add_receiver(&self, endpoint: Arc<Endpoint>, id: Option<u64>, role: Role) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
         self.add_member(self.lists.lock(), endpoint, id, role, |memberships| Change::AddReceiver {
             inbox,
@@ -144,7 +146,7 @@ impl<T: Send + 'static> GroupState<T> {
     }
 
     /// Makes a receiver a member, unless it is one already.
-    pub(super) fn join(&self, endpoint: &Arc<Endpoint<T>>) -> Result<(), AddressError> {
+    pub(super) fn join(&self, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         if endpoint.has_left() || endpoint.inbox.is_closed() {
@@ -162,8 +164,8 @@ impl<T: Send + 'static> GroupState<T> {
     /// Adds a member, and releases the lock.
     fn add_member(
         &self,
-        mut lists: Guard<'_, MemberLists<T>>,
-        endpoint: Arc<Endpoint<T>>,
+        mut lists: Guard<'_, MemberLists>,
+        endpoint: Arc<Endpoint>,
         id: Option<u64>,
         role: Role,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
@@ -171,21 +173,20 @@ impl<T: Send + 'static> GroupState<T> {
         let memberships = lists.add_member(endpoint, id, role, self.shard.clock().now());
         self.increment_generation();
         let listed = self.push_change(&mut lists, memberships, make_change);
-        lists.wake_outboxes();
-        drop(lists);
+        unlock_and_wake_outboxes(lists);
         self.shard.request_pass_for_changes(listed);
     }
 
     /// Ends a membership. With `at_once`, the receiver also loses what it has not read yet, even if it left before.
     ///
     /// Returns whether there was anything to end.
-    pub(super) fn end_membership(&self, endpoint: &Arc<Endpoint<T>>, at_once: bool) -> bool {
+    pub(super) fn end_membership(&self, endpoint: &Arc<Endpoint>, at_once: bool) -> bool {
         let mut lists = self.lists.lock();
         lists.remove_drained();
         let position = lists.position(endpoint);
         let (mut memberships, mut removals) = (Vec::new(), Vec::new());
         if at_once {
-            let is_it = |member: &mut Member<T>| Arc::ptr_eq(&member.endpoint, endpoint);
+            let is_it = |member: &mut Member| Arc::ptr_eq(&member.endpoint, endpoint);
             for former in lists.former.extract_if(.., is_it) {
                 removals.push(former.removal);
                 memberships.extend(former.memberships);
@@ -215,8 +216,7 @@ impl<T: Send + 'static> GroupState<T> {
         // Under the lock, so that this change comes before that of the next receiver or lane that joins.
         let change = Change::RemoveMembers { memberships: memberships.clone() };
         let listed = self.shard.lock_topology().push(change);
-        lists.wake_outboxes();
-        drop(lists);
+        unlock_and_wake_outboxes(lists);
         if at_once {
             // A sender may wait for the slots that the member kept.
             for membership in &memberships {
@@ -233,7 +233,7 @@ impl<T: Send + 'static> GroupState<T> {
     /// Adds a lane to all members. `make_change` returns the change that announces it.
     pub(crate) fn add_lane(
         &self,
-        lane: &Arc<Lane<T>>,
+        lane: Arc<dyn AnyLane>,
         explicit_seqs: Option<Arc<ExplicitSeqs>>,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) {
@@ -242,7 +242,7 @@ impl<T: Send + 'static> GroupState<T> {
         if let Some(owner) = self.owner.get() {
             lane.state().tally.get_or_init(|| owner.tally.clone());
         }
-        let lane = GroupLane { lane: lane.clone(), explicit_seqs };
+        let lane = GroupLane { lane, explicit_seqs };
         let now = self.shard.clock().now();
         let members = lists.members.iter_mut();
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
@@ -256,15 +256,14 @@ impl<T: Send + 'static> GroupState<T> {
     ///
     /// Members keep their cursors until they have read everything. If nothing was sent (`has_sent`), no run tells them
     /// of the lane's end, so their cursors are removed here.
-    pub(crate) fn remove_lane(&self, lane: &Arc<Lane<T>>, has_sent: bool) {
+    pub(crate) fn remove_lane(&self, lane: &Arc<LaneState>, has_sent: bool) {
         let mut lists = self.lists.lock();
-        lists.lanes.retain(|known| !Arc::ptr_eq(&known.lane, lane));
+        lists.lanes.retain(|known| !Arc::ptr_eq(known.lane.state(), lane));
         // The dispatcher has released the lane of a fenced sender. It never tells the members that joined after that.
-        let is_released = lane.state().is_released();
+        let is_released = lane.is_released();
         if !has_sent || is_released {
             let is_over = |membership: &mut Membership| {
-                Arc::ptr_eq(&membership.lane, lane.state())
-                    && (!has_sent || membership.cursor.is_joining())
+                Arc::ptr_eq(&membership.lane, lane) && (!has_sent || membership.cursor.is_joining())
             };
             for Member { endpoint, memberships, .. } in &mut lists.members {
                 for membership in memberships.extract_if(.., is_over) {
@@ -296,13 +295,13 @@ impl<T: Send + 'static> GroupState<T> {
     }
 
     /// Returns the members in the order in which they joined, each with its id and its role.
-    pub(crate) fn members_in_order(&self) -> Vec<(u64, Role, Address<T>)> {
+    pub(crate) fn members_in_order(&self) -> Vec<(u64, Role, Arc<Endpoint>)> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         // The lists have no other order to keep.
         lists.members.sort_unstable_by_key(|member| member.ordinal);
         let members = lists.members.iter().filter(|member| member.role != Role::Recorder);
-        members.map(|member| (member.id, member.role, self.address(&member.endpoint))).collect()
+        members.map(|member| (member.id, member.role, member.endpoint.clone())).collect()
     }
 
     pub(super) fn count(&self, counts: impl Fn(Role) -> bool) -> usize {
@@ -334,29 +333,25 @@ impl<T: Send + 'static> GroupState<T> {
 
     /// Whether an outbox has opened this lane because its receiver was a member.
     #[cfg(feature = "net")]
-    pub(super) fn is_member_lane(&self, lane: &Lane<T>) -> bool {
+    pub(super) fn is_member_lane(&self, lane: &dyn AnyLane) -> bool {
         let parker = Arc::as_ptr(lane.state().parker());
         self.lists.lock().outbox_parkers.iter().any(|known| known.as_ptr() == parker)
     }
 
     /// Finds the receiver to which a cursor belongs.
-    pub(super) fn member_of(&self, cursor: &Arc<SubscriberCursor>) -> Option<Address<T>> {
+    pub(super) fn member_of(&self, cursor: &Arc<SubscriberCursor>) -> Option<Arc<Endpoint>> {
         let lists = self.lists.lock();
-        let has_cursor = |member: &&Member<T>| {
+        let has_cursor = |member: &&Member| {
             member.memberships.iter().any(|membership| Arc::ptr_eq(&membership.cursor, cursor))
         };
         let member = lists.members.iter().chain(&lists.former).find(has_cursor)?;
-        Some(self.address(&member.endpoint))
-    }
-
-    fn address(&self, endpoint: &Arc<Endpoint<T>>) -> Address<T> {
-        Address { shard: self.shard.clone(), endpoint: endpoint.clone() }
+        Some(member.endpoint.clone())
     }
 
     /// Lists a change for the dispatcher. The caller requests the pass after it has released the lock.
     fn push_change(
         &self,
-        lists: &mut MemberLists<T>,
+        lists: &mut MemberLists,
         memberships: Vec<Membership>,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) -> usize {
@@ -368,24 +363,24 @@ impl<T: Send + 'static> GroupState<T> {
     }
 }
 
-impl<T: Send + 'static> MemberLists<T> {
-    fn position(&self, endpoint: &Arc<Endpoint<T>>) -> Option<usize> {
-        self.members.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint))
-    }
+/// Releases the lock after the members have changed, and wakes the outboxes that wait for a free slot at any member.
+fn unlock_and_wake_outboxes(lists: Guard<'_, MemberLists>) {
+    let parkers: SmallVec<[_; 4]> = lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
+    drop(lists);
+    // Pairs with the heavy barrier of an outbox that waits: it sees the generation, or this sees it parked.
+    light!("group.tell.light");
+    parkers.iter().for_each(|parker| parker.wake());
+}
 
-    /// Wakes the outboxes that wait for a free slot at any member, because the members have changed.
-    fn wake_outboxes(&self) {
-        // Pairs with the heavy barrier of an outbox that waits: it sees the generation, or this sees it parked.
-        light!("group.tell.light");
-        for parker in self.outbox_parkers.iter().filter_map(Weak::upgrade) {
-            parker.wake();
-        }
+impl MemberLists {
+    fn position(&self, endpoint: &Arc<Endpoint>) -> Option<usize> {
+        self.members.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint))
     }
 
     /// Adds a member, with a cursor in each lane.
     fn add_member(
         &mut self,
-        endpoint: Arc<Endpoint<T>>,
+        endpoint: Arc<Endpoint>,
         id: Option<u64>,
         role: Role,
         now: u64,
@@ -412,7 +407,7 @@ impl<T: Send + 'static> MemberLists<T> {
     /// Removes members whose receivers were dropped or have closed. A closed receiver stays closed.
     fn remove_closed(&mut self) {
         let is_closed =
-            |member: &Member<T>| member.endpoint.has_left() || member.endpoint.inbox.is_closed();
+            |member: &Member| member.endpoint.has_left() || member.endpoint.inbox.is_closed();
         self.members.retain(|member| !is_closed(member));
     }
 
@@ -429,7 +424,7 @@ impl<T: Send + 'static> MemberLists<T> {
     fn remove_refused(&mut self, refused: Vec<Membership>) {
         for membership in refused {
             membership.cursor.finish();
-            let is_it = |member: &Member<T>| Arc::ptr_eq(&member.endpoint.inbox, &membership.inbox);
+            let is_it = |member: &Member| Arc::ptr_eq(&member.endpoint.inbox, &membership.inbox);
             if let Some(position) = self.members.iter().position(is_it) {
                 self.members.swap_remove(position).endpoint.remove_lane(membership.key);
             }
@@ -437,18 +432,18 @@ impl<T: Send + 'static> MemberLists<T> {
     }
 }
 
-impl<T: Send + 'static> Member<T> {
+impl Member {
     /// Gives the member a cursor in a lane. Returns `None` if the receiver was dropped, or has too many lanes.
     fn join_lane(
         &mut self,
-        GroupLane { lane, explicit_seqs }: &GroupLane<T>,
+        GroupLane { lane, explicit_seqs }: &GroupLane,
         now: u64,
     ) -> Option<Membership> {
         let cursor = SubscriberCursor::new(self.removal.clone());
         cursor.receiver_label.set(&self.endpoint.label);
         let incoming = IncomingLane { lane: lane.clone(), cursor: Some(cursor.clone()) };
         let key = self.endpoint.add_lane(incoming).ok()?;
-        lane.add_subscriber(&cursor);
+        lane.subscribers()?.add(&cursor);
         // The group's lock also covers the publication, so the member gets exactly what is forwarded after this.
         let explicit_seqs = explicit_seqs.as_ref().map(|seqs| {
             let (from, _) = seqs.state().published();

@@ -14,7 +14,7 @@ use super::members::{Owner, Role};
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
-use crate::engine::lane::Lane;
+use crate::engine::lane::AnyLane;
 use crate::engine::receive::{Address, IncomingLane, Receiver};
 use crate::sync::Arc;
 
@@ -23,11 +23,11 @@ use crate::sync::Arc;
 const PASSES_MAX: usize = 8;
 
 /// The broadcasts that had been sent at one moment: each lane, and its tail.
-struct Sent<T>(Vec<(Arc<Lane<T>>, u64)>);
+struct Sent(Vec<(Arc<dyn AnyLane>, u64)>);
 
-impl<T> Sent<T> {
-    fn on(lanes: impl IntoIterator<Item = Arc<Lane<T>>>) -> Self {
-        let with_tail = |lane: Arc<Lane<T>>| {
+impl Sent {
+    fn on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Self {
+        let with_tail = |lane: Arc<dyn AnyLane>| {
             let tail = lane.state().published().0;
             (lane, tail)
         };
@@ -36,7 +36,7 @@ impl<T> Sent<T> {
 
     fn is_assigned(&self) -> bool {
         // The tail falls if the writer takes a message back.
-        let is_assigned = |(lane, tail): &(Arc<Lane<T>>, u64)| {
+        let is_assigned = |(lane, tail): &(Arc<dyn AnyLane>, u64)| {
             lane.state().assigned() >= lane.state().published().0.min(*tail)
         };
         self.0.iter().all(is_assigned)
@@ -55,7 +55,7 @@ impl<T: Send + 'static> Group<T> {
         self.assign(&Sent::on(self.state.lanes()));
     }
 
-    fn assign(&self, sent: &Sent<T>) {
+    fn assign(&self, sent: &Sent) {
         for _ in 0..PASSES_MAX {
             self.shard().pass_for_try(|| true);
             if sent.is_assigned() {
@@ -81,8 +81,9 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns the members that stand for one subscriber each.
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = Address<T>> + use<T> {
-        let members = self.state.members_in_order().into_iter();
-        members.filter_map(|(_, role, address)| (role != Role::Pool).then_some(address))
+        let (shard, members) = (self.shard().clone(), self.state.members_in_order().into_iter());
+        let subscribers = members.filter(|(_, role, _)| *role != Role::Pool);
+        subscribers.map(move |(.., endpoint)| Address::new(&shard, &endpoint))
     }
 
     /// Ends a membership, and calls `then`. The receiver still gets what was sent before the call.
@@ -98,7 +99,7 @@ impl<T: Send + 'static> Group<T> {
 
     fn dismiss_after(
         &self,
-        sent: Sent<T>,
+        sent: Sent,
         member: Address<T>,
         passes: usize,
         then: impl FnOnce(&Self) + Send + 'static,
@@ -133,14 +134,14 @@ impl<T: Send + 'static> Group<T> {
         self.state.end_membership(&member.endpoint, at_once);
         // An outbox that opens its lane after this look finds that the members have changed.
         for IncomingLane { lane, .. } in member.endpoint.lanes() {
-            if self.state.is_member_lane(&lane) {
-                self.retire(&lane);
+            if self.state.is_member_lane(&*lane) {
+                self.retire(&*lane);
             }
         }
     }
 
     /// Ends a lane after what it holds, if it belongs to an outbox. Returns whether it does.
-    fn retire(&self, lane: &Lane<T>) -> bool {
+    fn retire(&self, lane: &dyn AnyLane) -> bool {
         let Some(log) = lane.target_log() else { return false };
         let (log, lane) = (log.clone(), lane.state().clone());
         self.shard().submit_change(Change::RetireTarget { log, lane });
@@ -153,7 +154,7 @@ impl<T: Send + 'static> Group<T> {
         self.state.owner.get().inspect(|owner| owner.close());
         let mut lanes = self.state.lanes();
         // A fence would end the other targets of an outbox, too.
-        lanes.retain(|lane| !self.retire(lane));
+        lanes.retain(|lane| !self.retire(&**lane));
         let origins = lanes.iter().map(|lane| Origin::Lane(lane.state().clone()));
         let sources: Vec<_> = origins.map(|it| Source::new(self.shard().clone(), it)).collect();
         Marker::new(self.shard().clone()).fence(&sources).expect("the lanes are of this engine")

@@ -4,8 +4,9 @@ use std::fmt;
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
-use super::lane_protocol::{CapacityWait, detect_close, wait_for_free_slots};
+use super::lane_protocol::{detect_close, poll_free_slots, wait_for_free_slots};
 use super::writer::Writer;
+use crate::engine::driver::TaskWait;
 use crate::engine::error::{SendError, TrySendError};
 
 /// A free slot of a lane, reserved for one value.
@@ -86,18 +87,15 @@ impl<T: Send + 'static> Writer<T> {
     }
 
     pub(super) async fn reserve_async(&mut self) -> Result<Permit<'_, T>, SendError<()>> {
-        let mut wait = CapacityWait::default();
+        let mut wait = TaskWait::default();
         poll_fn(|cx| self.poll_free_slot(&mut wait, cx)).await;
         self.permit()
     }
 
     /// Is ready when the lane has a free slot, or is closed.
-    fn poll_free_slot(&mut self, wait: &mut CapacityWait, cx: &Context<'_>) -> Poll<()> {
+    fn poll_free_slot(&mut self, wait: &mut TaskWait, cx: &Context<'_>) -> Poll<()> {
         ready!(self.budget.poll_proceed(cx));
-        let found = match self.producer.has_free_slot() {
-            true => Poll::Ready(()),
-            false => wait.poll(&self.shard, &mut self.producer, cx).map(drop),
-        };
+        let found = poll_free_slots(&self.shard, &mut self.producer, wait, cx).map(drop);
         self.budget.record(found)
     }
 

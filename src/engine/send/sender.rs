@@ -63,18 +63,15 @@ pub struct Sender<T: Send + 'static> {
     pub(crate) writer: Writer<T>,
     /// The lane's key at the receiver.
     key: u32,
-    endpoint: Arc<Endpoint<T>>,
+    endpoint: Arc<Endpoint>,
 }
 
 impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver.
-    pub(crate) fn join(
-        shard: Arc<Shard>,
-        endpoint: Arc<Endpoint<T>>,
-    ) -> Result<Self, AddressError> {
+    pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
         let lane = Lane::with_receiver(endpoint.inbox.parker(), endpoint.capacity);
         let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
-            lane: lane.state().clone(),
+            lane,
             inbox: endpoint.inbox.clone(),
             key,
         })?;
@@ -85,7 +82,7 @@ impl<T: Send + 'static> Sender<T> {
     fn new(
         OutgoingLane { producer, key }: OutgoingLane<T>,
         shard: Arc<Shard>,
-        endpoint: Arc<Endpoint<T>>,
+        endpoint: Arc<Endpoint>,
     ) -> Self {
         Self { writer: Writer::new(shard, producer), key, endpoint }
     }
@@ -97,7 +94,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Delivers a notice to the receiver. The sender keeps the receiver open until the notice is in its inbox.
     pub(crate) fn end_with_notice(self, notice: Notice) {
-        let Address { shard, endpoint } = self.address();
+        let Address { shard, endpoint, .. } = self.address();
         if let Ok(notice) = endpoint.add_notice(notice) {
             shard.submit_mark(&Mark::for_notice(notice, Some(Box::new(move |_| drop(self)))));
         }
@@ -106,11 +103,11 @@ impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver that cannot have closed by itself. If it was dropped, the sender is closed.
     pub(crate) fn join_or_closed(to: &Address<T>) -> Self {
         Self::to(to).unwrap_or_else(|_| {
-            Self::new(
-                OutgoingLane::closed(to.endpoint.capacity),
-                to.shard.clone(),
-                to.endpoint.clone(),
-            )
+            let outgoing = OutgoingLane::closed(to.endpoint.capacity);
+            // The sender is a source all the same, for gates and fences.
+            let lane = outgoing.producer.lane().state().clone();
+            to.shard.submit_change(Change::AddClosedLane { lane });
+            Self::new(outgoing, to.shard.clone(), to.endpoint.clone())
         })
     }
 
@@ -330,7 +327,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Returns the address of the receiver.
     pub fn address(&self) -> Address<T> {
-        Address { shard: self.writer.shard.clone(), endpoint: self.endpoint.clone() }
+        Address::new(&self.writer.shard, &self.endpoint)
     }
 
     /// Returns a handle that names this sender, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).

@@ -25,22 +25,19 @@ use std::collections::VecDeque;
 use std::task::{Wake, Waker};
 
 use super::lane_protocol::{detect_close, finish_publish_locked};
+use super::queued_send::{Outcome, QueuedSend, SendCall};
 use super::sender::Sender;
-use super::writer::Writer;
-use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, WaitFor};
+use super::writer::{SeqDecided, Writer};
+use crate::engine::driver::{Condition, Shard, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
-use crate::engine::lane::{Lane, NEEDS_PASS, WAKE_RECEIVER};
+use crate::engine::lane::{LaneState, NEEDS_PASS, WAKE_RECEIVER};
 use crate::engine::receive::Address;
-use crate::engine::wait::QueuedCall;
 use crate::sync::{Arc, Guard, Mutex, drop_catching, resume_panic};
-
-/// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
-pub(super) type Outcome<T> = Result<Option<Seq>, SendError<T>>;
 
 /// The lane of a shared sender and its queue. See the module's documentation.
 pub(super) struct SharedQueue<T: Send + 'static> {
     address: Address<T>,
+    lane: Arc<LaneState>,
     state: Mutex<QueueState<T>>,
 }
 
@@ -62,14 +59,11 @@ struct QueuedValue<T> {
     call: Arc<SendCall<T>>,
 }
 
-/// A call that waits to learn what has become of its value.
-pub(super) type SendCall<T> = QueuedCall<Outcome<T>>;
-
 /// What [`SharedQueue::submit`] did with a value.
 pub(super) enum Submitted<T> {
     Sent,
     Refused(SendError<T>),
-    Queued(Arc<SendCall<T>>),
+    Queued(QueuedSend<T>),
 }
 
 /// What remains to be done after the lock was released.
@@ -98,19 +92,17 @@ impl<T> Effects<T> {
 
 impl<T: Send + 'static> SharedQueue<T> {
     pub(super) fn new(sender: Sender<T>) -> Arc<Self> {
+        let (address, lane) = (sender.address(), sender.writer.producer.lane().state().clone());
+        // A forgotten future can have left its waker, which is dropped here, where no lock is held.
+        Shard::remove_waker(lane.parker());
         let state = QueueState {
-            sender: None,
+            sender: Some(sender),
             queued: VecDeque::new(),
             awaits_seq: None,
             is_flushing: false,
             flush_again: false,
         };
-        // A forgotten future can have left its waker, which is dropped here, where no lock is held.
-        lane_of(&sender).state().parker().unregister();
-        let address = sender.address();
-        let queue = Self { address, state: Mutex::new(state) };
-        queue.state.lock().sender = Some(sender);
-        Arc::new(queue)
+        Arc::new(Self { address, lane, state: Mutex::new(state) })
     }
 
     pub(super) fn shard(&self) -> &Arc<Shard> {
@@ -146,11 +138,12 @@ impl<T: Send + 'static> SharedQueue<T> {
             // that flushes. It must not wait for either.
             return Submitted::Refused(state.send_error(value));
         }
+        let full_lane = state.is_lane_full().then(|| self.lane.clone());
         let call = SendCall::new();
         state.queued.push_back(QueuedValue { value, needs_seq, call: call.clone() });
         drop(state);
         self.flush();
-        Submitted::Queued(call)
+        Submitted::Queued(QueuedSend { call, needs_seq, full_lane })
     }
 
     /// Sends a value if the lane has a free slot and no other value waits.
@@ -173,12 +166,8 @@ impl<T: Send + 'static> SharedQueue<T> {
         state: Guard<'_, QueueState<T>>,
         Published { wake_flags, returned, unread }: Published<T>,
     ) -> Submitted<T> {
-        let sender = state.sender.as_ref().filter(|_| wake_flags != 0);
-        let lane = sender.map(|sender| lane_of(sender).clone());
         drop(state);
-        if let Some(lane) = lane {
-            self.shard().notify_published(lane.state(), wake_flags);
-        }
+        self.shard().notify_published(&self.lane, wake_flags);
         drop_all_catching(unread);
         returned.map_or(Submitted::Sent, Submitted::Refused)
     }
@@ -204,19 +193,20 @@ impl<T: Send + 'static> SharedQueue<T> {
             } else if is_registered || state.is_idle() || state.sender.is_none() {
                 state.is_flushing = false;
                 if state.is_idle() {
-                    state.unregister_waker();
+                    // Otherwise the waker would keep the queue alive.
+                    Shard::remove_waker(self.lane.parker());
                 }
                 return;
             } else {
                 is_registered = true;
-                state.register_waker(self);
             }
+            let kind = if state.awaits_seq.is_some() { WaitFor::OwnSeq } else { WaitFor::EAGER };
             drop(state);
             self.run_effects(effects);
             if is_registered {
-                // Pairs with the light barriers of the threads that free slots or assign numbers: they see the waker,
-                // or the next round finds what they have done.
-                heavy!("shared.heavy");
+                // The threads that free slots or assign numbers see the waker, or the next round finds what they have
+                // done.
+                self.shard().park_waker(self.lane.parker(), &Waker::from(self.clone()), kind);
                 if !std::mem::replace(&mut has_requested_pass, true) {
                     self.shard().request_pass();
                 }
@@ -228,10 +218,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     fn run_effects(&self, effects: Effects<T>) {
         effects.finished.iter().for_each(|call| call.wake());
         if effects.request_pass {
-            let lane = self.state.lock().sender.as_ref().map(|sender| lane_of(sender).clone());
-            if let Some(lane) = lane {
-                self.shard().notify_dispatcher(lane.state());
-            }
+            self.shard().notify_dispatcher(&self.lane);
         }
         if effects.run_pass {
             self.shard().try_pass_for(WaitFor::OwnSeq);
@@ -254,9 +241,12 @@ impl<T: Send + 'static> SharedQueue<T> {
         state.queued.remove(index).map(|queued| queued.value)
     }
 
-    /// Returns the final outcome of a call. The engine is closed, or the value has left the queue and the call does not
-    /// need its sequence number.
+    /// Returns the outcome of a call whose wait has ended, and whose value has left the queue unless the engine is
+    /// closed.
     pub(super) fn final_outcome(&self, call: &Arc<SendCall<T>>) -> Outcome<T> {
+        if let Some(outcome) = call.take_outcome() {
+            return outcome;
+        }
         if let Some(value) = self.dequeue(call) {
             return Err(self.state.lock().send_error(value));
         }
@@ -274,9 +264,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let (sender, queued) = (state.sender.take(), std::mem::take(&mut state.queued));
         state.awaits_seq = None;
         drop(state);
-        if let Some(sender) = &sender {
-            lane_of(sender).state().parker().unregister();
-        }
+        Shard::remove_waker(self.lane.parker());
         drop(sender);
         let mut panic = None;
         for QueuedValue { value, .. } in queued {
@@ -300,6 +288,15 @@ impl<T: Send + 'static> QueueState<T> {
     /// Whether no call waits, neither in the queue nor for a sequence number.
     fn is_idle(&self) -> bool {
         self.queued.is_empty() && self.awaits_seq.is_none()
+    }
+
+    /// Whether the lane has no free slot for another value, after those in the queue.
+    fn is_lane_full(&mut self) -> bool {
+        let Some(Sender { writer: Writer { producer, .. }, .. }) = &mut self.sender else {
+            return false;
+        };
+        producer.find_free_slot();
+        producer.free_slots() <= self.queued.len() as u64
     }
 
     /// Whether nothing more can be sent. The caller has found no free slot.
@@ -345,12 +342,12 @@ impl<T: Send + 'static> QueueState<T> {
                 }
             }
             if let Some(call) = self.awaits_seq.take() {
-                let outcome = writer.seq_outcome();
-                if outcome.is_none() && !shard.is_poisoned() {
+                let mut decided = SeqDecided::new(shard, &writer.producer);
+                if !decided.look() && !shard.is_poisoned() {
                     self.awaits_seq = Some(call);
                     return has_moved;
                 }
-                let (result, unread) = writer.finish_seq_wait(outcome);
+                let (result, unread) = writer.finish_seq_wait(decided.outcome);
                 effects.unread.extend(unread);
                 effects.finish(call, result.map(Some));
                 has_moved = true;
@@ -383,32 +380,11 @@ impl<T: Send + 'static> QueueState<T> {
             has_moved = true;
         }
     }
-
-    /// Lets the lane's parker flush the queue: when a slot is free, or, if a number is awaited, when that is assigned.
-    fn register_waker(&self, queue: &Arc<SharedQueue<T>>) {
-        let Some(sender) = &self.sender else { return };
-        let parker = lane_of(sender).state().parker();
-        parker.register_waker(&Waker::from(queue.clone()));
-        if self.awaits_seq.is_some() {
-            parker.await_seqs();
-        }
-    }
-
-    /// The queue is idle. Without this, the waker would keep the queue alive.
-    fn unregister_waker(&self) {
-        if let Some(sender) = &self.sender {
-            lane_of(sender).state().parker().unregister();
-        }
-    }
 }
 
 /// Drops values of other calls. Only the panic hook hears of a destructor that panics.
 fn drop_all_catching<V>(values: Vec<V>) {
     values.into_iter().for_each(|value| drop_catching(value, &mut None));
-}
-
-fn lane_of<T: Send + 'static>(sender: &Sender<T>) -> &Arc<Lane<T>> {
-    sender.writer.producer.lane()
 }
 
 impl<T: Send + 'static> Wake for SharedQueue<T> {

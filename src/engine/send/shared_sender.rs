@@ -7,10 +7,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use super::queued_send::{Outcome, QueuedSend};
 use super::sender::Sender;
-use super::shared_queue::{Outcome, SendCall, SharedQueue, Submitted};
+use super::shared_queue::{SharedQueue, Submitted};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{SendError, SendTimeoutError, TrySendError};
 use crate::engine::event::Source;
 use crate::engine::receive::Address;
@@ -98,7 +99,7 @@ impl<T: Send + 'static> SharedSender<T> {
         match self.queue.submit(value, false) {
             Submitted::Sent => Ok(()),
             Submitted::Refused(error) => Err(error),
-            Submitted::Queued(call) => self.wait(&call, WaitFor::EAGER).map(drop),
+            Submitted::Queued(queued) => self.wait(queued).map(drop),
         }
     }
 
@@ -135,28 +136,19 @@ impl<T: Send + 'static> SharedSender<T> {
     /// [`Timeout`](SendTimeoutError::Timeout) if the value could not be sent in time, or another variant if the sender
     /// is [closed](Self#closing). The error returns the value.
     pub fn send_timeout(&self, value: T, timeout: Duration) -> Result<(), SendTimeoutError<T>> {
-        let call = match self.queue.submit(value, false) {
+        let mut queued = match self.queue.submit(value, false) {
             Submitted::Sent => return Ok(()),
             Submitted::Refused(error) => return Err(error.into()),
-            Submitted::Queued(call) => call,
+            Submitted::Queued(queued) => queued,
         };
-        let deadline = Deadline::after(timeout);
-        let found =
-            self.queue.shard().wait(&call.parker, deadline, WaitFor::EAGER, |step| match step {
-                WaitStep::Check => call.take_outcome(),
-                WaitStep::BeforePark => None,
-            });
-        match found {
-            Ok(outcome) => outcome.map(drop).map_err(SendTimeoutError::from),
-            Err(Unfinished::Timeout) => match self.queue.dequeue(&call) {
-                Some(value) => Err(SendTimeoutError::Timeout(value)),
-                // The value left the queue at the last moment.
-                None => self.queue.final_outcome(&call).map(drop).map_err(SendTimeoutError::from),
-            },
-            Err(Unfinished::Poisoned) => {
-                self.queue.final_outcome(&call).map(drop).map_err(SendTimeoutError::from)
-            }
+        let waited = self.queue.shard().wait(&mut queued, Deadline::after(timeout));
+        // The value may have left the queue at the last moment.
+        if waited == Err(Unfinished::Timeout)
+            && let Some(value) = self.queue.dequeue(&queued.call)
+        {
+            return Err(SendTimeoutError::Timeout(value));
         }
+        self.queue.final_outcome(&queued.call).map(drop).map_err(SendTimeoutError::from)
     }
 
     /// Sends a value, waits for its sequence number, and returns the number.
@@ -180,7 +172,7 @@ impl<T: Send + 'static> SharedSender<T> {
     pub fn send_stamped(&self, value: T) -> Result<Seq, SendError<T>> {
         match self.queue.submit(value, true) {
             Submitted::Refused(error) => Err(error),
-            Submitted::Queued(call) => self.wait(&call, WaitFor::OwnSeq).map(expect_seq),
+            Submitted::Queued(queued) => self.wait(queued).map(expect_seq),
             Submitted::Sent => unreachable!("a call that needs the number is queued"),
         }
     }
@@ -233,12 +225,10 @@ impl<T: Send + 'static> SharedSender<T> {
         SharedStamping(SharedSending::new(&self.queue, value, true))
     }
 
-    fn wait(&self, call: &Arc<SendCall<T>>, what: WaitFor) -> Outcome<T> {
-        let found = self.queue.shard().wait(&call.parker, None, what, |step| match step {
-            WaitStep::Check => call.take_outcome(),
-            WaitStep::BeforePark => None,
-        });
-        found.unwrap_or_else(|_| self.queue.final_outcome(call))
+    fn wait(&self, mut queued: QueuedSend<T>) -> Outcome<T> {
+        // Fails if the engine is closed.
+        self.queue.shard().wait(&mut queued, None).ok();
+        self.queue.final_outcome(&queued.call)
     }
 
     /// Returns a handle that names this lane, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
@@ -317,7 +307,7 @@ pub struct SharedSending<'a, T: Send + 'static> {
     value: Option<T>,
     needs_seq: bool,
     /// After the first poll, if the value had to be queued.
-    call: Option<Arc<SendCall<T>>>,
+    queued: Option<QueuedSend<T>>,
     task_wait: TaskWait,
     budget: ThreadBudget,
 }
@@ -325,12 +315,12 @@ pub struct SharedSending<'a, T: Send + 'static> {
 impl<'a, T: Send + 'static> SharedSending<'a, T> {
     fn new(queue: &'a Arc<SharedQueue<T>>, value: T, needs_seq: bool) -> Self {
         let (task_wait, budget) = (TaskWait::default(), ThreadBudget::default());
-        Self { queue, value: Some(value), needs_seq, call: None, task_wait, budget }
+        Self { queue, value: Some(value), needs_seq, queued: None, task_wait, budget }
     }
 
     /// Cancels sending, and returns the value if it was not sent.
     pub fn into_inner(mut self) -> Option<T> {
-        let queued = self.call.take().and_then(|call| self.queue.cancel(&call));
+        let queued = self.queued.take().and_then(|queued| self.queue.cancel(&queued.call));
         self.value.take().or(queued)
     }
 
@@ -340,16 +330,14 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
             match self.queue.submit(value, self.needs_seq) {
                 Submitted::Sent => return Poll::Ready(Ok(None)),
                 Submitted::Refused(error) => return Poll::Ready(Err(error)),
-                Submitted::Queued(call) => self.call = Some(call),
+                Submitted::Queued(queued) => self.queued = Some(queued),
             }
         }
-        let call = self.call.as_ref().expect("polled after it was ready");
-        let check = |step| if step == WaitStep::Check { call.take_outcome() } else { None };
-        let what = if self.needs_seq { WaitFor::OwnSeq } else { WaitFor::EAGER };
-        let found =
-            ready!(self.queue.shard().poll(&mut self.task_wait, &call.parker, cx, what, check));
-        let outcome = found.unwrap_or_else(|_| self.queue.final_outcome(call));
-        self.call = None;
+        let queued = self.queued.as_mut().expect("polled after it was ready");
+        // Fails if the engine is closed.
+        ready!(self.queue.shard().poll(queued, &mut self.task_wait, cx)).ok();
+        let outcome = self.queue.final_outcome(&queued.call);
+        self.queued = None;
         Poll::Ready(outcome)
     }
 }
@@ -370,8 +358,8 @@ impl<T: Send + 'static> Future for SharedSending<'_, T> {
 
 impl<T: Send + 'static> Drop for SharedSending<'_, T> {
     fn drop(&mut self) {
-        if let Some(call) = &self.call {
-            drop(self.queue.dequeue(call));
+        if let Some(queued) = &self.queued {
+            drop(self.queue.dequeue(&queued.call));
         }
     }
 }
@@ -408,7 +396,7 @@ impl<T: Send + 'static> Future for SharedStamping<'_, T> {
 impl<T: Send + 'static> fmt::Debug for SharedSending<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SharedSending")
-            .field("queued", &self.call.is_some())
+            .field("queued", &self.queued.is_some())
             .finish_non_exhaustive()
     }
 }

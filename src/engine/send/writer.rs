@@ -15,13 +15,13 @@ use super::lane_protocol::{
 };
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, TaskWait, WaitFor, WaitStep};
+use crate::engine::driver::{Condition, LastSeq, Shard, WaitFor};
 use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{NEEDS_PASS, Producer, SUSPENDED, WAKE_RECEIVER};
-use crate::engine::wait::{Budget, Deadline};
+use crate::engine::lane::{LaneState, NEEDS_PASS, Producer, SUSPENDED, WAKE_RECEIVER};
+use crate::engine::wait::{Budget, Deadline, Parker};
 use crate::sync::Arc;
 
 /// The write end of one lane. [`Sender`](crate::Sender) documents what the methods promise.
@@ -122,12 +122,10 @@ impl<T: Send + 'static> Writer<T> {
         if self.publish_for_seq() {
             self.shard.notify_dispatcher(self.producer.state());
         }
-        let state = self.producer.state();
-        let found = self.shard.wait(state.parker(), None, WaitFor::OwnSeq, |step| match step {
-            WaitStep::Check => self.seq_outcome(),
-            WaitStep::BeforePark => None,
-        });
-        self.finish_seq_wait(found.ok()).0
+        let mut decided = SeqDecided::new(&self.shard, &self.producer);
+        // If the engine is closed, there is no outcome.
+        self.shard.wait(&mut decided, None).ok();
+        self.finish_seq_wait(decided.outcome).0
     }
 
     /// Publishes a value whose sequence number the caller waits for. Returns whether the publication needs a pass.
@@ -145,18 +143,6 @@ impl<T: Send + 'static> Writer<T> {
         flags & (NEEDS_PASS | WAKE_RECEIVER) != 0
     }
 
-    /// What has become of the last value, which was published by [`publish_for_seq`](Self::publish_for_seq).
-    pub(crate) fn seq_outcome(&self) -> Option<SeqOutcome> {
-        let (state, tail) = (self.producer.state(), self.producer.tail());
-        let seq = state.seq_of_last(tail).filter(|&seq| self.shard.handed_out() >= seq);
-        // If the receiver leaves before the value is taken back, `drained` decides.
-        let revoked = || state.revoked_at().filter(|&end| end < tail && state.claim_from(end));
-        let drained = || state.drained_up_to().map(SeqOutcome::Drained);
-        seq.map(SeqOutcome::Assigned)
-            .or_else(drained)
-            .or_else(|| revoked().map(SeqOutcome::Revoked))
-    }
-
     /// Ends the wait for the sequence number of the last value. `outcome` is `None` if the engine is closed.
     ///
     /// Also returns the values that have numbers and were never read. The caller drops them where it holds no lock.
@@ -171,8 +157,7 @@ impl<T: Send + 'static> Writer<T> {
             Some(SeqOutcome::Assigned(seq)) => {
                 if producer.state().is_disconnected() {
                     // The leaving receiver may have kept the value in the lane.
-                    let last = producer.take_back(1, &mut unread);
-                    unread.extend(last);
+                    producer.take_back(0, &mut unread);
                     producer.close();
                 }
                 Ok(seq)
@@ -189,7 +174,7 @@ impl<T: Send + 'static> Writer<T> {
                 producer.close();
                 let last =
                     producer.take_back_revoked(end, 1, &mut unread).and_then(|mut last| last.pop());
-                Err(last.expect("`seq_outcome` has claimed the values from the end on"))
+                Err(last.expect("`SeqDecided` has claimed the values from the end on"))
             }
             None => producer.state().seq_of_last(tail).ok_or_else(|| producer.take_back_last()),
         };
@@ -200,35 +185,17 @@ impl<T: Send + 'static> Writer<T> {
     }
 
     pub(crate) fn stamped(&self) -> Result<Seq, StampedError> {
-        let parker = self.producer.state().parker();
-        let found = self.shard.wait(parker, None, WaitFor::OwnSeq, |step| self.check_last(step));
-        found.unwrap_or(Err(StampedError::Closed))
+        self.last_seq().wait()
     }
 
     pub(super) async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
-        let mut task_wait = TaskWait::default();
         poll_fn(|cx| self.budget.poll_proceed(cx)).await;
-        let Self { shard, producer, .. } = &*self;
-        let parker = producer.state().parker();
-        let check = |step| self.check_last(step);
-        let found = poll_fn(|cx| shard.poll(&mut task_wait, parker, cx, WaitFor::OwnSeq, check));
-        found.await.unwrap_or(Err(StampedError::Closed))
+        self.last_seq().wait_async().await
     }
 
-    /// A step of a wait for the sequence number of the last message.
-    fn check_last(&self, step: WaitStep) -> Option<Result<Seq, StampedError>> {
-        if step == WaitStep::BeforePark {
-            return None;
-        }
-        let (state, tail) = (self.producer.state(), self.producer.tail());
-        if tail == 0 {
-            return Some(Err(StampedError::NothingSent));
-        }
-        match state.seq_of_last(tail).filter(|&seq| self.shard.handed_out() >= seq) {
-            Some(seq) => Some(Ok(Seq::new(seq))),
-            None => (state.is_disconnected())
-                .then(|| state.seq_of_last(tail).map(Seq::new).ok_or(StampedError::Closed)),
-        }
+    fn last_seq(&self) -> LastSeq<'_> {
+        let Self { shard, producer, .. } = self;
+        LastSeq::new(shard, producer.state(), producer.tail()).without_returned(producer.returned())
     }
 
     /// Publishes the one value that was pushed. Returns it in the error if the lane is closed.
@@ -293,6 +260,46 @@ pub(crate) enum SeqOutcome {
     Drained(u64),
     /// The sender was fenced at this position, before the value.
     Revoked(u64),
+}
+
+/// It is decided what becomes of the value that [`Writer::publish_for_seq`] has published.
+///
+/// The pass that assigns its number or revokes the sender publishes that, and wakes the lane's parker. So does a
+/// receiver that has drained the lane.
+pub(super) struct SeqDecided<'a> {
+    shard: &'a Shard,
+    lane: &'a LaneState,
+    /// The position after the value.
+    tail: u64,
+    pub(super) outcome: Option<SeqOutcome>,
+}
+
+impl<'a> SeqDecided<'a> {
+    pub(super) fn new<T>(shard: &'a Shard, producer: &'a Producer<T>) -> Self {
+        Self { shard, lane: producer.state(), tail: producer.tail(), outcome: None }
+    }
+}
+
+impl Condition for SeqDecided<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::OwnSeq
+    }
+
+    fn look(&mut self) -> bool {
+        let Self { shard, lane, tail, .. } = *self;
+        let seq = lane.seq_of_last(tail).filter(|&seq| shard.handed_out() >= seq);
+        // If the receiver leaves before the value is taken back, `drained` decides.
+        let revoked = || lane.revoked_at().filter(|&end| end < tail && lane.claim_from(end));
+        let drained = || lane.drained_up_to().map(SeqOutcome::Drained);
+        self.outcome = (seq.map(SeqOutcome::Assigned))
+            .or_else(drained)
+            .or_else(|| revoked().map(SeqOutcome::Revoked));
+        self.outcome.is_some()
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(self.lane.parker())
+    }
 }
 
 /// The lane of a writer, as the target of a batch.

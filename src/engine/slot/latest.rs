@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::SlotInner;
 use super::version::Snapshot;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::{Condition, TaskWait, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::wait::{Deadline, Notify, Parker, ThreadBudget};
 use crate::sync::{Arc, Ordering::Relaxed};
@@ -98,16 +98,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
         seq: Seq,
         timeout: Duration,
     ) -> Result<Option<&Snapshot<T>>, WaitTimeoutError> {
-        let shard = &self.slot.shard;
-        let parker = Arc::new(Parker::default());
-        let come = |step| match step {
-            WaitStep::Check => (shard.clock().now() >= seq.get()).then_some(()),
-            WaitStep::BeforePark => None,
-        };
-        if come(WaitStep::Check).is_none() {
-            let (what, deadline) = (WaitFor::Seq(seq.get()), Deadline::after(timeout));
-            shard.wait(&parker, deadline, what, come).map_err(wait_error)?;
-        }
+        self.slot.shard.wait_for_clock(seq, Deadline::after(timeout))?;
         Ok(self.read())
     }
 
@@ -125,16 +116,8 @@ impl<T: Send + Sync + 'static> Latest<T> {
     pub async fn at_least_async(&mut self, seq: Seq) -> Result<Option<&Snapshot<T>>, WaitError> {
         let (mut budget, mut task_wait) = (ThreadBudget::default(), TaskWait::default());
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        let shard = &self.slot.shard;
-        let come = |step| match step {
-            WaitStep::Check => (shard.clock().now() >= seq.get()).then_some(()),
-            WaitStep::BeforePark => None,
-        };
-        if come(WaitStep::Check).is_none() {
-            let (parker, what) = (Arc::new(Parker::default()), WaitFor::Seq(seq.get()));
-            let wait = poll_fn(|cx| shard.poll(&mut task_wait, &parker, cx, what, come));
-            wait.await.map_err(|_| WaitError)?;
-        }
+        let reached = poll_fn(|cx| self.slot.shard.poll_for_clock(seq, &mut task_wait, cx));
+        reached.await.map_err(|_| WaitError)?;
         Ok(self.read())
     }
 
@@ -209,10 +192,9 @@ impl<T: Send + Sync + 'static> Latest<T> {
         let mut found = self.check();
         if found.is_none() {
             let slot = self.slot.clone();
-            let waiter = ChangeWaiter { changed: &slot.handles.changed, parker: Arc::default() };
-            let step = |step| waiter.handle(step, || self.check());
-            let waited = slot.shard.wait(&waiter.parker, deadline, WaitFor::SlotChange, step);
-            found = Some(waited.map_err(wait_error)?);
+            let mut changed = Changed::new(&slot.handles.changed, || self.check());
+            slot.shard.wait(&mut changed, deadline)?;
+            found = changed.found;
         }
         match (found, &self.current) {
             (Some(Ok(())), Some(current)) => Ok(current),
@@ -251,45 +233,53 @@ impl<T, W, H> SlotInner<T, W, H> {
     pub(crate) async fn wait_for(
         &self,
         changed: &Notify,
-        mut check: impl FnMut() -> Option<Result<(), WaitError>>,
+        check: impl FnMut() -> Option<Result<(), WaitError>>,
     ) -> Result<(), WaitError> {
-        let mut task_wait = TaskWait::default();
-        let waiter = ChangeWaiter { changed, parker: Arc::default() };
-        let found = poll_fn(|cx| {
-            if let Some(found) = check() {
-                return Ok(found).into();
-            }
-            let step = |step| waiter.handle(step, &mut check);
-            self.shard.poll(&mut task_wait, &waiter.parker, cx, WaitFor::SlotChange, step)
+        let (mut changed, mut task_wait) = (Changed::new(changed, check), TaskWait::default());
+        let waited = poll_fn(|cx| match changed.look() {
+            true => Ok(()).into(),
+            false => self.shard.poll(&mut changed, &mut task_wait, cx),
         });
-        found.await.unwrap_or(Err(WaitError))
+        waited.await.map_err(|_| WaitError)?;
+        changed.found.unwrap_or(Err(WaitError))
     }
 }
 
-fn wait_error(unfinished: Unfinished) -> WaitTimeoutError {
-    match unfinished {
-        Unfinished::Timeout => WaitTimeoutError::Timeout,
-        Unfinished::Poisoned => WaitTimeoutError::Closed,
+/// A slot has changed in the way that `check` looks for.
+///
+/// The publisher, or the pass that assigns the state's number, publishes the change and wakes the slot's waiters.
+struct Changed<'a, F> {
+    waiters: &'a Notify,
+    check: F,
+    found: Option<Result<(), WaitError>>,
+    /// The parker that `waiters` may have. Dropping the condition removes it.
+    announced: Option<Arc<Parker>>,
+}
+
+impl<'a, F> Changed<'a, F> {
+    fn new(waiters: &'a Notify, check: F) -> Self {
+        Self { waiters, check, found: None, announced: None }
     }
 }
 
-/// A thread or a task that waits for a change. Dropping it removes it from the slot's waiters.
-struct ChangeWaiter<'a> {
-    changed: &'a Notify,
-    parker: Arc<Parker>,
-}
+impl<F: FnMut() -> Option<Result<(), WaitError>>> Condition for Changed<'_, F> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::SlotChange
+    }
 
-impl ChangeWaiter<'_> {
-    fn handle<R>(&self, step: WaitStep, check: impl FnOnce() -> Option<R>) -> Option<R> {
-        let WaitStep::BeforePark = step else { return check() };
-        self.changed.add(&self.parker);
-        None
+    fn look(&mut self) -> bool {
+        self.found = (self.check)();
+        self.found.is_some()
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        self.waiters.add(self.announced.get_or_insert_with(|| parker.clone()));
     }
 }
 
-impl Drop for ChangeWaiter<'_> {
+impl<F> Drop for Changed<'_, F> {
     fn drop(&mut self) {
-        self.changed.remove(&self.parker);
+        self.announced.iter().for_each(|parker| self.waiters.remove(parker));
     }
 }
 

@@ -20,6 +20,10 @@ impl<O> QueuedCall<O> {
         *self.outcome.lock() = Some(outcome);
     }
 
+    pub(crate) fn has_outcome(&self) -> bool {
+        self.outcome.lock().is_some()
+    }
+
     pub(crate) fn take_outcome(&self) -> Option<O> {
         self.outcome.lock().take()
     }
@@ -29,18 +33,6 @@ impl<O> QueuedCall<O> {
         // thread, which has held that lock since, sees it registered.
         if self.parker.has_waiter() {
             self.parker.wake();
-        }
-    }
-
-    /// Blocks the thread until the outcome is there.
-    pub(crate) fn wait(&self) -> O {
-        loop {
-            self.parker.register_thread();
-            if let Some(outcome) = self.take_outcome() {
-                self.parker.unregister();
-                return outcome;
-            }
-            self.parker.park(None);
         }
     }
 }

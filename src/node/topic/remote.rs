@@ -28,17 +28,17 @@ pub(super) struct Remote<T> {
     /// None when it leaves the group.
     listener: Mutex<Option<Listener>>,
     /// To the task of the link.
-    commands: mpsc::UnboundedSender<Command<T>>,
+    commands: mpsc::UnboundedSender<Command>,
     sent: AtomicU64,
     settled: AtomicU64,
 }
 
 /// What the task of a link is told to do.
-pub(super) enum Command<T> {
+pub(super) enum Command {
     /// Go on over this connection, for a subscriber that has received so many messages.
     Attach { received: u64, send: SendStream, recv: RecvStream },
     /// Tell when these messages are handled or undelivered, and those before them.
-    Flush(Backlog<T>, oneshot::Sender<()>),
+    Flush(Backlog, oneshot::Sender<()>),
     /// End in order.
     Stop(Ended),
     /// End at once.
@@ -52,7 +52,7 @@ impl<T> Remote<T> {
         address: Address<T>,
         post: Option<Post<T>>,
         listener: Listener,
-    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command<T>>) {
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command>) {
         let (commands, receiver) = mpsc::unbounded_channel();
         let remote = Self {
             peer,
@@ -69,7 +69,7 @@ impl<T> Remote<T> {
         (Arc::new(remote), receiver)
     }
 
-    pub(super) fn tell(&self, command: Command<T>) {
+    pub(super) fn tell(&self, command: Command) {
         // An error means that the link has ended.
         drop(self.commands.send(command));
     }

@@ -135,16 +135,10 @@ impl World {
         for Noted { ticket, kind, .. } in &self.marks {
             let Kind::Gate { senders, outboxes } = kind else { continue };
             let has_ended = |&tx: &usize| self.senders[tx].end.is_none();
-            let is_over = |tx: &usize| {
-                has_ended(tx) || {
-                    let lane = &self.lanes[self.senders[*tx].lane];
-                    self.receivers[lane.rx].end.is_none()
-                }
-            };
             let are_out = || outboxes.iter().all(|&out| self.outboxes[out].end.is_none());
             match ticket.seq() {
                 Some(number) => {
-                    assert!(senders.iter().all(is_over) && are_out(), "a gate opened too early");
+                    assert!(senders.iter().all(has_ended) && are_out(), "a gate opened too early");
                     let handles = senders.iter().map(|&tx| self.senders[tx].handle);
                     let handles =
                         handles.chain(outboxes.iter().map(|&out| self.outboxes[out].handle));

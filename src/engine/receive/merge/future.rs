@@ -2,19 +2,18 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use futures_core::stream::FusedStream;
 
 use super::Merge;
-use super::input_set::NextEvent;
+use super::reader::MergeReader;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
-use crate::engine::driver::{TaskWait, WaitFor};
-use crate::engine::error::{RecvError, RecvTimeoutError};
+use crate::engine::error::RecvError;
 use crate::engine::receive::Event;
-use crate::engine::receive::future::EventStream;
+use crate::engine::receive::forms::{EventStream, Receiving, WaitGuard, Waiter};
 
 impl<M: 'static> Merge<M> {
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -30,8 +29,8 @@ impl<M: 'static> Merge<M> {
     pub fn recv_async(
         &mut self,
     ) -> impl Future<Output = Result<(Seq, M), RecvError>> + Send + Unpin + '_ {
-        let mut task_wait = TaskWait::default();
-        poll_fn(move |cx| self.poll_message(&mut task_wait, cx))
+        let guard = WaitGuard::new(self);
+        poll_fn(move |cx| guard.0.poll_message(cx))
     }
 
     /// Waits as a task for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
@@ -56,21 +55,7 @@ impl<M: 'static> Merge<M> {
     where
         F: FnMut(Seq, M) + Unpin + 'a,
     {
-        let mut task_wait = TaskWait::default();
-        poll_fn(move |cx| {
-            if max == 0 {
-                ready!(self.budget.poll_proceed(cx));
-                return self.budget.record(Poll::Ready(Ok(0)));
-            }
-            let mut taken = 0;
-            while taken == 0 {
-                if let Err(error) = ready!(self.poll_ensure_message(&mut task_wait, cx)) {
-                    return Poll::Ready(Err(error));
-                }
-                taken = self.take_batch(max, Caller::Task, &mut f);
-            }
-            Poll::Ready(Ok(taken))
-        })
+        WaitGuard::new(self).batch(max, move |reader| reader.take_batch(max, Caller::Task, &mut f))
     }
 
     /// Receives the next event; the task waits until there is one.
@@ -88,8 +73,8 @@ impl<M: 'static> Merge<M> {
     pub fn recv_event_async(
         &mut self,
     ) -> impl Future<Output = Result<Event<M>, RecvError>> + Send + Unpin + '_ {
-        let mut task_wait = TaskWait::default();
-        poll_fn(move |cx| self.poll_event(&mut task_wait, cx))
+        let mut guard = WaitGuard::new(self);
+        poll_fn(move |cx| guard.poll_event(cx))
     }
 
     /// Returns a `Stream` of events: messages, [notices](crate::Notice), and the news that the clock has moved.
@@ -100,89 +85,25 @@ impl<M: 'static> Merge<M> {
     ///
     /// Safe: dropping the stream loses no event.
     pub fn events(&mut self) -> impl FusedStream<Item = Event<M>> + Send + Unpin + '_ {
-        let mut task_wait = TaskWait::default();
-        EventStream::new(move |cx: &Context<'_>| self.poll_event(&mut task_wait, cx))
+        let mut guard = WaitGuard::new(self);
+        EventStream::new(move |cx: &Context<'_>| guard.poll_event(cx))
     }
 
     /// Returns how many [notices](crate::Notice) the merge has passed over while it was used as a `Stream`.
     pub fn passed_notices(&self) -> u64 {
-        self.stream.passed_notices
+        self.waiter.passed_notices
     }
 
-    fn poll_event(
-        &mut self,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-    ) -> Poll<Result<Event<M>, RecvError>> {
-        loop {
-            let what = self.inputs.kind_of_event_wait();
-            let next = ready!(self.poll_next_event(task_wait, cx, what, Self::try_event));
-            let event = next.map_or(Some(None), |next| self.take_event(next));
-            if let Some(event) = event {
-                return Poll::Ready(event.ok_or(RecvError::Closed));
-            }
-        }
+    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, M), RecvError>> {
+        self.waiter.poll_message(&mut self.reader, cx)
     }
+}
 
-    fn poll_message(
-        &mut self,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-    ) -> Poll<Result<(Seq, M), RecvError>> {
-        loop {
-            if let Err(error) = ready!(self.poll_ensure_message(task_wait, cx)) {
-                return Poll::Ready(Err(error));
-            }
-            if let Some(message) = self.take() {
-                return Poll::Ready(Ok(message));
-            }
-        }
-    }
+impl<M: 'static> Receiving for Merge<M> {
+    type Reader = MergeReader<M>;
 
-    /// Ready when there is a message.
-    fn poll_ensure_message(
-        &mut self,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-    ) -> Poll<Result<(), RecvError>> {
-        let next =
-            ready!(self.poll_next_event(task_wait, cx, self.kind_of_wait(), Self::try_message));
-        Poll::Ready(match next {
-            Ok(NextEvent::Message) => Ok(()),
-            Ok(NextEvent::Notice) => Err(RecvError::Notice),
-            _ => Err(RecvError::Closed),
-        })
-    }
-
-    fn poll_next_event(
-        &mut self,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-        what: WaitFor,
-        find: fn(&mut Self) -> Option<NextEvent>,
-    ) -> Poll<Result<NextEvent, RecvError>> {
-        ready!(self.budget.poll_proceed(cx));
-        let found = self.poll_unbudgeted(task_wait, cx, what, find);
-        self.budget.record(found)
-    }
-
-    fn poll_unbudgeted(
-        &mut self,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-        what: WaitFor,
-        find: fn(&mut Self) -> Option<NextEvent>,
-    ) -> Poll<Result<NextEvent, RecvError>> {
-        if let Some(next) = find(self) {
-            task_wait.finish();
-            return Poll::Ready(Ok(next));
-        }
-        let Some(shard) = self.shard.clone() else { return Poll::Ready(Err(RecvError::Closed)) };
-        let parker = self.parker.clone();
-        let found = ready!(
-            shard.poll(task_wait, &parker, cx, what, |step| self.handle_step(step, &shard, find))
-        );
-        Poll::Ready(self.end_wait(found, &shard).map_err(RecvTimeoutError::without_limit))
+    fn parts(&mut self) -> (&mut Waiter, &mut MergeReader<M>) {
+        (&mut self.waiter, &mut self.reader)
     }
 }
 
@@ -194,24 +115,12 @@ impl<M: 'static> Stream for Merge<M> {
     /// Passes over [notices](crate::Notice), and [counts](Merge::passed_notices) them: [`events`](Merge::events) has
     /// them.
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<(Seq, M)>> {
-        let merge = self.get_mut();
-        let mut task_wait = std::mem::take(&mut merge.task_wait);
-        let message = loop {
-            let found = merge.poll_message(&mut task_wait, cx);
-            if let Poll::Ready(Err(RecvError::Notice)) = found {
-                let notice = merge.take_event(NextEvent::Notice);
-                merge.stream.passed_notices += u64::from(notice.is_some());
-            } else {
-                break found;
-            }
-        };
-        merge.task_wait = task_wait;
-        message.map(|found| merge.stream.end_if_closed(found))
+        Waiter::poll_stream(self.get_mut(), |merge| merge.poll_message(cx))
     }
 }
 
 impl<M: 'static> FusedStream for Merge<M> {
     fn is_terminated(&self) -> bool {
-        self.stream.has_ended
+        self.waiter.has_ended
     }
 }

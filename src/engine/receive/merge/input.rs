@@ -1,10 +1,10 @@
 //! A receiver as part of a merge, without the type of its messages.
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, WaitStep};
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
-use crate::engine::wait::Parker;
+use crate::engine::receive::forms::Reader;
+use crate::engine::receive::progress::Dependencies;
 use crate::sync::Arc;
 
 /// A receiver whose messages become `M`. Each call except [`received_up_to`](Self::received_up_to) asks for the next
@@ -15,8 +15,8 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether no source is left. Has to be read before the look that finds nothing.
     fn is_closed(&self) -> bool;
 
-    /// Whether the receiver published its progress, or was behind others, when it became an input.
-    fn has_dependencies(&self) -> bool;
+    /// None unless the receiver publishes its progress, or is behind others.
+    fn dependencies(&mut self) -> Option<&mut Dependencies>;
 
     /// Whether the receiver is behind others.
     fn is_behind(&self) -> bool;
@@ -31,6 +31,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
 
     /// Whether a pass can find something for the receiver.
     fn needs_pass(&self) -> bool;
+
+    /// See [`Reader::has_unblocked_lane`].
+    fn has_unblocked_lane(&mut self) -> bool;
 
     /// Takes the message that [`peek`](Self::peek) has found.
     fn take(&mut self) -> Option<(Seq, M)>;
@@ -50,20 +53,11 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Passes up to `max` messages with sequence numbers up to `until` to `f`. Returns how many.
     fn take_batch(&mut self, max: usize, until: u64, f: &mut dyn FnMut(Seq, M)) -> usize;
 
-    /// How much of the clock may be returned.
-    fn cap_clock(&mut self, clock: u64) -> u64;
-
     /// Up to where the receiver has received everything that `clock` covers. The clock was read before the call.
-    fn received_up_to(&mut self, clock: Seq) -> Seq;
+    fn received_up_to(&mut self, clock: u64) -> u64;
 
     /// Sets the wake-up flags of the receiver's lanes, before the merge parks.
     fn request_wakeups(&mut self);
-
-    /// Does a step of the merge's wait at `parker`, for a receiver with dependencies.
-    fn handle_step(&mut self, step: WaitStep, found: bool, shard: &Shard, parker: &Arc<Parker>);
-
-    /// The sequence number of the last event that was returned.
-    fn last_seq(&self) -> Seq;
 }
 
 /// Makes the message that tells of a receiver's end.
@@ -79,13 +73,15 @@ struct MappedReceiver<T: Send + 'static, M, F> {
 }
 
 impl<T: Send + 'static> Receiver<T> {
-    /// Turns the receiver into an input, and returns its engine, too.
+    /// Turns the receiver into an input.
     pub(super) fn into_input<M: 'static>(
-        self,
+        mut self,
         map: impl FnMut(T) -> M + Send + Sync + 'static,
         last: Option<MakeLast<M>>,
-    ) -> (Arc<Shard>, Box<dyn MergeInput<M>>) {
-        (self.shard.clone(), Box::new(MappedReceiver { receiver: self, map, last, end: None }))
+    ) -> Box<dyn MergeInput<M>> {
+        self.waiter.restart();
+        self.events.withdraw();
+        Box::new(MappedReceiver { receiver: self, map, last, end: None })
     }
 }
 
@@ -109,8 +105,8 @@ where
         self.last.is_none() && self.receiver.is_closed()
     }
 
-    fn has_dependencies(&self) -> bool {
-        self.receiver.events.dependencies.is_some()
+    fn dependencies(&mut self) -> Option<&mut Dependencies> {
+        self.receiver.events.dependencies.as_deref_mut()
     }
 
     fn is_behind(&self) -> bool {
@@ -138,6 +134,10 @@ where
 
     fn needs_pass(&self) -> bool {
         self.receiver.events.needs_pass()
+    }
+
+    fn has_unblocked_lane(&mut self) -> bool {
+        self.receiver.events.has_unblocked_lane()
     }
 
     fn take(&mut self) -> Option<(Seq, M)> {
@@ -177,25 +177,11 @@ where
         receiver.events.take_batch_up_to(max, until, |seq, value| f(seq, map(value)))
     }
 
-    fn cap_clock(&mut self, clock: u64) -> u64 {
-        self.receiver.events.cap_clock(clock)
-    }
-
-    fn received_up_to(&mut self, clock: Seq) -> Seq {
+    fn received_up_to(&mut self, clock: u64) -> u64 {
         self.receiver.events.received_up_to(clock)
     }
 
     fn request_wakeups(&mut self) {
         self.receiver.events.runs.request_due_wakeups();
-    }
-
-    fn handle_step(&mut self, step: WaitStep, found: bool, shard: &Shard, parker: &Arc<Parker>) {
-        if let Some(dependencies) = &mut self.receiver.events.dependencies {
-            dependencies.handle_step(step, found, shard, parker);
-        }
-    }
-
-    fn last_seq(&self) -> Seq {
-        self.receiver.events.last_seq()
     }
 }

@@ -4,8 +4,9 @@
 //!   current     the input with the next message, as long as its sequence numbers are at most `until`
 //!   heads       inputs with something to read, by the sequence number of their next message (a heap)
 //!   idle        inputs that had nothing to read after the clock was read as `watermark`
-//!   finished    inputs that are closed and consumed
 //! ```
+//!
+//! An input that is closed and consumed is dropped.
 //!
 //! *Safety.* A message is next if its sequence number is the lowest of all that are there, and at most `watermark`. The
 //! clock is read first (Acquire), then every idle input is checked. All inputs have one shard, whose floor caps
@@ -20,22 +21,27 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use slab::Slab;
+
 use super::input::MergeInput;
 use crate::engine::board::Change;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, WaitFor, WaitStep};
+use crate::engine::driver::Shard;
 use crate::engine::lane::Notice;
+use crate::engine::receive::progress::Dependencies;
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// See the module's documentation.
 pub(super) struct InputSet<M> {
-    inputs: Vec<InputState<M>>,
+    inputs: Slab<InputState<M>>,
     current: Option<usize>,
     until: u64,
     heads: BinaryHeap<Reverse<(u64, usize)>>,
     idle: Vec<usize>,
     watermark: u64,
+    /// The clock when the engine took in the last of the inputs that were dropped since.
+    dropped_joined_at: u64,
 }
 
 struct InputState<M> {
@@ -43,16 +49,13 @@ struct InputState<M> {
     has_dependencies: bool,
     /// The dispatcher knows that this input's messages wake the merge.
     wakes_merge: bool,
-    is_finished: bool,
 }
 
-/// The kind of event that comes next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NextEvent {
-    Message,
-    Notice,
-    Clock(Seq),
-    Closed,
+impl<M> InputState<M> {
+    /// The clock when the engine took the receiver in. Above each clock if it has not.
+    fn joined_at(&self) -> u64 {
+        self.input.inbox().joined_at().unwrap_or(u64::MAX)
+    }
 }
 
 /// What a look at all inputs has found.
@@ -71,44 +74,54 @@ pub(super) enum Selection {
 impl<M: 'static> InputSet<M> {
     pub(super) fn new() -> Self {
         Self {
-            inputs: Vec::new(),
+            inputs: Slab::new(),
             current: None,
             until: 0,
             heads: BinaryHeap::new(),
             idle: Vec::new(),
             watermark: 0,
+            dropped_joined_at: 0,
         }
     }
 
-    pub(super) fn add(&mut self, input: Box<dyn MergeInput<M>>) {
-        let has_dependencies = input.has_dependencies();
-        self.idle.push(self.inputs.len());
-        self.inputs.push(InputState {
+    pub(super) fn add(&mut self, mut input: Box<dyn MergeInput<M>>) {
+        let has_dependencies = input.dependencies().is_some();
+        self.idle.push(self.inputs.insert(InputState {
             input,
             has_dependencies,
             wakes_merge: false,
-            is_finished: false,
-        });
-        self.heads.reserve(self.inputs.len());
+        }));
+        // Capacity for all inputs, so that nothing is allocated later.
+        self.heads.reserve(self.inputs.len() - self.heads.len());
+        self.idle.reserve(self.inputs.len() - self.idle.len());
     }
 
     /// Adds the inputs of another merge, which has parked elsewhere.
     pub(super) fn append(&mut self, other: Self) {
-        self.inputs.extend(
-            other.inputs.into_iter().map(|state| InputState { wakes_merge: false, ..state }),
-        );
-        self.current = None;
-        // Capacity for all inputs, so that nothing is allocated later.
-        self.heads.clear();
-        self.heads.reserve(self.inputs.len());
-        self.idle.clear();
-        self.idle.reserve(self.inputs.len());
-        self.idle.extend((0..self.inputs.len()).filter(|&index| !self.inputs[index].is_finished));
+        // A new input can have a message below the watermark. So all are checked again before one is selected.
+        self.idle.extend(self.current.take());
+        self.idle.extend(self.heads.drain().map(|Reverse((_, index))| index));
+        self.dropped_joined_at = self.dropped_joined_at.max(other.dropped_joined_at);
+        other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
+    }
+
+    fn states(&self) -> impl Iterator<Item = &InputState<M>> {
+        self.inputs.iter().map(|(_, state)| state)
+    }
+
+    fn states_mut(&mut self) -> impl Iterator<Item = &mut InputState<M>> {
+        self.inputs.iter_mut().map(|(_, state)| state)
+    }
+
+    /// The dependencies of the inputs that have any.
+    pub(super) fn dependencies(&mut self) -> impl Iterator<Item = &mut Dependencies> {
+        let dependent = self.states_mut().filter(|state| state.has_dependencies);
+        dependent.filter_map(|state| state.input.dependencies())
     }
 
     /// Whether no input has a source left.
     pub(super) fn is_closed(&self) -> bool {
-        self.inputs.iter().all(|state| state.is_finished || state.input.is_closed())
+        self.states().all(|state| state.input.is_closed())
     }
 
     /// Finds the input that has the next message, and makes it the current one.
@@ -136,7 +149,7 @@ impl<M: 'static> InputSet<M> {
             }
             self.check_idle(shard);
             if !self.select_lowest() {
-                return if self.is_exhausted() { Selection::Closed } else { Selection::Empty };
+                return if self.inputs.is_empty() { Selection::Closed } else { Selection::Empty };
             }
         }
     }
@@ -160,6 +173,7 @@ impl<M: 'static> InputSet<M> {
     fn check_idle(&mut self, shard: &Shard) {
         let now = self.watermark.max(shard.handed_out());
         let Self { inputs, heads, idle, .. } = self;
+        let mut finished = Vec::new();
         idle.retain(|&index| {
             let state = &mut inputs[index];
             // The `closed` flag, too, before the look: then the look finds everything that was sent.
@@ -168,17 +182,28 @@ impl<M: 'static> InputSet<M> {
                 heads.push(Reverse((seq, index)));
                 return false;
             }
-            state.is_finished = closed;
+            if closed {
+                finished.push(inputs.remove(index));
+            }
             !closed
         });
         self.watermark = now;
+        let joined = finished.iter().map(InputState::joined_at);
+        self.dropped_joined_at = joined.fold(self.dropped_joined_at, u64::max);
+        // Last, because it runs user code.
+        drop(finished);
     }
 
     /// Whether a pass can find something for one of the inputs, or moves the clock to the next message.
     pub(super) fn need_pass(&self) -> bool {
         let is_ahead = |Reverse((seq, _)): &Reverse<(u64, usize)>| *seq > self.watermark;
         self.heads.peek().is_some_and(is_ahead)
-            || self.inputs.iter().any(|state| !state.is_finished && state.input.needs_pass())
+            || self.states().any(|state| state.input.needs_pass())
+    }
+
+    /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
+    pub(super) fn has_unblocked_lane(&mut self) -> bool {
+        self.states_mut().fold(false, |any, state| any | state.input.has_unblocked_lane())
     }
 
     /// Takes the next message, after [`select`](Self::select) has returned `Ready`.
@@ -222,65 +247,42 @@ impl<M: 'static> InputSet<M> {
         if let Some(Reverse((seq, _))) = self.heads.peek() {
             clock = clock.min(seq - 1);
         }
-        for state in
-            self.inputs.iter_mut().filter(|state| state.has_dependencies && !state.is_finished)
-        {
-            clock = state.input.cap_clock(clock);
-        }
-        Seq::new(clock)
+        Seq::new(self.cap_clock(clock))
+    }
+
+    /// How much of a clock the dependencies of the inputs allow.
+    pub(super) fn cap_clock(&mut self, clock: u64) -> u64 {
+        self.dependencies().fold(clock, |clock, dependencies| dependencies.cap_clock(clock))
     }
 
     /// Whether a receiver of the merge is behind others.
     pub(super) fn is_behind(&self) -> bool {
-        self.inputs.iter().any(|state| state.has_dependencies && state.input.is_behind())
+        self.states().any(|state| state.has_dependencies && state.input.is_behind())
     }
 
-    /// How the merge has to wait for the next event.
-    pub(super) fn kind_of_event_wait(&self) -> WaitFor {
-        if self.is_behind() { WaitFor::DependentEvent } else { WaitFor::Event }
-    }
-
-    /// How many inputs there are, finished or not.
+    /// How many inputs there are.
     pub(super) fn len(&self) -> usize {
         self.inputs.len()
     }
 
-    /// Whether all inputs are finished, as of the last look.
-    pub(super) fn is_exhausted(&self) -> bool {
-        self.current.is_none() && self.heads.is_empty() && self.idle.is_empty()
-    }
-
     /// Whether the engine had taken in all receivers before the clock reached `clock`.
     pub(super) fn has_joined_before(&self, clock: Seq) -> bool {
-        let mut joined = self.inputs.iter().map(|state| state.input.inbox().joined_at());
-        joined.all(|at| at.is_some_and(|at| at < clock.get()))
+        self.states().map(InputState::joined_at).fold(self.dropped_joined_at, u64::max)
+            < clock.get()
     }
 
     /// Up to where everything that was meant for one of the inputs was received. Does not count as asking for more.
-    pub(super) fn received_up_to(&mut self, shard: &Shard) -> Seq {
+    /// The caller knows that everything up to `handed_out` is handed out.
+    pub(super) fn received_up_to(&mut self, shard: &Shard, handed_out: u64) -> u64 {
         // The clock first: see the module's documentation.
-        let clock = Seq::new(self.watermark.max(shard.handed_out()));
-        let live = self.inputs.iter_mut().filter(|state| !state.is_finished);
-        live.map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
-    }
-
-    /// Does a step of a wait at `parker` for the inputs with dependencies.
-    pub(super) fn handle_step(
-        &mut self,
-        step: WaitStep,
-        found: bool,
-        shard: &Shard,
-        parker: &Arc<Parker>,
-    ) {
-        for state in self.inputs.iter_mut().filter(|state| state.has_dependencies) {
-            state.input.handle_step(step, found, shard, parker);
-        }
+        let clock = self.watermark.max(handed_out).max(shard.handed_out());
+        self.states_mut().map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }
 
     /// Makes sure that every input wakes `parker`, before the merge parks there.
     pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) {
         shard.notify_drain();
-        for state in self.inputs.iter_mut().filter(|state| !state.is_finished) {
+        for state in self.states_mut() {
             state.input.request_wakeups();
             if !std::mem::replace(&mut state.wakes_merge, true) {
                 let (inbox, parker) = (state.input.inbox().clone(), parker.clone());

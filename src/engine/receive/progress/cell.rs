@@ -66,7 +66,7 @@ impl ProgressCell {
         self.waiters.wake(if seq >= self.inbox.last_seq() { seq.max(ALL_REACHED) } else { seq });
     }
 
-    /// The receiver, a stage, is dropped early: its progress stays where it is. The clock was read before the call.
+    /// The receiver, a stage, ends early: its progress stays where it is. The clock was read before the call.
     /// Wakes those who wait for this progress, but not the receivers behind the stage.
     pub(crate) fn end_early(&self, clock: u64, name: Option<&str>) {
         self.publish(self.current(clock, self.inbox.last_seq()));
@@ -91,10 +91,10 @@ impl ProgressCell {
         self.own.ended_early.get()
     }
 
-    /// Whether the receiver has handled everything that it was given.
+    /// Whether the receiver has handled everything that it was given, or will never handle more.
     pub(crate) fn is_caught_up(&self) -> bool {
         let given = self.inbox.last_seq();
-        self.handled() >= given
+        self.handled() >= given || self.early_end().is_some()
     }
 
     /// The receiver has found this message and not handled it; with 0, it has found none.

@@ -18,11 +18,11 @@ use crossbeam_utils::CachePadded;
 use super::{Progress, ProgressCell, ProgressWaiters};
 use crate::engine::board::OnceFlags;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Shard, WaitFor, WaitStep};
-use crate::engine::error::{BehindError, RecvError, RecvTimeoutError};
+use crate::engine::driver::Shard;
+use crate::engine::error::BehindError;
 use crate::engine::lane::{Inbox, Notice};
-use crate::engine::receive::{Receiver, to_result};
-use crate::engine::wait::{Parker, WaiterId};
+use crate::engine::receive::Receiver;
+use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// What has become of a message that a worker had.
@@ -30,6 +30,14 @@ use crate::sync::Arc;
 pub(crate) enum Outcome {
     Handled,
     GivenUp,
+}
+
+/// The first message that a stage was given and has never returned. Its progress ends before that.
+#[derive(Clone, Copy)]
+struct Loss {
+    seq: u64,
+    /// The last message that the stage had returned by then.
+    message_before: u64,
 }
 
 /// See the module's documentation. Written for each message: so those of two receivers share no cache line.
@@ -48,6 +56,10 @@ pub(crate) struct Dependencies {
     declared: Option<u64>,
     /// For a stage: the last message that it has returned, as of its last look for more.
     last_message: u64,
+    /// For a stage that has lost a message.
+    loss: Option<Loss>,
+    /// For a stage: the receiver's name, for the notice of its early end.
+    name: Option<Box<str>>,
     /// The last notice or clock that the receiver has returned, and the message before it.
     last_quiet: (u64, u64),
     /// Whether to publish the next message, too: with timestamps, for statistics.
@@ -63,9 +75,9 @@ pub(crate) struct Dependencies {
     /// The limit holds back something that is there.
     blocked: bool,
     /// The entries of a blocked receiver in the waiter lists of the others, and of the clock.
-    waits: Option<(ProgressWaiters, WaiterId)>,
+    waits: Option<ProgressWaiters>,
     /// The receiver declares its progress as a stage does, but its end frees the receivers behind it.
-    pub(super) never_ends_early: bool,
+    never_ends_early: bool,
     /// See [`outcome`](super::outcome).
     pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
 }
@@ -96,7 +108,9 @@ impl Dependencies {
     /// The same, if the receiver is a stage, or may have published states.
     #[cold]
     fn publish_with_care(&mut self, seq: u64) {
-        let seq = self.declared.filter(|_| self.has_undeclared()).unwrap_or(seq);
+        let final_seq = self.final_progress();
+        let declared = self.declared.filter(|_| self.has_undeclared());
+        let seq = final_seq.or(declared).unwrap_or(seq);
         if let Some(cell) = &self.progress
             && seq > self.published
         {
@@ -106,6 +120,9 @@ impl Dependencies {
             }
             self.published = seq;
             cell.publish(seq);
+        }
+        if final_seq.is_some() {
+            self.end_early(0);
         }
     }
 
@@ -134,10 +151,11 @@ impl Dependencies {
     /// The receiver has returned everything up to `last_seq`, has passed over what was not for it up to `consumed`, and
     /// asks for more.
     #[inline(always)]
-    pub(crate) fn publish_handled(&mut self, last_seq: Seq, consumed: u64) {
+    pub(crate) fn publish_handled(&mut self, last_seq: Seq, consumed: u64, lost: &mut Option<Seq>) {
         self.blocked = false;
         if self.is_stage() {
             self.last_message = self.message_before(last_seq.get());
+            self.note_loss(lost);
         }
         self.publish(last_seq.get().max(consumed));
     }
@@ -166,7 +184,8 @@ impl Dependencies {
     // ── stages ─────────────────────────────────────────────────────────────────────────────────────────────
 
     /// The receiver becomes a stage. Everything up to `last_seq` counts as handled.
-    pub(crate) fn declare_stage(&mut self, last_seq: Seq) {
+    pub(crate) fn declare_stage(&mut self, last_seq: Seq, name: Option<Box<str>>) {
+        self.name = name;
         self.declared.get_or_insert_with(|| last_seq.get());
         self.limit_at_once = 0;
     }
@@ -175,7 +194,7 @@ impl Dependencies {
     pub(super) fn await_outcomes(&mut self, last_seq: Seq) -> bool {
         if self.progress.is_some() && !self.is_stage() {
             self.never_ends_early = true;
-            self.declare_stage(last_seq);
+            self.declare_stage(last_seq, None);
         }
         self.is_stage()
     }
@@ -196,10 +215,36 @@ impl Dependencies {
         self.declared.is_some_and(|declared| declared < self.last_message)
     }
 
-    /// The stage ends early: its progress stays where it is.
-    pub(crate) fn end_early(&self, clock: u64, name: Option<&str>) {
-        if let Some(cell) = &self.progress {
-            cell.end_early(clock, name);
+    /// Notes the first message that the receiver has lost, if there is one. Only a stage cares.
+    #[inline]
+    pub(crate) fn note_loss(&mut self, lost: &mut Option<Seq>) {
+        if let Some(seq) = *lost
+            && self.can_end_early()
+        {
+            *lost = None;
+            self.loss.get_or_insert(Loss { seq: seq.get(), message_before: self.last_message });
+        }
+    }
+
+    /// The last progress of a stage that has lost a message, and has handled all before it.
+    fn final_progress(&self) -> Option<u64> {
+        let Loss { seq, message_before } = self.loss?;
+        (self.declared? >= message_before).then_some(seq - 1)
+    }
+
+    /// Whether the receiver is a stage whose end keeps the receivers behind it where they are.
+    pub(crate) fn can_end_early(&self) -> bool {
+        self.is_stage() && !self.never_ends_early
+    }
+
+    /// The stage ends early, unless it has: its progress stays where it is. The clock was read before the call.
+    pub(crate) fn end_early(&self, clock: u64) {
+        let (Some(cell), Some(shard)) = (&self.progress, &self.shard) else { return };
+        if cell.early_end().is_none() {
+            cell.end_early(clock, self.name.as_deref());
+            // All receivers behind it wait for the clock. A receiver that adds itself to the list later finds the end.
+            shard.global.once_flags.note_ended_stage();
+            shard.global.clock_waiters.wake(u64::MAX);
         }
     }
 
@@ -260,33 +305,24 @@ impl Dependencies {
         if self.ahead.is_some() { self.limit } else { u64::MAX }
     }
 
-    /// Registers with the others before the receiver parks, and ends that after. `found` says whether the step's look
-    /// has found something.
-    pub(crate) fn handle_step(
-        &mut self,
-        step: WaitStep,
-        found: bool,
-        shard: &Shard,
-        parker: &Arc<Parker>,
-    ) {
-        let Some(ahead) = &self.ahead else { return };
-        let waiters = &shard.global.clock_waiters;
-        if (step == WaitStep::BeforePark || found)
-            && let Some((others, clock)) = self.waits.take()
-        {
-            // After a wake-up by something else, the old entries are still there.
-            ahead.unregister_waiter(others);
-            waiters.remove(clock);
+    /// Registers a blocked receiver with the others, before it parks.
+    pub(crate) fn announce(&mut self, parker: &Arc<Parker>) {
+        // After a wake-up by something else, the old entries are still there.
+        self.withdraw();
+        self.waits =
+            self.ahead.as_ref().filter(|_| self.blocked).map(|it| it.register_waiter(parker));
+    }
+
+    /// Keeps the receiver from sleeping if the look has found it blocked, and it is not registered with the others.
+    pub(crate) fn after_empty_look(&self, parker: &Parker) {
+        if self.blocked && self.waits.is_none() {
+            parker.wake();
         }
-        match step {
-            WaitStep::BeforePark if self.blocked => {
-                self.waits = Some((ahead.register_waiter(parker), waiters.add_receiver(parker)));
-            }
-            WaitStep::Check if self.blocked && !found && self.waits.is_none() => {
-                parker.wake();
-            }
-            _ => {}
-        }
+    }
+
+    /// Removes the receiver from the waiter lists of the others.
+    pub(crate) fn withdraw(&mut self) {
+        self.waits = None;
     }
 
     /// Whether the receiver is behind others.
@@ -297,6 +333,7 @@ impl Dependencies {
     fn add(&mut self, others: &[Progress]) {
         self.ahead = Some(self.ahead.iter().chain(others).cloned().collect());
         (self.limit, self.limit_at_once) = (0, 0);
+        self.withdraw();
     }
 }
 
@@ -376,84 +413,8 @@ impl<T: Send + 'static> Receiver<T> {
             dependencies.once_flags = shard.global.once_flags.clone();
             // The fast path must not assign sequence numbers while dependencies hold a message back.
             events.fast_path_uses = None;
+            self.waiter.restart();
         }
         Ok(())
-    }
-
-    /// Waits until the clock has reached `seq`, and passes every message up to `seq` to `f`. Returns how many.
-    ///
-    /// Messages above `seq` stay. The receiver's [progress](Self::progress) moves meanwhile, and has reached `seq` in
-    /// the end.
-    ///
-    /// ```
-    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::{Engine, Progress, RecvError, Receiver, Sender};
-    ///
-    /// /// Sends to the other thread, and goes on when that one has handled everything before.
-    /// fn meet(mut tx: Sender<u32>, mut rx: Receiver<u32>, other: Progress) -> Result<u32, RecvError> {
-    ///     let mut sum = 0;
-    ///     for n in 1..=100 {
-    ///         let t = tx.send_stamped(n).map_err(|_| RecvError::Closed)?;
-    ///         rx.catch_up(t, |_, n| sum += n)?; // does not depend on the other thread
-    ///         other.wait_for(t).map_err(|_| RecvError::Closed)?;
-    ///     }
-    ///     drop(tx);
-    ///     rx.messages().for_each(|(_, n)| sum += n);
-    ///     Ok(sum)
-    /// }
-    ///
-    /// let engine = Engine::new();
-    /// let (to_a, mut a) = engine.channel();
-    /// let (to_b, mut b) = engine.channel();
-    /// let (of_a, of_b) = (a.progress(), b.progress());
-    /// let thread = std::thread::spawn(move || meet(to_b, a, of_b));
-    /// assert_eq!(meet(to_a, b, of_a)?, 5050);
-    /// assert_eq!(thread.join().unwrap()?, 5050);
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Blocking
-    ///
-    /// Blocks the thread until the clock has reached `seq`. If this receiver is [behind](Self::behind) others, the call
-    /// also waits until they have handled everything up to `seq`.
-    ///
-    /// # Errors
-    ///
-    /// [`Closed`](RecvError::Closed) if the receiver closed before the clock reached `seq`, and
-    /// [`Notice`](RecvError::Notice) if a [notice](crate::Notice) up to `seq` comes next. `f` has been given the
-    /// messages before that.
-    ///
-    /// # Panics
-    ///
-    /// If `f` panics. The message that `f` was given has been received; the next messages have not.
-    ///
-    /// # Deadlocks
-    ///
-    /// Threads that wait for each other's progress do not deadlock if each catches up first, as above. Of all threads
-    /// that wait, take the one with the lowest t. Each of the others has a higher t and has caught up to it, so it has
-    /// handled everything up to the lowest: the first thread goes on. When it catches up to its next number, receives
-    /// on, or drops its receiver, the next thread can go on.
-    pub fn catch_up(&mut self, seq: Seq, mut f: impl FnMut(Seq, T)) -> Result<usize, RecvError> {
-        let mut taken = 0;
-        loop {
-            taken += self.events.take_batch_up_to(usize::MAX, seq.get(), &mut f);
-            if self.wait_to_catch_up(seq)? {
-                self.events.advance_to(seq);
-                return Ok(taken);
-            }
-        }
-    }
-
-    /// True when everything up to `seq` was taken; false if there is something to take.
-    fn wait_to_catch_up(&mut self, seq: Seq) -> Result<bool, RecvError> {
-        let Self { shard, endpoint, events, .. } = self;
-        let parker = endpoint.inbox.parker();
-        let found = match events.try_caught_up(seq) {
-            Some(found) => Ok(found),
-            None => shard.wait(parker, None, WaitFor::Seq(seq.get()), |step| {
-                events.handle_step(step, |events| events.try_caught_up(seq))
-            }),
-        };
-        to_result(found).map_err(RecvTimeoutError::without_limit)
     }
 }

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! A stage ends *early* if it is dropped before it has handled all that its sources have sent, or while it still has a
-//! source. Its progress then stays where it is, for ever. A receiver behind it takes what that allows, and looks for
+//! source. It also ends early before a message that it loses, as soon as it has handled the messages before that one.
+//! Its progress then stays where it is, for ever. A receiver behind it takes what that allows, and looks for
 //! the failure only when it finds nothing more. So it may return nothing else afterwards, and ends.
 
 use super::Progress;
@@ -26,6 +27,11 @@ impl<T: Send + 'static> Receiver<T> {
     /// if it is dropped before it has handled all messages, or before it is [closed](Self#closing): messages could
     /// still come that it would not handle. Receivers behind one that is no stage are free when it is dropped.
     ///
+    /// A stage also ends early if it loses a message: because [`Group::remove`](crate::Group::remove) has taken it out
+    /// of a group, or because the message's `clone` has panicked. The stage finds that out when it asks for the
+    /// message, and ends when it has handled the messages before that one. It can go on receiving, but its progress
+    /// stays.
+    ///
     /// Only a [`Receiver`] can declare what it has handled. If a stage is [merged](Self::merge), [mapped](Self::map) or
     /// [shared](Self::into_shared), what is behind it gets nothing more.
     ///
@@ -33,7 +39,10 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn stage(&mut self) -> Progress {
         let (progress, last_seq) = (self.progress(), self.events.last_seq());
         if let Some(dependencies) = &mut self.events.dependencies {
-            dependencies.declare_stage(last_seq);
+            if !dependencies.is_stage() {
+                self.events.runs.first_lost = None;
+            }
+            dependencies.declare_stage(last_seq, self.endpoint.name.clone());
         }
         self.events.publish_handled();
         progress
@@ -58,26 +67,19 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// The receiver is dropped. If it is a stage, and has not handled everything, those behind it stay there.
     pub(crate) fn end_stage(&mut self) {
-        if !self
-            .events
-            .dependencies
-            .as_ref()
-            .is_some_and(|it| it.is_stage() && !it.never_ends_early)
-        {
+        if !self.events.dependencies.as_ref().is_some_and(|it| it.can_end_early()) {
             return;
         }
         // First the flag and the clock, then the look.
         let has_sources = !(self.endpoint.inbox.is_closed() || self.shard.is_poisoned());
         let clock = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
+        // The depth does not count what a removed member has yet to find lost.
+        let has_unread = self.events.runs.find_run() || self.endpoint.depth() > 0;
         self.events.publish_handled();
-        if let Some(dependencies) = &mut self.events.dependencies
-            && (has_sources || self.endpoint.depth() > 0 || dependencies.has_undeclared())
+        if let Some(dependencies) = &self.events.dependencies
+            && (has_sources || has_unread || dependencies.has_undeclared())
         {
-            dependencies.end_early(clock, self.endpoint.name.as_deref());
-            // All receivers behind it wait for the clock. A receiver that adds itself to the list later finds the end.
-            let global = &self.shard.global;
-            global.once_flags.note_ended_stage();
-            global.clock_waiters.wake(u64::MAX);
+            dependencies.end_early(clock);
         }
     }
 }

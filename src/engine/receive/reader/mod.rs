@@ -14,7 +14,8 @@ use super::endpoint::{Endpoint, IncomingLane};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, Shard};
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, MessageRef, Notice, NoticeKeys, PendingNotice, Run,
+    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, NoticeKeys, PendingNotice,
+    Run,
 };
 use crate::sync::{Arc, Local, Mechanism, PARKS_BEFORE_FENCES};
 use run_seqs::RunSeqs;
@@ -37,7 +38,7 @@ const NEVER: u64 = u64::MAX;
 /// See the module's documentation.
 pub(super) struct RunReader<T> {
     shard: Arc<Shard>,
-    pub(super) endpoint: Arc<Endpoint<T>>,
+    pub(super) endpoint: Arc<Endpoint>,
     inbox: InboxReader,
     /// The lane of the last run. The run may be consumed.
     current: Option<CurrentLane<T>>,
@@ -53,6 +54,10 @@ pub(super) struct RunReader<T> {
     other_lane_count: usize,
     /// Everything up to this sequence number was taken or skipped, as of the last run.
     consumed_up_to: u64,
+    /// The first message that was lost, by a removal or by a panic of its `clone`. A stage takes it from here.
+    pub(super) first_lost: Option<Seq>,
+    /// A look has freed an inbox entry for which a lane was waiting.
+    pub(super) has_unblocked_lane: bool,
     /// The highest number that the receiver has read as handed out.
     handed_out: u64,
     /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
@@ -75,7 +80,7 @@ struct CurrentLane<T> {
 }
 
 impl<T: Send + 'static> RunReader<T> {
-    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint<T>>) -> Self {
+    pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
         let inbox = InboxReader::new(endpoint.inbox.clone());
         Self {
             shard,
@@ -88,6 +93,8 @@ impl<T: Send + 'static> RunReader<T> {
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
+            first_lost: None,
+            has_unblocked_lane: false,
             handed_out: 0,
             overflow: VecDeque::new(),
             notice: None,
@@ -104,7 +111,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(always)]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        lane.pop(|| Seq::new(seqs.next()))
+        lane.pop(|| Seq::new(seqs.next()), &mut self.first_lost)
     }
 
     /// [Takes](Self::take_from_run) the next message, unless it has to be cloned, or the run has gaps.
@@ -160,10 +167,11 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
         let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
         let (max, seqs) = (seqs.value.count_up_to(until).min(max as u64), &mut seqs.value);
+        let lost = &mut self.first_lost;
         // The compiler can vectorise the first loop.
         match seqs.is_contiguous() {
-            true => lane.0.pop_chunk(max, || Seq::new(seqs.next_adjacent()), f),
-            false => lane.0.pop_chunk(max, || Seq::new(seqs.next()), f),
+            true => lane.0.pop_chunk(max, || Seq::new(seqs.next_adjacent()), lost, f),
+            false => lane.0.pop_chunk(max, || Seq::new(seqs.next()), lost, f),
         }
     }
 
@@ -210,6 +218,19 @@ impl<T: Send + 'static> RunReader<T> {
         }
     }
 
+    /// The lane that still holds messages which were lent and forgotten, and how many. They count as received.
+    pub(super) fn forgotten(&self) -> Option<(*const LaneState, u64)> {
+        let lane = &self.current.as_ref()?.lane;
+        Some((std::ptr::from_ref(lane.state()), lane.forgotten())).filter(|(_, count)| *count > 0)
+    }
+
+    /// Frees the slot of a message that was lent and forgotten, so that it counts as received.
+    pub(super) fn release_slots(&mut self) {
+        if let Some(current) = &mut self.current {
+            current.lane.release_slots();
+        }
+    }
+
     /// Whether the current run has a message left.
     #[inline]
     pub(super) fn has_more(&self) -> bool {
@@ -228,7 +249,7 @@ impl<T: Send + 'static> RunReader<T> {
                 if current.lane.has_more() {
                     return true;
                 }
-                current.finish_run(&self.endpoint);
+                current.finish_run(&self.endpoint, &mut self.first_lost);
                 self.consumed_up_to = self.consumed_up_to.max(current.seqs.passed);
                 if current.last {
                     self.finish_lane();
@@ -324,7 +345,7 @@ impl<T: Send + 'static> RunReader<T> {
         self.other_lane_count -= usize::from(known.is_some());
         let lane = known.unwrap_or_else(|| {
             let IncomingLane { lane, cursor } = self.endpoint.lane(key);
-            Consumer::new(lane, cursor)
+            Consumer::new(Lane::of(lane), cursor)
         });
         let seqs = RunSeqs::default();
         let next = CurrentLane { key, last: false, lane, seqs };
@@ -453,10 +474,11 @@ impl<T: Send + 'static> RunReader<T> {
 impl<T: Send + 'static> CurrentLane<T> {
     /// Ends the run: frees the slot of a message that was lent and forgotten, and counts the messages that were
     /// skipped.
-    fn finish_run(&mut self, endpoint: &Endpoint<T>) {
+    fn finish_run(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) {
         self.lane.release_slots();
         let missed = self.lane.take_missed();
         if missed > 0 {
+            first_lost.get_or_insert(Seq::new(self.seqs.peek()));
             for _ in 0..missed {
                 self.seqs.next();
             }

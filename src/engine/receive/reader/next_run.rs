@@ -22,6 +22,7 @@ impl<T: Send + 'static> RunReader<T> {
         }
         // Last, because it can call a hook, which can panic.
         if needs_pass {
+            self.has_unblocked_lane = true;
             self.shard.request_pass();
         }
         run.is_some()

@@ -1,26 +1,18 @@
 //! Sending from an outbox in a task.
 
 use std::future::poll_fn;
-use std::task::{Context, Poll, ready};
-
 use std::hash::Hash;
+use std::task::ready;
 
 use super::Outbox;
+use super::forms::Recipient;
 use super::group_routes::Selection;
 use super::key_hash::hash;
-use super::target::{GroupTarget, Target, find_lane};
-use crate::engine::driver::{TaskWait, WaitFor, WaitStep};
-use crate::engine::error::SendError;
-use crate::engine::send::lane_protocol::CapacityWait;
-
-/// A task's wait until the outbox can send to a target.
-#[derive(Default)]
-struct TargetWait {
-    /// For a free entry in the log.
-    log: TaskWait,
-    /// For a free slot in the target's lane.
-    lane: CapacityWait,
-}
+use super::target::{GroupTarget, Target};
+use super::target_writer::SendWaits;
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Form, LastSeq};
+use crate::engine::error::{SendError, StampedError};
 
 impl Outbox {
     /// Sends a value to a target; the task waits while the outbox or the target's lane is full.
@@ -52,15 +44,7 @@ impl Outbox {
         to: Target<T>,
         value: T,
     ) -> impl Future<Output = Result<(), SendError<T>>> + Send + '_ {
-        let (mut wait, mut value) = (TargetWait::default(), Some(value));
-        poll_fn(move |cx| {
-            ready!(self.budget.poll_proceed(cx));
-            let can_send = self.poll_can_send(to, &mut wait, cx);
-            ready!(self.budget.record(can_send));
-            let value = value.take().expect("polled after it was ready");
-            // This does not block: there is a free slot, or the lane is closed.
-            Poll::Ready(self.send(to, value))
-        })
+        self.send_in_task(Recipient::Target(to), value)
     }
 
     /// Sends a value to the member that `key` selects; the task waits while the outbox or the member's lane is full.
@@ -84,7 +68,7 @@ impl Outbox {
         T: Send + 'static,
         K: Hash + ?Sized,
     {
-        self.send_to_one_async(group, value, Selection::Key(hash(key)))
+        self.send_in_task(Recipient::Member(group, Selection::Key(hash(key))), value)
     }
 
     /// Sends a value to the member whose turn is next; the task waits while the lanes to all members are full.
@@ -103,7 +87,7 @@ impl Outbox {
         group: GroupTarget<T>,
         value: T,
     ) -> impl Future<Output = Result<(), SendError<T>>> + Send + '_ {
-        self.send_to_one_async(group, value, Selection::Next)
+        self.send_in_task(Recipient::Member(group, Selection::Next), value)
     }
 
     /// Sends a value to all members, with one sequence number; the task waits while the outbox or the lane is full.
@@ -131,69 +115,47 @@ impl Outbox {
         }
     }
 
-    fn send_to_one_async<'a, T: Send + 'static>(
-        &'a mut self,
-        group: GroupTarget<T>,
-        value: T,
-        selection: Selection,
-    ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T> {
-        let (mut member_wait, mut wait) = (TaskWait::default(), TargetWait::default());
-        let (mut member, mut value) = (None, Some(value));
-        poll_fn(move |cx| {
-            ready!(self.budget.poll_proceed(cx));
-            loop {
-                let target = match member {
-                    Some(target) => target,
-                    None => {
-                        match ready!(self.poll_member(group, selection, &mut member_wait, cx)) {
-                            Ok(target) => *member.insert(target),
-                            Err(reason) => {
-                                let value = value.take().expect("polled after it was ready");
-                                return Poll::Ready(Err(SendError { value, reason }));
-                            }
-                        }
-                    }
-                };
-                let can_send = self.poll_can_send(target, &mut wait, cx);
-                ready!(self.budget.record(can_send));
-                // This does not block: there is a free slot, or the lane is closed.
-                match self.send(target, value.take().expect("polled after it was ready")) {
-                    Err(error) if self.has_lost_member(error.reason) => {
-                        // The member has gone: another one gets the value.
-                        (member, value) = (None, Some(error.value));
-                        self.invalidate_members(group);
-                    }
-                    result => return Poll::Ready(result),
-                }
-            }
-        })
+    /// Waits as a task until everything that was sent has its sequence number, and returns the last number.
+    ///
+    /// A message to a receiver that was dropped can go without a number. If the last messages did, the result can be
+    /// higher than the last number of this outbox.
+    ///
+    /// ```
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # smol::block_on(async {
+    /// let engine = mainspring::Engine::new();
+    /// let mut rx = engine.receiver();
+    /// let mut out = engine.outbox();
+    /// let to = out.add(&rx.address())?;
+    /// out.send_async(to, "buy").await?;
+    /// let seq = out.stamped_async().await?;
+    /// assert_eq!(rx.recv_async().await?, (seq, "buy"));
+    /// # Ok(()) })}
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future ends the wait.
+    ///
+    /// # Errors
+    ///
+    /// [`NothingSent`](StampedError::NothingSent) if nothing was sent, and [`Closed`](StampedError::Closed) if the
+    /// engine was closed before the messages had their numbers.
+    pub async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
+        poll_fn(|cx| self.budget.poll_proceed(cx)).await;
+        LastSeq::new(&self.shard, self.log.state(), self.log_tail).wait_async().await
     }
 
-    /// Is ready when sending to this target does not block.
-    fn poll_can_send<T: Send + 'static>(
-        &mut self,
-        to: Target<T>,
-        wait: &mut TargetWait,
-        cx: &Context<'_>,
-    ) -> Poll<()> {
-        let Self { shard, log, log_tail, log_limit, targets, .. } = self;
-        let Some(lane) = find_lane(targets, to) else { return Poll::Ready(()) };
-        let mut check_log = || {
-            *log_limit = log.state().head() + log.capacity();
-            // An engine that is closing refuses a sender that would have to wait.
-            (*log_tail < *log_limit || log.state().is_closed()).then_some(())
-        };
-        if check_log().is_none() {
-            let check = |step| if step == WaitStep::Check { check_log() } else { None };
-            let parker = log.state().parker();
-            if ready!(shard.poll(&mut wait.log, parker, cx, WaitFor::EAGER, check)).is_err() {
-                return Poll::Ready(());
-            }
-        }
-        if !lane.producer.has_free_slot() {
-            // If the lane is closed, `send` returns the error.
-            ready!(wait.lane.poll(shard, &mut lane.producer, cx)).ok();
-        }
-        Poll::Ready(())
+    fn send_in_task<'a, T: Send + 'static>(
+        &'a mut self,
+        to: Recipient<T>,
+        value: T,
+    ) -> impl Future<Output = Result<(), SendError<T>>> + Send + use<'a, T> {
+        let (mut place, mut waits) = (Some(value), SendWaits::default());
+        poll_fn(move |cx| {
+            ready!(self.budget.poll_proceed(cx));
+            let sent = self.poll_send(Form::Task(cx), to, &mut place, &mut waits);
+            self.budget.record(sent).map_err(|(refusal, value)| refusal.into_error(value))
+        })
     }
 }

@@ -4,10 +4,12 @@ use std::hash::Hash;
 use std::marker::PhantomData;
 
 use super::Outbox;
+use super::forms::Recipient;
 use super::group_routes::{GroupEntry, GroupRoutes, Selection};
 use super::key_hash::hash;
 use super::target::GroupTarget;
-use crate::engine::error::{AddressError, Reason, SendError, TrySendError};
+use crate::engine::driver::Form;
+use crate::engine::error::{AddressError, SendError, TrySendError};
 use crate::engine::send::group::Group;
 
 impl Outbox {
@@ -18,7 +20,7 @@ impl Outbox {
     /// The member still gets what was sent to it alone.
     ///
     /// Each member counts as a target, of which an outbox has at most 65,535. If there are too many, this call
-    /// succeeds, and the calls that send to the group return [`TooMany`](Reason::TooMany).
+    /// succeeds, and the calls that send to the group return [`TooMany`](crate::Reason::TooMany).
     ///
     /// # Blocking
     ///
@@ -80,9 +82,9 @@ impl Outbox {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](Reason::NoMember) if the group has no member. Another [reason](Reason) if there are too many
-    /// targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error returns the
-    /// value.
+    /// [`NoMember`](crate::Reason::NoMember) if the group has no member. Another [reason](crate::Reason) if there are
+    /// too many targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error
+    /// returns the value.
     #[inline]
     pub fn send_keyed<T, K>(
         &mut self,
@@ -121,7 +123,7 @@ impl Outbox {
         T: Send + 'static,
         K: Hash + ?Sized,
     {
-        self.try_send_to_one(group, value, Selection::Key(hash(key)))
+        self.try_send_to(Recipient::Member(group, Selection::Key(hash(key))), value)
     }
 
     /// Sends a value to the member whose turn is next; waits while the lanes to all members are full.
@@ -135,9 +137,9 @@ impl Outbox {
     ///
     /// # Errors
     ///
-    /// [`NoMember`](Reason::NoMember) if the group has no member. Another [reason](Reason) if there are too many
-    /// targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error returns the
-    /// value.
+    /// [`NoMember`](crate::Reason::NoMember) if the group has no member. Another [reason](crate::Reason) if there are
+    /// too many targets, the outbox is [closed](Self#closing), or the group is not one of this outbox. The error
+    /// returns the value.
     #[inline]
     pub fn send_next<T: Send + 'static>(
         &mut self,
@@ -164,7 +166,7 @@ impl Outbox {
         group: GroupTarget<T>,
         value: T,
     ) -> Result<(), TrySendError<T>> {
-        self.try_send_to_one(group, value, Selection::Next)
+        self.try_send_to(Recipient::Member(group, Selection::Next), value)
     }
 
     /// Sends a value to all members, with one sequence number; waits while the outbox or the lane is full.
@@ -260,41 +262,10 @@ impl Outbox {
     fn wait_and_send_to_one<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
-        mut value: T,
+        value: T,
         selection: Selection,
     ) -> Result<(), SendError<T>> {
-        loop {
-            let target = match self.select_member(group, selection, true) {
-                Ok(target) => target,
-                Err(reason) => return Err(SendError { value, reason }),
-            };
-            match self.send(target, value) {
-                Err(error) if self.has_lost_member(error.reason) => {
-                    value = error.value;
-                    self.invalidate_members(group);
-                }
-                result => return result,
-            }
-        }
-    }
-
-    fn try_send_to_one<T: Send + 'static>(
-        &mut self,
-        group: GroupTarget<T>,
-        mut value: T,
-        selection: Selection,
-    ) -> Result<(), TrySendError<T>> {
-        loop {
-            let target = match self.select_member(group, selection, false) {
-                Ok(target) => target,
-                Err(reason) => return Err(SendError { value, reason }.into()),
-            };
-            match self.try_send(target, value) {
-                Err(TrySendError::Closed(it)) if self.has_lost_member(Reason::Closed) => value = it,
-                Err(TrySendError::Fenced(it)) if self.has_lost_member(Reason::Fenced) => value = it,
-                result => return result,
-            }
-            self.invalidate_members(group);
-        }
+        let sent = self.send_as(Form::Thread(None), Recipient::Member(group, selection), value);
+        sent.map_err(|(refusal, value)| refusal.into_error(value))
     }
 }

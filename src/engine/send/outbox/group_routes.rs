@@ -17,23 +17,21 @@
 use std::collections::VecDeque;
 use std::hint::select_unpredictable;
 use std::ops::Range;
-use std::task::{Context, Poll, ready};
+use std::task::{Poll, ready};
 
 use super::Outbox;
 use super::any_box::AnyBox;
 use super::key_hash::mix;
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
-use super::target_writer::TargetWriter;
+use super::target_writer::{FreeEntry, Refusal, SendWaits, TargetWriter};
 use crate::engine::board::Change;
-use crate::engine::driver::{Shard, TaskWait, WaitFor, WaitStep};
+use crate::engine::driver::{Backpressure, Condition, Form, Unfinished, WaitFor};
 use crate::engine::error::{AddressError, Reason};
-use crate::engine::lane::{Lane, Producer};
+use crate::engine::lane::{Lane, LaneState, Producer};
 use crate::engine::receive::Endpoint;
-use crate::engine::send::backpressure::BackpressureTrace;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
 use crate::engine::send::members::Role;
-use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, unique_id};
 
@@ -79,7 +77,7 @@ pub(super) struct GroupRoutes<T: Send + 'static> {
 }
 
 struct MemberRoute<T> {
-    endpoint: Arc<Endpoint<T>>,
+    endpoint: Arc<Endpoint>,
     /// The member's part in the hash that is its weight for a key.
     seed: u64,
     /// The member selects a worker by the same key.
@@ -180,6 +178,50 @@ impl<T: Send + 'static> GroupRoutes<T> {
     }
 }
 
+/// The lane to one of some members has a free slot or is closed, or the members have changed.
+///
+/// A member publishes its head, and the group its generation. Both wake the parker of the routes.
+struct FreeMember<'a, T: Send + 'static> {
+    routes: &'a GroupRoutes<T>,
+    targets: &'a mut [TargetEntry],
+    candidates: Range<usize>,
+    /// The index of the member.
+    found: Option<usize>,
+}
+
+impl<T: Send + 'static> Condition for FreeMember<'_, T> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::EAGER
+    }
+
+    #[inline]
+    fn look(&mut self) -> bool {
+        // First the members: a sender that has waited for the log must not select one that has left meanwhile.
+        if Some(self.routes.group.state.generation()) != self.routes.generation {
+            return true;
+        }
+        self.found = self.routes.find_free(self.candidates.clone(), self.targets);
+        self.found.is_some()
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(&self.routes.parker)
+    }
+
+    fn backpressure(&self) -> Option<&dyn Backpressure> {
+        Some(self)
+    }
+}
+
+impl<T: Send + 'static> Backpressure for FreeMember<'_, T> {
+    fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
+        for index in self.candidates.clone() {
+            let target = self.routes.members[self.routes.wrap(index)].target;
+            visit(self.targets[usize::from(target.index)].state());
+        }
+    }
+}
+
 impl Outbox {
     pub(super) fn routes<T: Send + 'static>(
         &mut self,
@@ -209,117 +251,45 @@ impl Outbox {
         Some(TargetWriter::new(shard, log, log_tail, log_limit, lane, target.index))
     }
 
-    /// Selects a member. With `waits`, the call blocks the thread until the member's lane has a free slot, or is
-    /// closed. If it is closed, sending to the member returns the error.
-    #[inline(always)]
+    /// Selects a member, and waits until the log has a free entry, and the member's lane has a free slot or is closed.
+    /// If it is closed, sending to the member returns the error.
+    #[inline]
     pub(super) fn select_member<T: Send + 'static>(
         &mut self,
+        form: Form<'_, '_>,
         group: GroupTarget<T>,
         selection: Selection,
-        waits: bool,
-    ) -> Result<Target<T>, Reason> {
-        if let Some(routes) = self.groups.get_mut(group.index).and_then(|it| it.routes(group.id))
-            && routes.generation == Some(routes.group.state.generation())
-            && !routes.members.is_empty()
-            && let Some(free) = routes.find_free(routes.candidates(selection), &mut self.targets)
-        {
-            return Ok(routes.select(free, selection, &mut self.targets));
-        }
-        self.wait_for_member(group, selection, waits)
-    }
-
-    #[cold]
-    fn wait_for_member<T: Send + 'static>(
-        &mut self,
-        group: GroupTarget<T>,
-        selection: Selection,
-        waits: bool,
-    ) -> Result<Target<T>, Reason> {
-        let selected = self.select_member_with(group, selection, |shard, parker, label, check| {
-            if !waits {
-                return Poll::Ready(None);
-            }
-            let found = BackpressureTrace::run(None, Option::is_some, |trace, deadline| {
-                shard.wait(parker, deadline, WaitFor::EAGER, |step| {
-                    trace.record(step, label);
-                    check(step)
-                })
-            });
-            Poll::Ready(found.ok())
-        });
-        match selected {
-            Poll::Ready(selected) => selected,
-            Poll::Pending => unreachable!("a thread waits until there is a result"),
-        }
-    }
-
-    /// Selects a member for a task, which waits until the member's lane has a free slot, or is closed.
-    pub(super) fn poll_member<T: Send + 'static>(
-        &mut self,
-        group: GroupTarget<T>,
-        selection: Selection,
-        task_wait: &mut TaskWait,
-        cx: &Context<'_>,
-    ) -> Poll<Result<Target<T>, Reason>> {
-        self.select_member_with(group, selection, |shard, parker, _, check| {
-            shard.poll(task_wait, parker, cx, WaitFor::EAGER, check).map(Result::ok)
-        })
-    }
-
-    /// Selects a member. If no lane has a free slot, `wait` waits until its last argument, a step of a wait, returns
-    /// something; it returns none if the wait has failed.
-    fn select_member_with<T: Send + 'static>(
-        &mut self,
-        group: GroupTarget<T>,
-        selection: Selection,
-        mut wait: impl FnMut(
-            &Arc<Shard>,
-            &Arc<Parker>,
-            &dyn Fn() -> Option<Label>,
-            &mut dyn FnMut(WaitStep) -> Option<Option<usize>>,
-        ) -> Poll<Option<Option<usize>>>,
-    ) -> Poll<Result<Target<T>, Reason>> {
+        waits: &mut SendWaits,
+    ) -> Poll<Result<Target<T>, Refusal>> {
         loop {
-            if let Err(reason) = self.refresh_members(group) {
-                return Poll::Ready(Err(reason));
-            }
-            let Self { shard, log, targets, groups, .. } = self;
-            let routes = groups.get_mut(group.index).and_then(|entry| entry.routes::<T>(group.id));
-            let Some(routes) = routes else { return Poll::Ready(Err(Reason::UnknownTarget)) };
+            self.refresh_members(group)?;
+            let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
+            let routes = groups[group.index].routes::<T>(group.id).ok_or(Reason::UnknownTarget)?;
             if routes.members.is_empty() {
                 // If the outbox was fenced, the members may have closed because of that.
-                let is_fenced = log.state().is_revoked();
-                let reason = if is_fenced { Reason::Fenced } else { Reason::NoMember };
-                return Poll::Ready(Err(reason));
+                let reason =
+                    if log.state().is_revoked() { Reason::Fenced } else { Reason::NoMember };
+                return Poll::Ready(Err(reason.into()));
             }
+            let mut entry = FreeEntry { log, tail: *log_tail, limit: log_limit };
+            ready!(entry.wait(shard, form, &mut waits.log))?;
+
             let candidates = routes.candidates(selection);
-            let GroupRoutes { group, generation, members, parker, .. } = &*routes;
-            let mut find_free = || routes.find_free(candidates.clone(), targets);
-            let mut selected = find_free();
-            if selected.is_none() {
-                // With several candidates, the outbox waits for no receiver in particular.
-                let receiver = || {
-                    let label = || members[candidates.start].endpoint.label.clone();
-                    (candidates.len() == 1).then(label)
-                };
-                let mut check = |step| match step {
-                    WaitStep::Check => match find_free() {
-                        None if Some(group.state.generation()) == *generation => None,
-                        found => Some(found),
+            let mut member = FreeMember { routes, targets, candidates, found: None };
+            if member.look() {
+                waits.lane.end(|| member.found.is_some());
+            } else {
+                ready!(shard.wait_as(form, &mut member, &mut waits.lane)).map_err(
+                    |it| match it {
+                        Unfinished::Timeout => Refusal::Full,
+                        Unfinished::Poisoned => Reason::Closed.into(),
                     },
-                    WaitStep::BeforePark => None,
-                };
-                match ready!(wait(shard, parker, &receiver, &mut check)) {
-                    // The members have changed.
-                    Some(None) => continue,
-                    Some(found) => selected = found,
-                    // The caller does not wait, and sending to the member tells that its lane is full. Or the engine is
-                    // closed, and sending to any member returns the error.
-                    None => {}
-                }
+                )?;
             }
-            let selected = selected.unwrap_or(candidates.start);
-            return Poll::Ready(Ok(routes.select(selected, selection, targets)));
+            // Otherwise the members have changed.
+            if let Some(found) = member.found {
+                return Poll::Ready(Ok(routes.select(found, selection, targets)));
+            }
         }
     }
 
@@ -340,7 +310,7 @@ impl Outbox {
         let (log, parker) = (self.log.clone(), self.log.state().parker().clone());
         let lane = Lane::broadcast(to.capacity(), parker, Some(log.clone()));
         let state = lane.state().clone();
-        to.state.add_lane(&lane, None, |members| Change::AddGroupTarget {
+        to.state.add_lane(lane.clone(), None, |members| Change::AddGroupTarget {
             log,
             target: index,
             lane: state,
@@ -406,8 +376,7 @@ impl Outbox {
         let mut known = VecDeque::from(std::mem::take(&mut routes.members));
         let mut members = Vec::with_capacity(current.len());
         let mut result = Ok(());
-        for (id, role, address) in &current {
-            let endpoint = &address.endpoint;
+        for (id, role, endpoint) in &current {
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
             let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
             // A receiver whose lane was retired may have joined again.
@@ -418,7 +387,7 @@ impl Outbox {
             });
             let target = match index.and_then(|index| known.remove(index)) {
                 Some(member) => member.target,
-                None => match self.open_lane(address, parker.clone(), true) {
+                None => match self.open_lane(endpoint, parker.clone(), true) {
                     Ok(target) => target,
                     Err(AddressError::TooMany) => {
                         result = Err(Reason::TooMany);

@@ -127,11 +127,15 @@ impl TargetEntry {
     /// Returns the lane, if the user has a target for it that leads to this receiver.
     pub(super) fn lane_to<T: Send + 'static>(
         &mut self,
-        receiver: &Arc<Endpoint<T>>,
+        receiver: &Arc<Endpoint>,
     ) -> Option<&TargetLane<T>> {
         let lane: &TargetLane<T> = self.lane.get_mut()?;
         let Recipients::Receiver { endpoint, .. } = &lane.to else { return None };
         (!self.is_removed && !self.is_of_group && Arc::ptr_eq(endpoint, receiver)).then_some(lane)
+    }
+
+    pub(super) fn state(&self) -> &LaneState {
+        &self.state
     }
 
     /// Whether the entry can take another target.
@@ -167,7 +171,7 @@ pub(super) struct TargetLane<T: Send + 'static> {
 
 /// The receivers that read a lane.
 pub(super) enum Recipients<T: Send + 'static> {
-    Receiver { endpoint: Arc<Endpoint<T>>, key: u32 },
+    Receiver { endpoint: Arc<Endpoint>, key: u32 },
     Group(Group<T>),
 }
 
@@ -177,7 +181,7 @@ impl<T: Send + 'static> TargetLane<T> {
             Recipients::Receiver { endpoint, key } => endpoint.end_lane(&mut self.producer, *key),
             Recipients::Group(group) => {
                 // Before the end is published, so that the dispatcher knows a member that joins before it sees the end.
-                group.state.remove_lane(self.producer.lane(), self.producer.tail() > 0);
+                group.state.remove_lane(self.producer.lane().state(), self.producer.tail() > 0);
                 self.producer.end();
             }
         }

@@ -6,17 +6,51 @@
 //! publications. Otherwise, a receiver that parks between the two publications would find nothing, and nothing would
 //! wake it.
 
+use std::task::{Poll, ready};
+
 use super::target::TargetLane;
-use crate::engine::driver::{Shard, WaitFor, WaitStep};
+use crate::engine::driver::{Backpressure, Condition, Form, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::{Reason, SendError};
-use crate::engine::lane::{NEEDS_PASS, REVOKED, SUSPENDED, TargetLog};
-use crate::engine::send::backpressure::{BackpressureTrace, receiver_with_full_inbox};
+use crate::engine::lane::{LaneState, NEEDS_PASS, REVOKED, SUSPENDED, TargetLog};
 use crate::engine::send::batch::BatchTarget;
-use crate::engine::send::lane_protocol::{closed_reason, finish_publish, wait_for_free_slots};
+use crate::engine::send::lane_protocol::{FreeSlots, closed_reason, detect_close, finish_publish};
+use crate::engine::wait::Parker;
+use crate::sync::Arc;
+
+/// Why a value was not sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// There was no free slot in the time that the call had.
+    Full,
+    Failed(Reason),
+}
+
+impl From<Reason> for Refusal {
+    fn from(reason: Reason) -> Self {
+        Self::Failed(reason)
+    }
+}
+
+impl Refusal {
+    /// The error of a call that has no time limit.
+    pub(super) fn into_error<T>(self, value: T) -> SendError<T> {
+        let Self::Failed(reason) = self else { unreachable!("the call has no time limit") };
+        SendError { value, reason }
+    }
+}
+
+/// The waits of a task that sends from an outbox, from one poll to the next.
+#[derive(Default)]
+pub(super) struct SendWaits {
+    /// For a free entry in the log.
+    pub(super) log: TaskWait,
+    /// For a free slot in a lane.
+    pub(super) lane: TaskWait,
+}
 
 /// Borrows what an outbox needs to send to one target.
 pub(super) struct TargetWriter<'a, T: Send + 'static> {
-    shard: &'a Shard,
+    shard: &'a Arc<Shard>,
     log: &'a TargetLog,
     /// The outbox's [`log_tail`](super::Outbox::log_tail).
     log_tail: &'a mut u64,
@@ -54,9 +88,8 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
     }
 
     fn wait_for_free_slots(&mut self) -> bool {
-        let producer = &mut self.lane.producer;
-        wait_for_log_entries(self.shard, self.log, *self.log_tail, self.log_limit)
-            && (producer.has_free_slot() || wait_for_free_slots(self.shard, producer, None).is_ok())
+        let waited = self.wait_until_free(Form::Thread(None), &mut SendWaits::default());
+        waited == Poll::Ready(Ok(()))
     }
 
     fn reason(&self) -> Reason {
@@ -70,7 +103,7 @@ impl<T: Send + 'static> BatchTarget<T> for TargetWriter<'_, T> {
 
 impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     pub(super) fn new(
-        shard: &'a Shard,
+        shard: &'a Arc<Shard>,
         log: &'a TargetLog,
         log_tail: &'a mut u64,
         log_limit: &'a mut u64,
@@ -113,6 +146,34 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     #[inline(never)]
     fn wait_and_send(mut self, value: T) -> Result<(), SendError<T>> {
         if self.wait_for_free_slots() { self.send(value) } else { Err(self.send_error(value)) }
+    }
+
+    /// Waits until the log has a free entry, and the lane a free slot. Everything that was written is published.
+    #[inline]
+    pub(super) fn wait_until_free(
+        &mut self,
+        form: Form<'_, '_>,
+        waits: &mut SendWaits,
+    ) -> Poll<Result<(), Refusal>> {
+        let producer = &mut self.lane.producer;
+        let mut entry = FreeEntry { log: self.log, tail: *self.log_tail, limit: self.log_limit };
+        // A sender whose receiver has gone does not wait for the log.
+        if !detect_close(producer) {
+            ready!(entry.wait(self.shard, form, &mut waits.log))?;
+        }
+
+        if producer.has_free_slot() {
+            waits.lane.end(|| true);
+            return Poll::Ready(Ok(()));
+        }
+        if !producer.is_closed() {
+            match ready!(self.shard.wait_as(form, &mut FreeSlots(producer), &mut waits.lane)) {
+                Ok(()) if !producer.is_closed() => return Poll::Ready(Ok(())),
+                Err(Unfinished::Timeout) => return Poll::Ready(Err(Refusal::Full)),
+                Ok(()) | Err(Unfinished::Poisoned) => {}
+            }
+        }
+        Poll::Ready(Err(self.reason().into()))
     }
 
     /// Publishes the `count` values that were written. Returns the first flags of the lane, with those that only the
@@ -181,32 +242,80 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
     }
 }
 
-/// Blocks the thread until the log has a free entry. Returns false if the outbox is closed.
-fn wait_for_log_entries(shard: &Shard, log: &TargetLog, tail: u64, limit: &mut u64) -> bool {
-    let mut check = || {
-        if log.state().is_revoked() {
-            return Some(false);
+/// The log of an outbox has a free entry, or the outbox is closed.
+///
+/// The pass that assigns numbers to the oldest messages publishes the log's head, and wakes its parker. So does a pass
+/// that revokes the outbox, and a thread that closes the engine.
+pub(super) struct FreeEntry<'a> {
+    pub(super) log: &'a TargetLog,
+    /// The outbox's [`log_tail`](super::Outbox::log_tail).
+    pub(super) tail: u64,
+    /// The outbox's [`log_limit`](super::Outbox::log_limit).
+    pub(super) limit: &'a mut u64,
+}
+
+impl FreeEntry<'_> {
+    /// Waits until there is a free entry. Fails if the outbox is closed before that.
+    #[inline]
+    pub(super) fn wait(
+        &mut self,
+        shard: &Arc<Shard>,
+        form: Form<'_, '_>,
+        task_wait: &mut TaskWait,
+    ) -> Poll<Result<(), Refusal>> {
+        if self.tail < *self.limit {
+            return Poll::Ready(Ok(()));
         }
-        *limit = log.state().head() + log.capacity();
-        // An engine that is closing refuses a sender that would have to wait.
-        if tail < *limit { Some(true) } else { log.state().is_closed().then_some(false) }
-    };
-    if let Some(has_entry) = check() {
-        return has_entry;
+        self.wait_for_pass(shard, form, task_wait)
     }
-    log.state().stalls.increment();
-    let found = BackpressureTrace::run(
-        None,
-        |&has_entry| has_entry,
-        |trace, deadline| {
-            shard.wait(log.state().parker(), deadline, WaitFor::EAGER, |step| {
-                trace.record(step, || receiver_with_full_inbox(shard, log.state()));
-                match step {
-                    WaitStep::Check => check(),
-                    WaitStep::BeforePark => None,
-                }
-            })
-        },
-    );
-    found.unwrap_or(false)
+
+    #[cold]
+    fn wait_for_pass(
+        &mut self,
+        shard: &Arc<Shard>,
+        form: Form<'_, '_>,
+        task_wait: &mut TaskWait,
+    ) -> Poll<Result<(), Refusal>> {
+        if self.look() {
+            task_wait.end(|| self.tail < *self.limit);
+        } else if ready!(shard.wait_as(form, self, task_wait)) == Err(Unfinished::Timeout) {
+            return Poll::Ready(Err(Refusal::Full));
+        }
+        let reason = if self.log.state().is_revoked() { Reason::Fenced } else { Reason::Closed };
+        Poll::Ready(if self.tail < *self.limit { Ok(()) } else { Err(reason.into()) })
+    }
+}
+
+impl Condition for FreeEntry<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::EAGER
+    }
+
+    fn look(&mut self) -> bool {
+        let log = self.log.state();
+        if log.is_revoked() {
+            return true;
+        }
+        *self.limit = log.head() + self.log.capacity();
+        // An engine that is closing refuses a sender that would have to wait.
+        self.tail < *self.limit || log.is_closed()
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(self.log.state().parker())
+    }
+
+    fn backpressure(&self) -> Option<&dyn Backpressure> {
+        Some(self)
+    }
+}
+
+impl Backpressure for FreeEntry<'_> {
+    fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
+        visit(self.log.state());
+    }
+
+    fn needs_pass(&self) -> bool {
+        true
+    }
 }

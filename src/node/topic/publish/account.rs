@@ -41,7 +41,7 @@ pub(in crate::node::topic) struct Account<T: Message> {
     /// The index of the last note that stands for skipped messages.
     last_note: Option<u64>,
     open: Open<T>,
-    flushes: Vec<Flush<T>>,
+    flushes: Vec<Flush>,
     /// The subscriber waits for the clock, up to this number.
     wanted: Option<Seq>,
     /// The clock that it was told last.
@@ -75,8 +75,8 @@ struct Skipped {
 }
 
 /// A flush waits until its messages are taken, and then until they are settled.
-struct Flush<T> {
-    backlog: Backlog<T>,
+struct Flush {
+    backlog: Backlog,
     /// How many messages the link had when they were taken.
     messages: Option<u64>,
     done: oneshot::Sender<()>,
@@ -260,7 +260,7 @@ impl<T: Message> Books<T> for Account<T> {
         Ok(requests)
     }
 
-    fn add_flush(&mut self, backlog: Backlog<T>, done: oneshot::Sender<()>) {
+    fn add_flush(&mut self, backlog: Backlog, done: oneshot::Sender<()>) {
         self.flushes.push(Flush { backlog, messages: None, done });
     }
 
@@ -268,12 +268,12 @@ impl<T: Message> Books<T> for Account<T> {
         self.forgive();
         let Open { remote, outgoing, settled, settled_ahead, .. } = &self.open;
         remote.count(outgoing.sent(), settled + settled_ahead.len() as u64);
-        let is_taken = |it: &Flush<T>| {
+        let is_taken = |it: &Flush| {
             self.input
                 .as_ref()
                 .is_none_or(|input| !input.is_replaying() && it.backlog.is_received())
         };
-        let is_done = |it: &mut Flush<T>| {
+        let is_done = |it: &mut Flush| {
             it.messages = it.messages.or_else(|| is_taken(it).then(|| outgoing.sent()));
             it.done.is_closed() || it.messages.is_some_and(|messages| *settled >= messages)
         };

@@ -38,7 +38,7 @@ pub(in crate::node::topic) trait Books<T>: Send + 'static {
 
     /// Drops `done` when these messages are handled or reported, and those before them. A worker's pool does that
     /// itself.
-    fn add_flush(&mut self, _: Backlog<T>, _done: oneshot::Sender<()>) {}
+    fn add_flush(&mut self, _: Backlog, _done: oneshot::Sender<()>) {}
 
     /// Publishes what has changed. Called after each step.
     fn update(&mut self);

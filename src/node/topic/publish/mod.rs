@@ -59,7 +59,7 @@ const DETACHED_MAX: Duration = Duration::from_secs(10);
 /// What a link begins with, beside its account.
 pub(super) struct Beginning<T> {
     pub(super) remote: Arc<Remote<T>>,
-    pub(super) commands: mpsc::UnboundedReceiver<Command<T>>,
+    pub(super) commands: mpsc::UnboundedReceiver<Command>,
     pub(super) place: Place,
     pub(super) answer: Bytes,
 }
@@ -72,7 +72,7 @@ pub(super) struct Publishing<T: Message, B> {
     account: B,
     /// What the subscriber is told on each new stream.
     answer: Bytes,
-    commands: mpsc::UnboundedReceiver<Command<T>>,
+    commands: mpsc::UnboundedReceiver<Command>,
     /// The link ends for this reason when the subscriber has handled everything.
     stopping: Option<Ended>,
     /// The reason if the subscriber ends its half of the stream.
@@ -91,8 +91,8 @@ struct Streams {
 }
 
 /// What happens next.
-enum Step<T> {
-    Command(Option<Command<T>>),
+enum Step {
+    Command(Option<Command>),
     Over(Ended),
     Taken(Result<(), Halt>),
     /// So many bytes have arrived; none if the stream has broken.
@@ -154,7 +154,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
         streams: &mut Streams,
         requests: &mut [u8],
         over: Pin<&mut impl Future<Output = Ended>>,
-    ) -> Step<T> {
+    ) -> Step {
         let Streams { send, recv, writing, .. } = streams;
         if writing[0].is_empty() && send.is_some() {
             writing[0] = self.account.next_write().unwrap_or_default();
@@ -172,7 +172,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
         }
     }
 
-    fn follow(&mut self, command: Command<T>, streams: &mut Streams) -> ControlFlow<Ended> {
+    fn follow(&mut self, command: Command, streams: &mut Streams) -> ControlFlow<Ended> {
         match command {
             Command::Attach { received, send, recv } => {
                 if self.account.resume(received).is_err() {

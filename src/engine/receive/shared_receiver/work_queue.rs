@@ -12,31 +12,28 @@
 //! **Waiting.** When the receiver has no message left for the calls, it parks with a waker that serves. So the thread
 //! that wakes the receiver hands out the message at once. It does not matter which of the waiting threads runs first.
 //!
-//! **Outcomes.** A [`RecvCall`] gets what was received for it under the queue's lock. So a call that gives up is either
-//! still in the queue, or has its outcome, and then returns the message to the queue.
+//! **Outcomes.** A call gets what was received for it under the queue's lock. So a call that gives up is either still
+//! in the queue, or has its outcome, and then returns the message to the queue.
 //!
 //! **User code** runs while no lock is held: passes, wakers, and the clones and destructors of messages. If a message's
 //! `clone` panics, the call that the message was for panics, whichever thread serves.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::Pin;
+use std::sync::Weak;
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::event::to_try_result;
-use super::{Address, Receiver};
+use futures_core::Stream;
+
+use super::state::{CallKind, Outcome, QueueState, RecvCall, WaitingCall};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::engine::error::TryRecvError;
-use crate::engine::wait::QueuedCall;
-use crate::sync::{self, Arc, Guard, Mutex, drop_catching};
-
-/// What was received for a call.
-pub(super) type Outcome<T> = Result<(Seq, T), TryRecvError>;
-
-/// A call that waits for a message. An error is the panic of the message's `clone`.
-pub(super) type RecvCall<T> = QueuedCall<std::thread::Result<Outcome<T>>>;
+use crate::engine::receive::forms::Reader;
+use crate::engine::receive::{Address, Receiver};
+use crate::sync::{self, Arc, Guard, Mutex, OFFER_TIME, drop_catching};
 
 /// How many times a thread serves before another may take over.
 const SERVINGS_MAX: u32 = 64;
@@ -55,81 +52,47 @@ pub(super) struct WorkQueue<T: Send + 'static> {
     state: Mutex<QueueState<T>>,
 }
 
-struct QueueState<T: Send + 'static> {
-    /// None while a thread serves, and after the last handle was dropped.
-    receiver: Option<Box<Receiver<T>>>,
-    calls: VecDeque<WaitingCall<T>>,
-    /// Messages of calls that have given up. They come before all others.
-    returned: VecDeque<(Seq, T)>,
-    /// The thread that serves has to look once more.
-    serve_again: bool,
-    /// The thread that serves has done so for long.
-    may_take_over: bool,
-    /// Another thread waits to serve.
-    takes_over: bool,
-    /// The last handle was dropped.
-    is_abandoned: bool,
-}
-
-struct WaitingCall<T> {
-    call: Arc<RecvCall<T>>,
-    /// The call has to end as soon as it is certain that there is no message.
-    is_try: bool,
-}
-
 /// The outcome of a call. Panics if the message's `clone` has panicked.
-pub(super) fn to_outcome<T>(outcome: std::thread::Result<Outcome<T>>) -> Outcome<T> {
-    outcome.unwrap_or_else(|panic| resume_unwind(panic))
-}
-
-impl<T: Send + 'static> QueueState<T> {
-    /// Returns a message that no call has taken.
-    fn give_back(&mut self, message: (Seq, T)) {
-        let index = self.returned.partition_point(|(seq, _)| *seq < message.0);
-        self.returned.insert(index, message);
-    }
+pub(super) fn to_outcome<T>(outcome: Option<std::thread::Result<Outcome<T>>>) -> Outcome<T> {
+    outcome
+        .expect("a call that has left the queue has an outcome")
+        .unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 impl<T: Send + 'static> WorkQueue<T> {
-    pub(super) fn new(receiver: Receiver<T>) -> Arc<Self> {
-        let address = receiver.address();
-        let state = QueueState {
-            receiver: Some(Box::new(receiver)),
-            calls: VecDeque::new(),
-            returned: VecDeque::new(),
-            serve_again: false,
-            may_take_over: false,
-            takes_over: false,
-            is_abandoned: false,
-        };
-        Arc::new(Self { address, state: Mutex::new(state) })
+    pub(super) fn new(mut receiver: Receiver<T>) -> Arc<Self> {
+        receiver.waiter.restart();
+        receiver.events.runs.release_slots();
+        receiver.endpoint.share();
+        Arc::new(Self { address: receiver.address(), state: Mutex::new(QueueState::new(receiver)) })
     }
 
     /// Receives a message if one is there and no earlier call waits. Otherwise, the call waits in the queue.
-    pub(super) fn receive(self: &Arc<Self>, is_try: bool) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
+    pub(super) fn receive(
+        self: &Arc<Self>,
+        kind: CallKind,
+    ) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
+        let is_try = kind == CallKind::Try;
         let mut state = self.state.lock();
-        if state.calls.is_empty() {
-            if let Some(message) = state.returned.pop_front() {
+        if let Some(message) = state.take_returned() {
+            return Ok(Ok(message));
+        }
+        if state.calls.is_empty()
+            && let Some(receiver) = state.receiver.take()
+        {
+            drop(state);
+            let error = match Serving::new(self, receiver).look_for_own_call(is_try) {
+                Ok(message) => return Ok(Ok(message)),
+                Err(error) => error,
+            };
+            state = self.state.lock();
+            // A call may have given up meanwhile.
+            if let Some(message) = state.take_returned() {
                 return Ok(Ok(message));
             }
-            if let Some(receiver) = state.receiver.take() {
-                drop(state);
-                let mut serving = Serving::new(self, receiver);
-                let found = serving.look(is_try);
-                drop(serving);
-                if found.is_ok() {
-                    return Ok(found);
-                }
-                state = self.state.lock();
-                // A call may have given up meanwhile.
-                if state.calls.is_empty()
-                    && let Some(message) = state.returned.pop_front()
-                {
-                    return Ok(Ok(message));
-                }
-                if is_try || !matches!(found, Err(TryRecvError::Empty)) {
-                    return Ok(found);
-                }
+            let error = self.note_no_message(&mut state, error);
+            if is_try || !error.is_empty() {
+                return Ok(Err(error));
             }
         }
         if is_try && state.receiver.is_none() && SERVED.get() > 0 {
@@ -137,11 +100,46 @@ impl<T: Send + 'static> WorkQueue<T> {
             // serves: that one may run such a waker, too, and wait for this thread.
             return Ok(Err(TryRecvError::Empty));
         }
+
         let call = RecvCall::new();
-        state.calls.push_back(WaitingCall { call: call.clone(), is_try });
+        state.calls.push_back(WaitingCall { call: call.clone(), kind });
         drop(state);
         self.serve();
         Err(call)
+    }
+
+    /// The receiver has no message for a call. Returns what the call may be told: not `Closed`, if a message can still
+    /// come back.
+    fn note_no_message(
+        self: &Arc<Self>,
+        state: &mut QueueState<T>,
+        error: TryRecvError,
+    ) -> TryRecvError {
+        state.has_ended |= !error.is_empty();
+        self.set_timer(state);
+        if state.has_offers() || !state.returned.is_empty() { TryRecvError::Empty } else { error }
+    }
+
+    /// Has the open offers taken back after their time.
+    fn set_timer(self: &Arc<Self>, state: &mut QueueState<T>) {
+        if let Some(time) = OFFER_TIME.filter(|_| state.has_offers() && !state.is_timer_set) {
+            state.time_offers();
+            let timer = Waker::from(Arc::new(OfferTimer(Arc::downgrade(self))));
+            state.is_timer_set = sync::wake_after(time, timer);
+        }
+    }
+
+    /// Gives the messages of stale offers to other calls.
+    fn end_timer(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        state.is_timer_set = false;
+        // The futures behind a stale one may be stale, too. Each of the others calls again.
+        let has_stale = state.take_back_timed_offers();
+        let ended =
+            state.end_calls(TryRecvError::Empty, |it| has_stale && it.kind == CallKind::Task);
+        drop(state);
+        ended.iter().for_each(|call| call.wake());
+        self.serve();
     }
 
     /// Hands messages to the calls that wait, as long as there are both. Leaves that to another thread if it serves.
@@ -173,18 +171,38 @@ impl<T: Send + 'static> WorkQueue<T> {
         index.and_then(|index| state.calls.remove(index)).is_some()
     }
 
-    /// Ends a call whose future was dropped. Another call gets the message that this one was given.
+    /// Takes the outcome of a task's call.
+    pub(super) fn accept(self: &Arc<Self>, call: &Arc<RecvCall<T>>) -> Outcome<T> {
+        let mut state = self.state.lock();
+        if state.close_offer(call) {
+            state.endpoint.pass_on();
+        }
+        let outcome = call.take_outcome();
+        // The other calls have waited to learn whether this message comes back.
+        let may_close = state.has_ended && !state.has_offers() && !state.calls.is_empty();
+        drop(state);
+        if may_close {
+            self.serve();
+        }
+        self.address.shard.notify_drain();
+        to_outcome(outcome)
+    }
+
+    /// Ends a call whose future was dropped. Another call gets the message that this one was offered.
     pub(super) fn abandon(self: &Arc<Self>, call: &Arc<RecvCall<T>>) {
         if self.cancel(call) {
             return;
         }
-        let message = match call.take_outcome() {
-            Some(Ok(Ok(message))) => message,
-            // Dropping a panic's payload may panic, too.
-            other => return drop_catching(other, &mut None),
-        };
         let mut state = self.state.lock();
-        state.give_back(message);
+        state.close_offer(call);
+        match call.take_outcome() {
+            Some(Ok(Ok(message))) => state.give_back(message),
+            other => {
+                drop(state);
+                // Dropping a panic's payload may panic, too.
+                return drop_catching(other, &mut None);
+            }
+        }
         let is_waited_for = !state.calls.is_empty();
         drop(state);
         if is_waited_for {
@@ -192,18 +210,24 @@ impl<T: Send + 'static> WorkQueue<T> {
         }
     }
 
-    /// How many messages of calls that gave up wait for other calls.
-    pub(super) fn returned(&self) -> usize {
-        self.state.lock().returned.len()
-    }
-
-    /// Drops the receiver, after the last handle was dropped.
+    /// Drops the receiver, after the last handle was dropped. Only forgotten futures still have offers.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.is_abandoned = true;
+        state.time_offers();
+        state.take_back_timed_offers();
         let (receiver, returned) = (state.receiver.take(), mem::take(&mut state.returned));
         drop(state);
         drop((receiver, returned));
+    }
+}
+
+/// The waker of the timer for a queue's offers.
+struct OfferTimer<T: Send + 'static>(Weak<WorkQueue<T>>);
+
+impl<T: Send + 'static> Wake for OfferTimer<T> {
+    fn wake(self: Arc<Self>) {
+        self.0.upgrade().inspect(WorkQueue::end_timer);
     }
 }
 
@@ -212,10 +236,11 @@ impl<T: Send + 'static> Receiver<T> {
     fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
         loop {
             let Self { shard, events, .. } = self;
-            to_try_result(events.try_message().or_else(|| {
+            let next = events.find_message().or_else(|| {
                 shard.pass_for(Caller::Task, || events.needs_pass());
-                events.try_message()
-            }))?;
+                events.find_message()
+            });
+            next.ok_or(TryRecvError::Empty)?.expect_message()?;
             if let Some(message) = events.take_from_run() {
                 return Ok(message);
             }
@@ -227,12 +252,14 @@ impl<T: Send + 'static> Receiver<T> {
 struct Serving<'a, T: Send + 'static> {
     queue: &'a Arc<WorkQueue<T>>,
     receiver: Option<Box<Receiver<T>>>,
+    /// The thread has taken a message for its own call, or the message's `clone` is panicking there.
+    has_taken: bool,
 }
 
 impl<'a, T: Send + 'static> Serving<'a, T> {
     fn new(queue: &'a Arc<WorkQueue<T>>, receiver: Box<Receiver<T>>) -> Self {
         SERVED.set(SERVED.get() + 1);
-        Self { queue, receiver: Some(receiver) }
+        Self { queue, receiver: Some(receiver), has_taken: false }
     }
 
     fn receiver(&mut self) -> &mut Receiver<T> {
@@ -248,15 +275,23 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
             if !matches!(found, Err(TryRecvError::Notice)) {
                 return found;
             }
-            self.receiver().pass_notice();
+            let Receiver { waiter, events, .. } = self.receiver();
+            waiter.pass_notice(events);
         }
+    }
+
+    fn look_for_own_call(mut self, is_try: bool) -> Outcome<T> {
+        self.has_taken = true;
+        let found = self.look(is_try);
+        self.has_taken = found.is_ok();
+        found
     }
 
     /// Takes the next message, or parks the receiver with a waker that serves.
     fn park(&mut self) -> Outcome<T> {
         let waker = Waker::from(self.queue.clone());
-        match self.receiver().poll_past_notices(&Context::from_waker(&waker)) {
-            Poll::Ready(found) => found.map_err(|_| TryRecvError::Closed),
+        match Pin::new(self.receiver()).poll_next(&mut Context::from_waker(&waker)) {
+            Poll::Ready(found) => found.ok_or(TryRecvError::Closed),
             Poll::Pending => Err(TryRecvError::Empty),
         }
     }
@@ -274,10 +309,10 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
                 return;
             }
             if let Some(message) = state.returned.pop_front() {
-                finish_first(state, Ok(Ok(message)));
+                finish_first(state, Ok(message));
                 continue;
             }
-            let tries = state.calls.iter().filter(|waiting| waiting.is_try);
+            let tries = state.calls.iter().filter(|waiting| waiting.kind == CallKind::Try);
             let tries: Vec<_> = tries.map(|waiting| waiting.call.clone()).collect();
             drop(state);
             let look = || if tries.is_empty() { self.park() } else { self.look(true) };
@@ -296,50 +331,47 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     /// Gives what was found to the calls that it concerns. True if the receiver has parked, and went back.
     fn deliver(&mut self, found: Outcome<T>, tries: &[Arc<RecvCall<T>>]) -> bool {
         let mut state = self.queue.state.lock();
-        match found {
+        let error = match found {
+            Ok(message) if state.calls.is_empty() => {
+                state.give_back(message);
+                return false;
+            }
+            Ok(message) => {
+                finish_first(state, Ok(message));
+                return false;
+            }
             // A call has given up meanwhile. Its message comes before the end.
-            Err(_) if !state.calls.is_empty() && !state.returned.is_empty() => {}
-            Ok(message) if state.calls.is_empty() => state.give_back(message),
-            Ok(message) => finish_first(state, Ok(Ok(message))),
-            Err(TryRecvError::Empty) if tries.is_empty() => {
-                if state.serve_again {
-                    return false;
-                }
-                if !state.is_abandoned {
-                    state.receiver = self.receiver.take();
-                }
-                return true;
+            Err(_) if !state.calls.is_empty() && !state.returned.is_empty() => return false,
+            Err(error) => self.queue.note_no_message(&mut state, error),
+        };
+
+        if error.is_empty() && tries.is_empty() {
+            if !state.serve_again && !state.is_abandoned {
+                state.receiver = self.receiver.take();
             }
-            Err(error) => {
-                let mut ended = Vec::new();
-                state.calls.retain(|WaitingCall { call, .. }| {
-                    let ends = !error.is_empty() || tries.iter().any(|it| Arc::ptr_eq(it, call));
-                    if ends {
-                        call.finish(Ok(Err(error)));
-                        ended.push(call.clone());
-                    }
-                    !ends
-                });
-                drop(state);
-                ended.iter().for_each(|call| call.wake());
-            }
+            return !state.serve_again;
         }
+        let has_tried = |it: &WaitingCall<T>| tries.iter().any(|call| Arc::ptr_eq(call, &it.call));
+        let ended = state.end_calls(error, |waiting| !error.is_empty() || has_tried(waiting));
+        drop(state);
+        ended.iter().for_each(|call| call.wake());
         false
     }
 }
 
-/// Gives the first call its outcome. If none waits, nobody learns of a panic.
+/// Gives the first call a message, or the panic of its `clone`. If no call waits, only the panic hook learns of that.
 fn finish_first<T: Send + 'static>(
     mut state: Guard<'_, QueueState<T>>,
-    outcome: std::thread::Result<Outcome<T>>,
+    message: std::thread::Result<(Seq, T)>,
 ) {
-    let Some(WaitingCall { call, .. }) = state.calls.pop_front() else {
+    let Some(first) = state.calls.pop_front() else {
+        state.endpoint.pass_on();
         drop(state);
-        return drop_catching(outcome, &mut None);
+        return drop_catching(message, &mut None);
     };
-    call.finish(outcome);
+    state.hand_out(&first, message);
     drop(state);
-    call.wake();
+    first.call.wake();
 }
 
 impl<T: Send + 'static> Drop for Serving<'_, T> {
@@ -347,6 +379,9 @@ impl<T: Send + 'static> Drop for Serving<'_, T> {
         SERVED.set(SERVED.get() - 1);
         let Some(receiver) = self.receiver.take() else { return };
         let mut state = self.queue.state.lock();
+        if self.has_taken {
+            state.endpoint.pass_on();
+        }
         if state.is_abandoned {
             drop(state);
             return drop(receiver);

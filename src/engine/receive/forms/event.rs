@@ -1,8 +1,7 @@
 //! What a receiver returns.
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::Unfinished;
-use crate::engine::error::{RecvTimeoutError, TryRecvError};
+use crate::engine::error::RecvError;
 use crate::engine::lane::Notice;
 
 /// What a receiver is told: a message, a notice, or how far the clock has come.
@@ -26,28 +25,23 @@ pub enum Event<T> {
     Notice(Seq, Notice),
 }
 
-/// What comes next for a receiver.
-pub(super) enum Found<R> {
-    Item(R),
-    Closed,
-    /// No message, but a notice comes next.
+/// The kind of event that comes next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::receive) enum Next {
+    Message,
     Notice,
+    Clock(Seq),
+    Closed,
 }
 
-pub(super) fn to_result<R>(found: Result<Found<R>, Unfinished>) -> Result<R, RecvTimeoutError> {
-    match found {
-        Ok(Found::Item(item)) => Ok(item),
-        Ok(Found::Closed) | Err(Unfinished::Poisoned) => Err(RecvTimeoutError::Closed),
-        Ok(Found::Notice) => Err(RecvTimeoutError::Notice),
-        Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),
-    }
-}
-
-pub(super) fn to_try_result<R>(found: Option<Found<R>>) -> Result<R, TryRecvError> {
-    match found {
-        Some(Found::Item(item)) => Ok(item),
-        Some(Found::Closed) => Err(TryRecvError::Closed),
-        Some(Found::Notice) => Err(TryRecvError::Notice),
-        None => Err(TryRecvError::Empty),
+impl Next {
+    /// Succeeds if a message comes next.
+    #[inline]
+    pub(in crate::engine::receive) fn expect_message(self) -> Result<(), RecvError> {
+        match self {
+            Self::Message => Ok(()),
+            Self::Notice => Err(RecvError::Notice),
+            Self::Clock(_) | Self::Closed => Err(RecvError::Closed),
+        }
     }
 }

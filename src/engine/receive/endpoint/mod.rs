@@ -4,22 +4,26 @@
 //! dispatcher names the lane in the inbox by its *key*, the index in the table. The receiver fetches the lane when it
 //! reads the first run with this key.
 //!
+//! The table knows no message type. The handles do, and give a receiver only lanes of its own type.
+//!
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
+//!
+//! [`report`] has what the endpoint says about the receiver.
+
+mod report;
 
 use std::sync::Weak;
-use std::time::Duration;
 
 use slab::Slab;
 
 use super::progress::ProgressCell;
-use crate::engine::board::{AnyReceiver, Change, ReceiverStats};
-use crate::engine::clock::Seq;
+use crate::engine::board::Change;
 use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, Notice, NoticeKeys, PendingNotice, Producer,
-    SubscriberCursor, TargetLog,
+    AnyLane, ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, LaneState, Notice, NoticeKeys,
+    PendingNotice, Producer, SubscriberCursor,
 };
 use crate::engine::trace::Label;
 use crate::sync::atomic::AtomicU64;
@@ -36,7 +40,7 @@ fn free_if_empty<E>(table: &mut Slab<E>) {
 }
 
 /// What a receiver shares with its senders. See the module's documentation.
-pub(crate) struct Endpoint<T> {
+pub(crate) struct Endpoint {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) name: Option<Box<str>>,
     /// For logs and statistics: unique in the process.
@@ -49,18 +53,31 @@ pub(crate) struct Endpoint<T> {
     pub(crate) forwarded: ForwardedSeqs,
     /// For reports. The receiver owns it.
     shard: Weak<Shard>,
-    state: Mutex<EndpointState<T>>,
+    state: Mutex<EndpointState>,
     /// Messages that the receiver lost in gaps, or because it was removed from a group.
     missed: AtomicU64,
+    /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
+    passed_on: AtomicU64,
 }
 
+/// In `passed_on`: each message reaches its caller when it is received.
+const NOT_SHARED: u64 = u64::MAX;
+
 /// A lane to a receiver, with the receiver's cursor if the lane has several readers.
-pub(crate) struct IncomingLane<T> {
-    pub(crate) lane: Arc<Lane<T>>,
+#[derive(Clone)]
+pub(crate) struct IncomingLane {
+    pub(crate) lane: Arc<dyn AnyLane>,
     pub(crate) cursor: Option<Arc<SubscriberCursor>>,
 }
 
-impl<T> IncomingLane<T> {
+impl IncomingLane {
+    /// Whether the lane has a message for this receiver that no pass has handed out.
+    fn has_unassigned(&self) -> bool {
+        let (state, end) =
+            (self.lane.state(), self.cursor.as_ref().map_or(u64::MAX, |it| it.end()));
+        state.assigned() < state.published().0.min(end)
+    }
+
     /// Whether the lane has messages, and the dispatcher has yet to add this receiver to its readers.
     fn is_joining(&self) -> bool {
         let is_joining = self.cursor.as_ref().is_some_and(|cursor| cursor.is_joining());
@@ -74,18 +91,12 @@ impl<T> IncomingLane<T> {
     }
 }
 
-impl<T> Clone for IncomingLane<T> {
-    fn clone(&self) -> Self {
-        Self { lane: self.lane.clone(), cursor: self.cursor.clone() }
-    }
-}
-
-struct EndpointState<T> {
+struct EndpointState {
     /// The receiver was dropped and has taken the lanes.
     has_left: bool,
     /// The messages that the dropped receiver left unread are counted.
     discards_counted: bool,
-    lanes: Slab<IncomingLane<T>>,
+    lanes: Slab<IncomingLane>,
     notices: Slab<Arc<PendingNotice>>,
     /// Messages received through lanes that were removed.
     past_received: u64,
@@ -95,7 +106,14 @@ struct EndpointState<T> {
     progress: Option<Arc<ProgressCell>>,
 }
 
-impl<T: Send + 'static> Endpoint<T> {
+impl EndpointState {
+    /// How many messages the receiver has taken out of its lanes.
+    fn received(&self) -> u64 {
+        self.past_received + self.lanes.iter().map(|(_, it)| it.counts().received).sum::<u64>()
+    }
+}
+
+impl Endpoint {
     pub(crate) fn new(
         shard: Weak<Shard>,
         name: Option<Box<str>>,
@@ -114,7 +132,19 @@ impl<T: Send + 'static> Endpoint<T> {
         let (inbox, forwarded) = (Inbox::new(inbox), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
         let label = Label::new(name.as_deref(), id);
-        Arc::new(Self { inbox, name, id, label, capacity, forwarded, shard, state, missed })
+        let passed_on = AtomicU64::new(NOT_SHARED);
+        Arc::new(Self {
+            inbox,
+            name,
+            id,
+            label,
+            capacity,
+            forwarded,
+            shard,
+            state,
+            missed,
+            passed_on,
+        })
     }
 
     /// From now on, the receiver publishes its progress in `cell`.
@@ -123,22 +153,22 @@ impl<T: Send + 'static> Endpoint<T> {
     }
 
     /// Adds a lane to this receiver, and announces it by the change that `joining` makes of its key.
-    pub(crate) fn open_lane(
+    pub(crate) fn open_lane<T: Send + 'static>(
         &self,
         shard: &Shard,
         lane: Arc<Lane<T>>,
-        joining: impl FnOnce(&Arc<Lane<T>>, u32) -> Change,
+        joining: impl FnOnce(Arc<LaneState>, u32) -> Change,
     ) -> Result<OutgoingLane<T>, AddressError> {
         lane.state().receiver_label.set(&self.label);
         let key = self.add_lane(IncomingLane { lane: lane.clone(), cursor: None })?;
-        if !shard.submit_join(joining(&lane, key), &self.inbox) {
+        if !shard.submit_join(joining(lane.state().clone(), key), &self.inbox) {
             self.remove_lane(key);
             return Err(AddressError::Closed);
         }
         Ok(OutgoingLane { producer: Producer::new(lane), key })
     }
 
-    pub(crate) fn add_lane(&self, incoming: IncomingLane<T>) -> Result<u32, AddressError> {
+    pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
         let mut state = self.state.lock();
         if state.has_left {
             return Err(AddressError::Closed);
@@ -163,7 +193,7 @@ impl<T: Send + 'static> Endpoint<T> {
 
     /// Ends a lane; the caller announces it. The receiver does not know a lane without messages, so its key is freed
     /// here.
-    pub(crate) fn end_lane(&self, producer: &mut Producer<T>, key: u32) {
+    pub(crate) fn end_lane<T>(&self, producer: &mut Producer<T>, key: u32) {
         producer.end();
         if producer.tail() == 0 {
             self.remove_lane(key);
@@ -171,12 +201,12 @@ impl<T: Send + 'static> Endpoint<T> {
     }
 
     /// The lane of a run.
-    pub(crate) fn lane(&self, key: u32) -> IncomingLane<T> {
+    pub(crate) fn lane(&self, key: u32) -> IncomingLane {
         self.state.lock().lanes[key as usize].clone()
     }
 
     #[cfg(feature = "net")]
-    pub(crate) fn lanes(&self) -> Vec<IncomingLane<T>> {
+    pub(crate) fn lanes(&self) -> Vec<IncomingLane> {
         self.state.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
     }
 
@@ -212,14 +242,37 @@ impl<T: Send + 'static> Endpoint<T> {
         self.state.lock().notices.drain().collect()
     }
 
-    /// The receiver is dropped: takes all its lanes, and refuses any further lane.
-    pub(crate) fn leave(&self) -> Vec<IncomingLane<T>> {
+    /// The receiver is dropped: takes all its lanes, and refuses any further lane. Also returns how many messages a
+    /// shared receiver has taken out of them, and has not passed on.
+    pub(crate) fn leave(&self) -> (Vec<IncomingLane>, u64) {
         let mut state = self.state.lock();
         state.has_left = true;
+        let held = self.held(&state);
         let lanes = state.lanes.drain().collect();
         drop(state);
         self.forwarded.clear();
-        lanes
+        (lanes, held)
+    }
+
+    /// The receiver is shared from now on. A message counts as unread until it is [passed on](Self::pass_on).
+    pub(super) fn share(&self) {
+        // Relaxed: a count.
+        self.passed_on.store(self.state.lock().received(), Relaxed);
+    }
+
+    /// A message of a shared receiver has reached a caller. Calls of this do not overlap.
+    pub(super) fn pass_on(&self) {
+        // Relaxed, both: a count, which the lock of the work queue orders.
+        self.passed_on.store(self.passed_on.load(Relaxed) + 1, Relaxed);
+    }
+
+    /// How many messages a shared receiver has taken out of its lanes, and has not passed on.
+    fn held(&self, state: &EndpointState) -> u64 {
+        // Relaxed: a count. An old value is too low, so no message is overlooked.
+        match self.passed_on.load(Relaxed) {
+            NOT_SHARED => 0,
+            passed_on => state.received().saturating_sub(passed_on),
+        }
     }
 
     /// The messages that the dropped receiver left unread are counted.
@@ -246,7 +299,7 @@ impl<T: Send + 'static> Endpoint<T> {
     /// Whether a pass can find something for the receiver: a message, a notice, or the end of a source.
     pub(super) fn needs_pass(&self) -> bool {
         let state = self.state.lock();
-        let has_news = |incoming: &IncomingLane<T>| {
+        let has_news = |incoming: &IncomingLane| {
             incoming.lane.state().published().1 || incoming.counts().depth() > 0
         };
         // The lane of a sender that has left without a message is not in the table any more.
@@ -263,11 +316,14 @@ impl<T: Send + 'static> Endpoint<T> {
 
     /// How many messages were published for the receiver and not received.
     pub(crate) fn depth(&self) -> u64 {
-        self.state.lock().lanes.iter().map(|(_, incoming)| incoming.counts().depth()).sum()
+        let state = self.state.lock();
+        // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
+        let in_lanes: u64 = state.lanes.iter().map(|(_, incoming)| incoming.counts().depth()).sum();
+        in_lanes + if state.has_left { 0 } else { self.held(&state) }
     }
 }
 
-impl<T: Send + 'static> NoticeKeys for Endpoint<T> {
+impl NoticeKeys for Endpoint {
     fn release_notice_key(&self, key: u32) {
         let mut state = self.state.lock();
         let pending_notice = state.notices.try_remove(key as usize);
@@ -285,91 +341,6 @@ impl<T: Send + 'static> NoticeKeys for Endpoint<T> {
     }
 }
 
-impl<T: Send + 'static> AnyReceiver for Endpoint<T> {
-    fn inbox_id(&self) -> usize {
-        self.inbox.id()
-    }
-
-    fn label(&self) -> Label {
-        self.label.clone()
-    }
-
-    fn is_drained(&self) -> bool {
-        let state = self.state.lock();
-        if state.has_left {
-            return state.discards_counted;
-        }
-        // The endpoint and the receiver own one reference each. A third one is a `Progress`: then a message counts only
-        // when it is handled.
-        let is_watched = |cell: &&Arc<ProgressCell>| Arc::strong_count(cell) > 2;
-        let watched = || state.progress.as_ref().filter(is_watched);
-        let is_done = || watched().is_none_or(|cell| cell.is_caught_up());
-        state.lanes.iter().all(|(_, incoming)| incoming.counts().depth() == 0) && is_done()
-    }
-
-    #[cold]
-    fn has_unassigned(&self) -> bool {
-        let state = self.state.lock();
-        let mut lanes = state.lanes.iter().map(|(_, incoming)| incoming.lane.state());
-        state.has_left || lanes.any(|lane| lane.assigned() < lane.published().0)
-    }
-
-    fn report(
-        &self,
-        asks_shard: bool,
-        outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
-    ) -> Option<ReceiverStats> {
-        let shard = self.shard.upgrade()?;
-        if asks_shard && shard.time_origin().is_some() {
-            // A message has an age only when it is handed out.
-            shard.request_pass_for_reserved();
-        }
-        // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
-        let clock = shard.handed_out_to(|| self.has_unassigned());
-        let (inbox_len, inbox_capacity) = self.inbox.occupancy();
-        let state = self.state.lock();
-        if state.has_left {
-            return None;
-        }
-        let cell = state.progress.as_ref();
-        let handled = cell.map(|cell| cell.current(clock, self.inbox.last_seq()));
-        let oldest = cell.and_then(|cell| cell.oldest_unhandled(&self.inbox));
-        let mut stats = ReceiverStats {
-            name: self.name.clone(),
-            id: self.id,
-            closed: self.inbox.is_closed(),
-            received: state.past_received,
-            missed: self.missed(),
-            stalls: state.past_stalls,
-            handled: handled.map(Seq::new),
-            inbox_len,
-            inbox_capacity,
-            ..ReceiverStats::default()
-        };
-        for (_, incoming) in &state.lanes {
-            let lane = &incoming.lane;
-            let (stalls, waits_for) = lane.state().stalls.read();
-            let waits_for = waits_for.map(|inbox| (inbox, inbox == self.inbox.id()));
-            stats.add_lane(
-                incoming.counts(),
-                stalls,
-                waits_for,
-                lane.capacity(),
-                lane.target_log().and_then(|log| outbox_index(log)),
-                self.forwarded.passed_by(lane.state()).map(Seq::new),
-            );
-        }
-        drop(state);
-
-        let age = |seq| shard.elapsed_since(shard.query(|it| it.assigned_at(seq))??);
-        stats.lag_time = shard.time_origin().and_then(|_| match oldest {
-            Some(seq) => asks_shard.then(|| age(seq))?,
-            None => Some(Duration::ZERO),
-        });
-        Some(stats)
-    }
-}
-
 /// The write end of a lane, and the lane's key at its receiver.
 pub(crate) struct OutgoingLane<T> {
     pub(crate) producer: Producer<T>,
@@ -381,8 +352,6 @@ impl<T: Send + 'static> OutgoingLane<T> {
     pub(crate) fn closed(capacity: usize) -> Self {
         let mut producer = Producer::new(Lane::new(capacity, Arc::default(), None));
         producer.close();
-        // The dispatcher is never told of the lane.
-        producer.state().release();
         Self { producer, key: u32::MAX }
     }
 }

@@ -1,6 +1,6 @@
 //! How a task waits.
 //!
-//! A task takes the same steps as a thread (see `block.rs`), spread over several polls. A [`TaskWait`] keeps how far
+//! A task takes the same steps as a thread, spread over several polls. A [`TaskWait`] keeps how far
 //! the task has come. Instead of yielding its thread, the task asks its executor to be polled again, a few times,
 //! behind the executor's other tasks. After that it registers its waker.
 //!
@@ -14,11 +14,12 @@
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
 //! forgotten one leaves a waker behind, which is woken once for nothing.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use super::Shard;
-use super::block::{Unfinished, WaitFor, WaitStep};
-use super::mode::Drive;
+use super::backpressure::BackpressureTrace;
+use super::{Condition, Unfinished, WaitFor};
+use crate::engine::driver::Shard;
+use crate::engine::trace;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::{self, Arc, Ordering::Relaxed, TASK_YIELDS};
 
@@ -42,34 +43,33 @@ struct Registration {
     parker: Arc<Parker>,
     /// Set while the task is registered with the clock.
     clock_id: Option<WaiterId>,
+    /// Set while a sender is parked, if backpressure is traced.
+    trace: Option<Box<BackpressureTrace>>,
 }
 
 impl Shard {
-    /// Polls the wait of a task that has checked for its result and found nothing. The result is ready, or the task's
-    /// waker is registered.
+    /// Polls a task's wait for a condition. The condition holds, or the task will be polled again.
     ///
     /// # Errors
     ///
     /// If the shard's lock is poisoned.
     #[inline]
-    pub(crate) fn poll<R>(
+    pub(crate) fn poll(
         self: &Arc<Self>,
+        condition: &mut dyn Condition,
         task_wait: &mut TaskWait,
-        parker: &Arc<Parker>,
         cx: &Context<'_>,
-        what: WaitFor,
-        waiter: impl FnMut(WaitStep) -> Option<R>,
-    ) -> Poll<Result<R, Unfinished>> {
+    ) -> Poll<Result<(), Unfinished>> {
         if task_wait.is_still_parked(cx) {
             return Poll::Pending;
         }
-        self.poll_with_pass(task_wait, parker, cx, what, waiter)
+        self.poll_woken(condition, task_wait, cx)
     }
 
     /// Parks a task that polls its only lane itself. No pass is needed. False if the task cannot rely on the fences of
     /// its publishers yet.
     ///
-    /// After true, the caller checks once more, and [finishes](TaskWait::finish) the wait if it finds something.
+    /// After true, the caller looks once more, and [finishes](TaskWait::finish) the wait if it finds something.
     #[must_use]
     #[inline(always)]
     pub(crate) fn park_without_pass(
@@ -81,7 +81,7 @@ impl Shard {
         if !parker.has_fences() {
             return false;
         }
-        task_wait.park_at(self, parker);
+        task_wait.park_at(self, Some(parker));
         parker.register_waker(cx.waker());
         self.notify_drain();
         // Pairs with the fences of all publishers: the task sees what they have published, or they see the waker. (A
@@ -136,63 +136,67 @@ impl Shard {
     }
 
     #[cold]
-    fn poll_with_pass<R>(
+    fn poll_woken(
         self: &Arc<Self>,
+        condition: &mut dyn Condition,
         task_wait: &mut TaskWait,
-        parker: &Arc<Parker>,
         cx: &Context<'_>,
-        what: WaitFor,
-        mut waiter: impl FnMut(WaitStep) -> Option<R>,
-    ) -> Poll<Result<R, Unfinished>> {
-        self.try_pass_for(what);
-        let sweeps = task_wait.stage == 0 && what != WaitFor::DependentEvent;
-        let found = waiter(WaitStep::Check)
-            .or_else(|| (sweeps && self.sweep_for(what)).then(|| waiter(WaitStep::Check))?);
-        if let Some(found) = found {
-            task_wait.finish();
-            return Poll::Ready(Ok(found));
+    ) -> Poll<Result<(), Unfinished>> {
+        let result = ready!(self.poll_with_pass(condition, task_wait, cx));
+        condition.withdraw();
+        task_wait.end(|| result.is_ok() && BackpressureTrace::is_open(condition));
+        Poll::Ready(result)
+    }
+
+    fn poll_with_pass(
+        self: &Arc<Self>,
+        condition: &mut dyn Condition,
+        task_wait: &mut TaskWait,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), Unfinished>> {
+        let (kind, stage) = (condition.kind(), task_wait.stage);
+        if stage == 0 {
+            condition.backpressure().inspect(|full| full.count_stall());
         }
-        // If parking is cheap, it is better than keeping an executor busy.
-        let yields = match what {
-            WaitFor::Message { one_lane: true, .. } if self.has_many_threads() => 0,
-            // The task has yielded before, by `yield_task_once`.
-            what if what.is_locked() => 0,
-            what if what.is_fenced() && parker.has_fences() => 1,
-            _ => TASK_YIELDS,
+
+        self.try_pass_for(kind);
+        let mut look = || match stage {
+            PARKED => condition.look(),
+            yields => condition.look_while_spinning(yields + 1),
         };
-        if task_wait.stage < yields.min(TASK_YIELDS) && self.may_poll_again() {
+        let sweeps = stage == 0 && kind != WaitFor::DependentEvent;
+        if look() || sweeps && self.sweep_for(kind) && look() {
+            return Poll::Ready(Ok(()));
+        }
+        if stage < self.yields_before_parking(condition, kind) && self.may_poll_again() {
             task_wait.ask_again(cx);
             return Poll::Pending;
         }
-        let registration = task_wait.park_at(self, parker);
+
+        let Registration { parker, clock_id, trace, .. } =
+            task_wait.park_at(self, condition.parker());
+        if trace.is_none() {
+            *trace = BackpressureTrace::begin(self, condition).map(Box::new);
+        }
         parker.register_waker(cx.waker());
-        self.register_for_clock(&mut registration.clock_id, parker, what);
-        waiter(WaitStep::BeforePark);
-        // Asked only now: `BeforePark` may have found new publishers, which have yet to learn of the fences.
-        if what.is_fenced() && parker.has_fences() {
-            // Pairs with the fences of all publishers. An earlier heavy barrier has made sure that they pass them.
-            fence!("wait.task.fence", SeqCst);
-        } else if !what.is_locked() {
-            // Pairs with the light barriers of all publishers, as in `wait`.
-            heavy!("wait.task.heavy");
-            parker.confirm_fences();
-        }
-        if !what.is_locked() {
-            self.request_pass();
-            self.sweep_for(what);
-        }
-        match self.check_before_park(what, &mut waiter) {
-            Some(found) => {
-                task_wait.finish();
-                Poll::Ready(found)
-            }
-            None => Poll::Pending,
+        self.take_parking_steps(condition, kind, parker, clock_id)
+            .map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// How often a task asks to be polled again. If parking is cheap, it is better than keeping an executor busy.
+    fn yields_before_parking(&self, condition: &dyn Condition, kind: WaitFor) -> u32 {
+        let has_fences = || condition.parker().is_some_and(|parker| parker.has_fences());
+        match kind {
+            WaitFor::Message { one_lane: true, .. } if self.has_many_threads() => 0,
+            kind if kind.is_locked() => 0,
+            kind if kind.is_fenced() && has_fences() => TASK_YIELDS.min(1),
+            _ => TASK_YIELDS,
         }
     }
 
     /// Whether another poll can find something without a wake-up. Not with manual passes, or if no pass can run.
-    pub(super) fn may_poll_again(&self) -> bool {
-        !matches!(self.engine.drive, Drive::Manual(_)) && !self.is_poisoned()
+    pub(in crate::engine::driver) fn may_poll_again(&self) -> bool {
+        !self.is_manual() && !self.is_poisoned()
     }
 }
 
@@ -210,20 +214,22 @@ impl TaskWait {
         cx.waker().wake_by_ref();
     }
 
+    /// Notes that the task parks at `parker`, or at a parker of this wait's own.
     #[inline]
-    fn park_at(&mut self, shard: &Arc<Shard>, parker: &Arc<Parker>) -> &mut Registration {
-        let is_there = self.registration.as_ref().is_some_and(|it| Arc::ptr_eq(&it.parker, parker));
-        if !is_there {
-            self.move_to(shard.clone(), parker.clone());
+    fn park_at(&mut self, shard: &Arc<Shard>, parker: Option<&Arc<Parker>>) -> &mut Registration {
+        let is_same = |it: &Registration| parker.is_none_or(|to| Arc::ptr_eq(&it.parker, to));
+        if !self.registration.as_ref().is_some_and(is_same) {
+            self.move_to(shard, parker);
         }
         self.stage = PARKED;
         self.registration.as_mut().expect("the registration was there, or was just made")
     }
 
     #[cold]
-    fn move_to(&mut self, shard: Arc<Shard>, parker: Arc<Parker>) {
+    fn move_to(&mut self, shard: &Arc<Shard>, parker: Option<&Arc<Parker>>) {
         self.finish();
-        self.registration = Some(Registration { shard, parker, clock_id: None });
+        let (shard, parker) = (shard.clone(), parker.cloned().unwrap_or_default());
+        self.registration = Some(Registration { shard, parker, clock_id: None, trace: None });
     }
 
     /// Ends the wait. The registration is kept for the next wait at the same parker.
@@ -234,17 +240,33 @@ impl TaskWait {
         }
     }
 
+    /// Ends the wait, and tells its trace whether the sender has found a free slot.
+    #[inline]
+    pub(crate) fn end(&mut self, has_free_slot: impl FnOnce() -> bool) {
+        if trace::ENABLED
+            && let Some(trace) = self.registration.as_mut().and_then(|it| it.trace.take())
+        {
+            trace.finish(has_free_slot());
+        }
+        self.finish();
+    }
+
     #[inline(never)]
     fn finish_begun(&mut self) {
         let previous = std::mem::take(&mut self.stage);
         let registration = self.registration.as_mut().filter(|_| previous == PARKED);
-        let Some(Registration { shard, parker, clock_id }) = registration else { return };
+        let Some(Registration { shard, parker, clock_id, trace }) = registration else { return };
         if clock_id.is_some() {
             shard.unregister_from_clock(clock_id);
         }
         // A thread that has woken the task has taken the waker, too.
         if parker.has_waiter_unfenced() {
             parker.unregister();
+        }
+        if trace::ENABLED
+            && let Some(trace) = trace.take()
+        {
+            trace.finish(false);
         }
     }
 }

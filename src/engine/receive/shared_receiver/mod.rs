@@ -1,19 +1,23 @@
 //! `SharedReceiver`: one receiver for several threads, a work queue. `SharedReceiving`: its future.
 //!
-//! The receiver and the queue of the calls are in [`work_queue`](super::work_queue).
+//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands the messages out.
+
+mod state;
+mod work_queue;
 
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use super::work_queue::{Outcome, RecvCall, WorkQueue, to_outcome};
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{TaskWait, Unfinished, WaitFor, WaitStep};
+use crate::engine::driver::TaskWait;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::wait::{Deadline, ThreadBudget};
 use crate::sync::Arc;
+use state::{CallKind, HasOutcome, Outcome, RecvCall};
+use work_queue::{WorkQueue, to_outcome};
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
 ///
@@ -39,9 +43,9 @@ use crate::sync::Arc;
 /// # Order
 ///
 /// Messages are handed out in the order of their sequence numbers, and to calls in the order of the calls. A message
-/// that a dropped future passes on comes late: a handle can get it after one with a higher number. What the workers do
-/// with the messages has no order. To keep together what belongs together, let a key choose the worker:
-/// [`Outbox::send_keyed`](crate::Outbox::send_keyed).
+/// that a [cancelled future](SharedReceiving#cancel-safety) passes on comes late: a handle can get it after one with a
+/// higher number. What the workers do with the messages has no order. To keep together what belongs together, let a key
+/// choose the worker: [`Outbox::send_keyed`](crate::Outbox::send_keyed).
 ///
 /// # Blocking
 ///
@@ -54,6 +58,9 @@ use crate::sync::Arc;
 ///
 /// As for a [`Receiver`](Receiver#closing). The receiver is dropped with the last handle. It passes over
 /// [notices](crate::Notice), also over that of a [stage](Receiver::stage) that has ended early: then it just closes.
+///
+/// No call returns `Closed` while a future can still give a message back. Such a message counts as unread, also in the
+/// report of [`Engine::close`](crate::Engine::close).
 ///
 /// # Progress
 ///
@@ -123,7 +130,10 @@ impl<T: Send + 'static> SharedReceiver<T> {
     ///
     /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come.
     pub fn try_recv(&self) -> Result<(Seq, T), TryRecvError> {
-        self.queue.receive(true).unwrap_or_else(|call| to_outcome(call.wait()))
+        self.queue.receive(CallKind::Try).unwrap_or_else(|call| {
+            self.queue.address.shard.wait(&mut HasOutcome(&call), None).ok();
+            to_outcome(call.take_outcome())
+        })
     }
 
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -160,13 +170,13 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     /// Returns whether no source is left, so that only messages that were already sent can still come.
     pub fn is_closed(&self) -> bool {
-        let Address { shard, endpoint } = &self.queue.address;
+        let Address { shard, endpoint, .. } = &self.queue.address;
         endpoint.inbox.is_closed() || shard.is_poisoned()
     }
 
     /// Returns how many messages were sent and not received yet, as of some moment during the call.
     pub fn len(&self) -> usize {
-        self.queue.address.endpoint.depth() as usize + self.queue.returned()
+        self.queue.address.endpoint.depth() as usize
     }
 
     /// Returns whether every message that was sent has been received.
@@ -175,20 +185,16 @@ impl<T: Send + 'static> SharedReceiver<T> {
     }
 
     fn receive(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
-        let call = match self.queue.receive(false) {
+        let call = match self.queue.receive(CallKind::Thread) {
             Ok(outcome) => return to_result(outcome),
             Err(call) => call,
         };
-        let found = self.queue.address.shard.wait(&call.parker, deadline, WaitFor::EAGER, |step| {
-            if step == WaitStep::Check { call.take_outcome() } else { None }
-        });
-        match found {
-            Ok(outcome) => to_result(to_outcome(outcome)),
-            Err(Unfinished::Timeout) if self.queue.cancel(&call) => Err(RecvTimeoutError::Timeout),
-            // A message has come at the last moment. Or the end of the engine has closed the receiver, too, and woken
-            // it.
-            Err(_) => to_result(to_outcome(call.wait())),
+        let is_late = self.queue.address.shard.wait(&mut HasOutcome(&call), deadline).is_err();
+        // A message can come at the last moment.
+        if is_late && self.queue.cancel(&call) {
+            return Err(RecvTimeoutError::Timeout);
         }
+        to_result(to_outcome(call.take_outcome()))
     }
 }
 
@@ -241,9 +247,12 @@ impl<T: Send + 'static> Iterator for SharedMessages<'_, T> {
 ///
 /// # Cancel safety
 ///
-/// Safe: if the future is dropped, another call gets the message. If it is forgotten ([`std::mem::forget`]) after a
-/// poll, one message is lost. A future that was polled, and is kept without being polled again, keeps a message from
-/// the other workers.
+/// Safe: if the future is dropped, another call gets the message at once.
+///
+/// That also holds for a future that is forgotten ([`std::mem::forget`]), or is kept and not polled again, but only
+/// after a delay. While other calls find no message, the future has between 250 and 500 ms to take the message for
+/// which it was woken. After that another call gets the message, and the future waits for a later one. The timer for
+/// this runs on a thread of the process, `mainspring-timer`, which ends after a second without a timer.
 #[must_use = "futures do nothing unless they are polled"]
 pub struct SharedReceiving<'a, T: Send + 'static> {
     queue: &'a Arc<WorkQueue<T>>,
@@ -262,29 +271,20 @@ impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let receiving = self.get_mut();
         ready!(receiving.budget.poll_proceed(cx));
-        let call = match &receiving.call {
-            Some(call) => call,
-            None => match receiving.queue.receive(false) {
-                Ok(outcome) => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
-                Err(call) => receiving.call.insert(call),
-            },
-        };
-        let shard = &receiving.queue.address.shard;
-        let check = |step| if step == WaitStep::Check { call.take_outcome() } else { None };
-        let wait = &mut receiving.task_wait;
-        let found = ready!(shard.poll(wait, &call.parker, cx, WaitFor::EAGER, check));
-        let outcome = found.or_else(|_| {
-            // The engine is closed, and the wake-up that tells the call so may be on its way.
-            call.take_outcome().ok_or(())
-        });
-        match outcome {
-            Ok(outcome) => {
-                receiving.call = None;
-                Poll::Ready(to_outcome(outcome).map_err(|_| RecvError::Closed))
-            }
-            Err(()) => {
-                cx.waker().wake_by_ref();
-                Poll::Pending
+        let Self { queue, call, task_wait, .. } = receiving;
+        loop {
+            let waiting = match call {
+                Some(waiting) => waiting,
+                None => match queue.receive(CallKind::Task) {
+                    Ok(outcome) => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
+                    Err(waiting) => call.insert(waiting),
+                },
+            };
+            ready!(queue.address.shard.poll(&mut HasOutcome(waiting), task_wait, cx)).ok();
+            let waited = call.take().expect("it was there above");
+            match queue.accept(&waited) {
+                Err(TryRecvError::Empty) => {}
+                outcome => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
             }
         }
     }

@@ -1,0 +1,84 @@
+//! The kinds of waits, and what the runner does for each of them.
+
+use std::time::Duration;
+
+use crate::sync::{CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
+
+/// The kind of thing that a thread or task waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WaitFor {
+    /// Messages, or free slots for them.
+    Message {
+        /// How often a thread looks, with a pause before each, until it runs the first pass. If messages come in
+        /// bursts, more of them gather meanwhile. A pass costs as much for few messages as for many, and takes the
+        /// cache lines of the senders.
+        polls: u32,
+        /// The receiver waits for the next message of one lane, and polls that lane itself.
+        one_lane: bool,
+        /// The waiter asks all publishers that matter for fences, and then need not pass a heavy barrier before it
+        /// parks. A thread also lingers before it parks.
+        fenced: bool,
+    },
+    /// Messages, or any move of the clock.
+    Event,
+    /// Like `Event`, for a receiver that is behind others. It also waits for its assigned messages after the engine was
+    /// closed, since the others continue to handle theirs.
+    DependentEvent,
+    /// The sequence number of the caller's own message. The parker is that of its source.
+    OwnSeq,
+    /// The clock, or the progress of a receiver, to reach this sequence number.
+    Seq(u64),
+    /// The sequence number of a mark. The thread that has submitted the mark has requested its pass.
+    Mark,
+    /// The next state of a slot.
+    SlotChange,
+    /// The other end of a question, or the mark of its answer. The answering thread requests the passes.
+    Answer,
+    /// The outcome of a call in the queue of a shared receiver. The queue also tells the call of the engine's end.
+    Outcome,
+    /// The end of a pass that another thread runs, or a free shard.
+    Pass,
+    /// Anything that the dispatcher thread has to do.
+    Work,
+    /// The moment at which all receivers have read their messages.
+    Drain,
+}
+
+impl WaitFor {
+    /// Messages or free slots. The first pass runs at once.
+    pub(crate) const EAGER: Self = Self::Message { polls: 0, one_lane: false, fenced: false };
+
+    /// Whether the waiter may rely on the fences of the publishers.
+    pub(crate) fn is_fenced(self) -> bool {
+        matches!(self, Self::Message { fenced: true, .. })
+    }
+
+    /// Whether a lock orders the publication and the waiter's last look. Then the waiter needs no barrier.
+    pub(super) fn is_locked(self) -> bool {
+        matches!(self, Self::Mark | Self::Answer | Self::Outcome | Self::Pass)
+    }
+
+    /// Whether the look itself runs the passes that the waiter needs.
+    pub(super) fn passes_in_look(self) -> bool {
+        matches!(self, Self::Pass | Self::Work | Self::Drain)
+    }
+
+    /// Whether the waiter runs passes although there is a dispatcher thread.
+    pub(super) fn runs_passes_beside_thread(self) -> bool {
+        matches!(self, Self::OwnSeq | Self::Seq(_) | Self::Mark)
+    }
+
+    /// Whether the condition itself says what the end of the engine means for the wait.
+    pub(super) fn outlasts_engine(self) -> bool {
+        self == Self::Outcome || self.passes_in_look()
+    }
+
+    /// How often a parked thread looks again, for a condition that can become true without a wake-up.
+    pub(super) fn poll_interval(self) -> Option<Duration> {
+        match self {
+            Self::Pass => TRY_POLL_INTERVAL,
+            Self::Drain => CLOSE_POLL_INTERVAL,
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The runner: how each thread and each task waits.
+//!
+//! A wait is a [`Condition`] with two steps: *look*, and *announce* the waiter to the side that can end the wait. The
+//! runner does everything else:
+//!
+//! ```text
+//!   pass, look, pause … ─▶ register ─▶ announce ─▶ barrier ─▶ request a pass ─▶ look ─▶ park ─▶ look …
+//!   └──── spinning ────┘   └───────────────── the parking steps ──────────────────┘
+//! ```
+//!
+//! Only the runner spins, parks, passes the waiter's barrier, counts stalls and traces backpressure. It knows no
+//! message type, so it is compiled once. A call that finds what it wants at once never reaches it. `wait/parker.rs`
+//! explains why a waiter cannot sleep through a publication.
+//!
+//! In reading order:
+//!
+//! - [`Condition`] here, and [`kind`]: what a waiter waits for, and what follows from that.
+//! - [`parking`]: the parking steps, which threads and tasks share.
+//! - [`backpressure`]: the count and the trace of a sender's wait.
+//! - [`thread`], [`task`]: how a thread waits, and how a task does.
+
+mod backpressure;
+mod kind;
+mod parking;
+mod task;
+mod thread;
+
+pub(crate) use backpressure::Backpressure;
+pub(crate) use kind::WaitFor;
+pub(crate) use task::TaskWait;
+pub(crate) use thread::{pause_after, spin_until};
+
+use std::task::{Context, Poll};
+
+use super::Shard;
+use crate::engine::error::WaitTimeoutError;
+use crate::engine::wait::{Deadline, Parker};
+use crate::sync::Arc;
+
+/// What a thread or task waits for.
+///
+/// The comment of each condition names the component that publishes it, and the component that wakes the waiter. A
+/// condition whose look has a result keeps that for its caller.
+pub(crate) trait Condition {
+    /// The kind of this wait. It stays the same during one call of the runner.
+    fn kind(&self) -> WaitFor;
+
+    /// Whether the wait is over. The runner does not look again after true.
+    fn look(&mut self) -> bool;
+
+    /// Replaces [`look`](Self::look) while the waiter spins. It may ask for more, since the waiter will look again.
+    fn look_while_spinning(&mut self, _nth: u32) -> bool {
+        self.look()
+    }
+
+    /// The parker that the publishers know. Without one, the runner makes a parker when it needs one.
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        None
+    }
+
+    /// Tells the publishers that the waiter is about to park at `parker`. Called before each park.
+    fn announce(&mut self, _parker: &Arc<Parker>) {}
+
+    /// Undoes [`announce`](Self::announce), when the wait has ended with or without a result.
+    fn withdraw(&mut self) {}
+
+    /// What is full, if this is the wait of a sender for free slots.
+    fn backpressure(&self) -> Option<&dyn Backpressure> {
+        None
+    }
+}
+
+/// Why a wait ended without a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unfinished {
+    Timeout,
+    Poisoned,
+}
+
+impl From<Unfinished> for WaitTimeoutError {
+    fn from(unfinished: Unfinished) -> Self {
+        match unfinished {
+            Unfinished::Timeout => Self::Timeout,
+            Unfinished::Poisoned => Self::Closed,
+        }
+    }
+}
+
+/// The form of a call that is written once for all its forms.
+#[derive(Clone, Copy)]
+pub(crate) enum Form<'a, 'cx> {
+    /// A `try_` method. It has a pass run, and looks once.
+    Try,
+    /// A thread, which blocks until the deadline.
+    Thread(Option<Deadline>),
+    /// A poll of a task.
+    Task(&'a Context<'cx>),
+}
+
+impl Shard {
+    /// Waits for a condition that the caller has not found true. Only a task uses `task_wait`, and can be pending.
+    ///
+    /// # Errors
+    ///
+    /// If the time is up, which it is at once for [`Form::Try`], or the shard's lock is poisoned.
+    pub(crate) fn wait_as(
+        self: &Arc<Self>,
+        form: Form<'_, '_>,
+        condition: &mut dyn Condition,
+        task_wait: &mut TaskWait,
+    ) -> Poll<Result<(), Unfinished>> {
+        match form {
+            Form::Try => {
+                self.pass_for_try(|| condition.backpressure().is_none_or(|it| it.needs_pass()));
+                Poll::Ready(if condition.look() { Ok(()) } else { Err(Unfinished::Timeout) })
+            }
+            Form::Thread(deadline) => Poll::Ready(self.wait(condition, deadline)),
+            Form::Task(cx) => self.poll(condition, task_wait, cx),
+        }
+    }
+}

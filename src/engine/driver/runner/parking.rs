@@ -1,0 +1,135 @@
+//! The parking steps, which threads and tasks share, and the passes that a waiter runs while it spins.
+
+use std::task::Waker;
+
+use super::{Condition, Unfinished, WaitFor};
+use crate::engine::driver::Shard;
+use crate::engine::wait::{Parker, WaiterId};
+use crate::sync::Arc;
+
+impl Shard {
+    /// Takes the parking steps for a waiter that has just registered at `parker`. Returns none if the waiter has to
+    /// sleep now. `clock_id` is the waiter's place among the waiters of the clock.
+    pub(super) fn take_parking_steps(
+        &self,
+        condition: &mut dyn Condition,
+        kind: WaitFor,
+        parker: &Arc<Parker>,
+        clock_id: &mut Option<WaiterId>,
+    ) -> Option<Result<(), Unfinished>> {
+        self.register_for_clock(clock_id, parker, kind);
+        condition.announce(parker);
+        pass_barrier(parker, kind);
+        if !(kind.is_locked() || kind.passes_in_look()) {
+            self.request_pass();
+            self.sweep_for(kind);
+        }
+        self.look_for_the_last_time(condition, kind)
+    }
+
+    /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass
+    /// and looks once more.
+    pub(crate) fn park_waker(&self, parker: &Arc<Parker>, waker: &Waker, kind: WaitFor) {
+        parker.register_waker(waker);
+        self.register_for_clock(&mut None, parker, kind);
+        pass_barrier(parker, kind);
+    }
+
+    /// Drops the waker that [`park_waker`](Self::park_waker) or a forgotten future has left at a parker.
+    pub(crate) fn remove_waker(parker: &Parker) {
+        parker.unregister();
+    }
+
+    /// The last look before the waiter sleeps. Fails if the shard's lock is poisoned, because then nothing would wake
+    /// the waiter.
+    fn look_for_the_last_time(
+        &self,
+        condition: &mut dyn Condition,
+        kind: WaitFor,
+    ) -> Option<Result<(), Unfinished>> {
+        if condition.look() {
+            return Some(Ok(()));
+        }
+        if kind.outlasts_engine() || !self.is_poisoned() {
+            return None;
+        }
+        // Once more, for what was published between the first look and the end of the engine.
+        if condition.look() {
+            return Some(Ok(()));
+        }
+        let waits_on = kind == WaitFor::DependentEvent && self.global.is_closing();
+        (!waits_on).then_some(Err(Unfinished::Poisoned))
+    }
+
+    /// Registers the waiter with the clock, if it waits for the clock or for the engine's end.
+    fn register_for_clock(&self, id: &mut Option<WaiterId>, parker: &Arc<Parker>, kind: WaitFor) {
+        // A waiter that was woken by something else is still registered.
+        self.unregister_from_clock(id);
+        let clock_waiters = &self.global.clock_waiters;
+        *id = match kind {
+            WaitFor::Message { .. }
+            | WaitFor::Mark
+            | WaitFor::Outcome
+            | WaitFor::Pass
+            | WaitFor::Drain => None,
+            WaitFor::OwnSeq => {
+                parker.await_seqs();
+                None
+            }
+            WaitFor::Event | WaitFor::DependentEvent => Some(clock_waiters.add_receiver(parker)),
+            WaitFor::Work => Some(clock_waiters.add(parker, 0)),
+            WaitFor::Seq(seq) if seq > self.keep_handed_out() => {
+                Some(clock_waiters.add(parker, seq))
+            }
+            // These wait for something else than the clock, but the engine may close.
+            WaitFor::Seq(_) | WaitFor::Answer | WaitFor::SlotChange => {
+                Some(clock_waiters.add_for_close(parker))
+            }
+        };
+    }
+
+    /// Removes a waiter from the waiters of the clock.
+    #[inline]
+    pub(crate) fn unregister_from_clock(&self, id: &mut Option<WaiterId>) {
+        if let Some(id) = id.take() {
+            self.global.clock_waiters.remove(id);
+        }
+    }
+
+    /// Runs a pass for a waiter, if the drive allows that.
+    pub(crate) fn try_pass_for(&self, kind: WaitFor) {
+        match kind {
+            WaitFor::Answer => {}
+            kind if kind.passes_in_look() => {}
+            kind if kind.runs_passes_beside_thread() => self.try_pass_beside_thread(),
+            _ => self.try_pass(),
+        }
+    }
+
+    /// Has the messages of other shards numbered, for a waiter that needs the clock to move. True if it is one.
+    pub(super) fn sweep_for(&self, kind: WaitFor) -> bool {
+        let needs_clock = match kind {
+            WaitFor::Event | WaitFor::DependentEvent => true,
+            WaitFor::Seq(seq) => seq > self.clock().now(),
+            _ => false,
+        };
+        if needs_clock {
+            self.sweep_for_waiter();
+        }
+        needs_clock
+    }
+}
+
+/// Passes the barrier between the announcement of a waiter and its last look.
+fn pass_barrier(parker: &Parker, kind: WaitFor) {
+    // Asked only now: the announcement may have found new publishers, which have yet to learn of the fences.
+    if kind.is_fenced() && parker.has_fences() {
+        // Pairs with the fences of all publishers. An earlier heavy barrier has made sure that they pass them.
+        fence!("wait.fence", SeqCst);
+    } else if !kind.is_locked() {
+        // Pairs with the light barriers of all publishers: they see the parker registered, or the last look finds what
+        // they have published.
+        heavy!("wait.heavy");
+        parker.confirm_fences();
+    }
+}

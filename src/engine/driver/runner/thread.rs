@@ -1,0 +1,184 @@
+//! How a thread waits.
+//!
+//! The thread first runs a few passes, with a look after each, and pauses or yields in between. A receiver may linger a
+//! while longer. Then the thread parks, until a look succeeds or the time is up.
+
+use super::backpressure::BackpressureTrace;
+use super::{Condition, Unfinished, WaitFor};
+use crate::engine::driver::Shard;
+use crate::engine::wait::{Deadline, Parker};
+use crate::sync::{self, Arc, FAST_PATH_POLLS, LINGER, Mechanism, SPIN_ROUNDS, YIELD_ROUNDS};
+
+/// Pauses after a round of spinning that has found nothing: a little longer each time, and then by a yield.
+pub(crate) fn pause_after(round: u32) {
+    if round < SPIN_ROUNDS {
+        (0..1 << round).for_each(|_| sync::pause());
+    } else {
+        sync::yield_now();
+    }
+}
+
+/// Spins for a moment until `has_news`, which has to be as cheap as a load. False if the moment is over before.
+#[inline(always)]
+pub(crate) fn spin_until(mut has_news: impl FnMut() -> bool) -> bool {
+    for _ in 0..FAST_PATH_POLLS {
+        if has_news() {
+            return true;
+        }
+        sync::pause();
+    }
+    false
+}
+
+/// A condition whose waiter has not parked yet.
+struct Spinning<'a> {
+    condition: &'a mut dyn Condition,
+    looks: u32,
+}
+
+impl Spinning<'_> {
+    fn look(&mut self) -> bool {
+        self.looks += 1;
+        self.condition.look_while_spinning(self.looks)
+    }
+}
+
+impl Shard {
+    /// Blocks the thread until a condition holds.
+    ///
+    /// # Errors
+    ///
+    /// If the deadline has passed, or the shard's lock is poisoned.
+    pub(crate) fn wait(
+        &self,
+        condition: &mut dyn Condition,
+        deadline: Option<Deadline>,
+    ) -> Result<(), Unfinished> {
+        let kind = condition.kind();
+        condition.backpressure().inspect(|full| full.count_stall());
+        let mut spinning = Spinning { condition, looks: 0 };
+        let is_found = self.spin(&mut spinning, kind)
+            || kind.is_fenced() && self.linger(&mut spinning, deadline);
+        let result = if is_found { Ok(()) } else { self.park_until(condition, kind, deadline) };
+        condition.withdraw();
+        result
+    }
+
+    /// The part of a wait before the thread parks. With manual passes, spinning cannot help, so this looks only once.
+    fn spin(&self, spinning: &mut Spinning<'_>, kind: WaitFor) -> bool {
+        if self.is_manual() {
+            return spinning.look();
+        }
+        if let WaitFor::Message { polls, .. } = kind {
+            for _ in 0..polls {
+                (0..4).for_each(|_| sync::pause());
+                if spinning.look() {
+                    return true;
+                }
+            }
+        }
+        // A receiver that polls the progress of others takes their cache line for each message. So it yields at once.
+        let first = if kind == WaitFor::DependentEvent { SPIN_ROUNDS } else { 0 };
+        for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
+            self.try_pass_for(kind);
+            if spinning.look() {
+                return true;
+            }
+            // The clock often moves by other receivers' passes. A waiter for any event gives them a moment.
+            let sweeps = match kind {
+                WaitFor::Seq(_) => round == first,
+                kind => kind == WaitFor::Event && round == SPIN_ROUNDS,
+            };
+            if sweeps && self.sweep_for(kind) && spinning.look() {
+                return true;
+            }
+            pause_after(round);
+        }
+        false
+    }
+
+    /// Goes on polling for a short time, if that has often spared the receiver a park. To park and to be woken takes
+    /// about as long, and delays the message.
+    fn linger(&self, spinning: &mut Spinning<'_>, deadline: Option<Deadline>) -> bool {
+        let time = LINGER.filter(|_| !self.is_manual() && Mechanism::Lingering.is_on());
+        let is_worthwhile = || spinning.condition.parker().is_some_and(|it| it.lingering.begin());
+        let Some(end) = time.filter(|_| is_worthwhile()).and_then(Deadline::after) else {
+            return false;
+        };
+
+        let end = deadline.map_or(end, |deadline| deadline.min(end));
+        while !end.has_passed() {
+            self.try_pass();
+            if spinning.look() {
+                spinning.condition.parker().inspect(|it| it.lingering.succeed());
+                return true;
+            }
+            sync::yield_now();
+        }
+        false
+    }
+
+    /// Parks the thread again and again, until the condition holds after a wake-up.
+    fn park_until(
+        &self,
+        condition: &mut dyn Condition,
+        kind: WaitFor,
+        deadline: Option<Deadline>,
+    ) -> Result<(), Unfinished> {
+        let parker = condition.parker().cloned().unwrap_or_default();
+        let mut trace = BackpressureTrace::begin(self, condition);
+        let result = loop {
+            let next_report = trace.as_mut().and_then(BackpressureTrace::report_if_slow);
+            let wake_at = Deadline::earlier(deadline, next_report);
+            if let Some(result) = self.park_at(&parker, condition, kind, wake_at) {
+                break result;
+            }
+            if condition.look() {
+                break Ok(());
+            }
+            if deadline.is_some_and(Deadline::has_passed) {
+                break Err(Unfinished::Timeout);
+            }
+        };
+        if let Some(trace) = trace {
+            trace.finish(result.is_ok() && BackpressureTrace::is_open(condition));
+        }
+        result
+    }
+
+    /// Parks the thread once, without spinning before, and without a look after the wake-up. Returns true, and does not
+    /// park, if the condition holds.
+    pub(crate) fn park_once(
+        &self,
+        condition: &mut dyn Condition,
+        deadline: Option<Deadline>,
+    ) -> bool {
+        let parker = condition.parker().cloned().unwrap_or_default();
+        let kind = condition.kind();
+        let result = self.park_at(&parker, condition, kind, deadline);
+        condition.withdraw();
+        result.is_some()
+    }
+
+    /// Takes the parking steps, and sleeps unless they have a result.
+    fn park_at(
+        &self,
+        parker: &Arc<Parker>,
+        condition: &mut dyn Condition,
+        kind: WaitFor,
+        deadline: Option<Deadline>,
+    ) -> Option<Result<(), Unfinished>> {
+        let mut clock_id = None;
+        parker.register_thread();
+        let result = self.take_parking_steps(condition, kind, parker, &mut clock_id);
+
+        let wake_at =
+            || Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after));
+        let was_woken = result.is_none() && parker.park(wake_at());
+        if !was_woken {
+            parker.unregister();
+        }
+        self.unregister_from_clock(&mut clock_id);
+        result
+    }
+}

@@ -1,0 +1,210 @@
+//! The forms of receiving, which `Receiver` and `Merge` share: blocking, with a time limit, `try_`, and in a task.
+//!
+//! ```text
+//!   Receiver ──▶ EventReader ─┐                       ┌─ finds what comes next, waits for it
+//!                             ├─ Reader ◀── Waiter ───┤
+//!   Merge ─────▶ MergeReader ─┘                       └─ takes it
+//! ```
+//!
+//! Each form first *finds* the kind of the next event, which moves no message, and then *takes* the event. A message
+//! can be lost in between, if a group removes the receiver. Then the form looks again.
+//!
+//! In reading order:
+//!
+//! - [`event`]: what a receiver returns.
+//! - [`Reader`] and [`Waiter`] here: what the forms need of a receiver or a merge, and what they keep between calls.
+//! - [`thread`], [`task`]: the forms.
+
+mod event;
+mod task;
+mod thread;
+
+pub use event::Event;
+pub(super) use event::Next;
+pub(super) use task::{EventStream, Receiving, WaitGuard};
+
+use std::task::{Context, Poll};
+
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Caller, Condition, Shard, TaskWait, WaitFor};
+use crate::engine::lane::Notice;
+use crate::engine::wait::{Budget, Parker};
+use crate::sync::Arc;
+
+/// Finds and takes the events of a receiver, or of a merge.
+pub(super) trait Reader {
+    type Message;
+
+    /// Whether a message is there, and may be returned. Runs no pass for other lanes.
+    fn find_ready(&mut self) -> bool;
+
+    /// Finds whether a message or a notice comes next, or the end. None if it is too early to say.
+    fn find_message(&mut self) -> Option<Next>;
+
+    /// Finds the next message or notice, else the clock if it has moved, else the end.
+    fn find_event(&mut self) -> Option<Next>;
+
+    /// Takes the next message if that needs no look. None also if the message that was found is lost.
+    fn take_at_hand(&mut self) -> Option<(Seq, Self::Message)>;
+
+    /// Takes the message that was found. None if it is lost.
+    fn take_message(&mut self) -> Option<(Seq, Self::Message)>;
+
+    /// Takes the notice that was found.
+    fn take_notice(&mut self) -> Option<(Seq, Notice)>;
+
+    /// Notes that the clock that was found is returned.
+    fn take_clock(&mut self, clock: Seq);
+
+    /// Whether a pass can find something.
+    fn needs_pass(&self) -> bool;
+
+    /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
+    fn has_unblocked_lane(&mut self) -> bool;
+
+    /// Whether the reader, or one of its inputs, is behind other receivers.
+    fn is_behind(&self) -> bool;
+
+    /// How the reader waits for a message that depends on nothing but its own lanes.
+    fn kind_of_plain_wait(&self, caller: Caller) -> WaitFor;
+
+    /// Has the senders, and the receivers ahead, wake `parker`.
+    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>);
+
+    /// Follows a look of a wait that has found nothing.
+    fn after_empty_look(&mut self, parker: &Parker);
+
+    /// Leaves the waiter lists of the receivers ahead.
+    fn withdraw(&mut self);
+
+    // The short cuts of a single receiver.
+
+    /// Spins on the lane of the last message. True if there may be something to find.
+    fn spin(&mut self) -> bool {
+        false
+    }
+
+    /// Whether a thread spins again after this look of its wait.
+    fn spins_after(&self, _nth_look: u32) -> bool {
+        false
+    }
+
+    /// Polls without the runner. Ready with false if the wait needs the runner.
+    fn poll_ready(&mut self, _waiter: &mut Waiter, _cx: &Context<'_>) -> Poll<bool> {
+        Poll::Ready(self.find_ready())
+    }
+
+    /// Notes what a call has done so far, by which a batch decides whether it looks for more.
+    fn note(&mut self, _step: CallStep) {}
+
+    /// Takes the event that was found; `Some(None)` at the end. None if it is lost.
+    fn take_event(&mut self, next: Next) -> Option<Option<Event<Self::Message>>> {
+        let event = match next {
+            Next::Message => self.take_message().map(|(seq, it)| Event::Message(seq, it))?,
+            Next::Notice => self.take_notice().map(|(seq, it)| Event::Notice(seq, it))?,
+            Next::Clock(clock) => {
+                self.take_clock(clock);
+                Event::Clock(clock)
+            }
+            Next::Closed => return Some(None),
+        };
+        Some(Some(event))
+    }
+}
+
+/// See [`Reader::note`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CallStep {
+    BatchBegins,
+    HasRunPass,
+    Waits,
+}
+
+/// Where a receiver or a merge waits, and what its task has done.
+#[derive(Default)]
+pub(super) struct Waiter {
+    /// None for a merge of nothing, which is closed.
+    pub(super) shard: Option<Arc<Shard>>,
+    pub(super) parker: Arc<Parker>,
+    pub(super) task_wait: TaskWait,
+    pub(super) budget: Budget,
+    /// As a `Stream` of messages, it has returned `None`.
+    pub(super) has_ended: bool,
+    /// As a `Stream` of messages, it has passed over so many notices.
+    pub(super) passed_notices: u64,
+}
+
+impl Waiter {
+    pub(super) fn new(shard: Arc<Shard>, parker: Arc<Parker>) -> Self {
+        let (task_wait, budget) = (TaskWait::default(), Budget::default());
+        Self { shard: Some(shard), parker, task_wait, budget, has_ended: false, passed_notices: 0 }
+    }
+
+    /// Has a parked task poll again, because it waits for something else from now on.
+    pub(super) fn restart(&mut self) {
+        self.parker.wake();
+        self.task_wait.finish();
+    }
+}
+
+/// How a reader has to wait for a message.
+fn kind_of_message_wait(reader: &impl Reader, shard: &Shard, caller: Caller) -> WaitFor {
+    // In a follower, any idle forwarder can hold back a message, even one with another receiver.
+    if reader.is_behind() || shard.is_follower() {
+        kind_of_event_wait(reader)
+    } else {
+        reader.kind_of_plain_wait(caller)
+    }
+}
+
+/// How a reader has to wait for an event.
+fn kind_of_event_wait(reader: &impl Reader) -> WaitFor {
+    if reader.is_behind() { WaitFor::DependentEvent } else { WaitFor::Event }
+}
+
+/// `find` has found what comes next for a reader.
+///
+/// A pass publishes runs, notices and the end, and wakes the reader's parker. The clock and the receivers ahead wake it
+/// through their lists.
+struct Found<'a, R> {
+    reader: &'a mut R,
+    find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
+    kind: WaitFor,
+    caller: Caller,
+    parker: &'a Arc<Parker>,
+    /// What the last look has found. The end, if the engine has ended before that.
+    next: Next,
+}
+
+impl<R: Reader> Condition for Found<'_, R> {
+    fn kind(&self) -> WaitFor {
+        self.kind
+    }
+
+    fn look(&mut self) -> bool {
+        let Some(next) = (self.find)(self.reader) else {
+            self.reader.after_empty_look(self.parker);
+            return false;
+        };
+        self.next = next;
+        true
+    }
+
+    fn look_while_spinning(&mut self, nth: u32) -> bool {
+        let may_spin =
+            self.caller == Caller::Thread && matches!(self.kind, WaitFor::Message { .. });
+        self.look() || may_spin && self.reader.spins_after(nth) && self.reader.spin() && self.look()
+    }
+
+    fn parker(&self) -> Option<&Arc<Parker>> {
+        Some(self.parker)
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) {
+        self.reader.announce(self.kind, self.caller, parker);
+    }
+
+    fn withdraw(&mut self) {
+        self.reader.withdraw();
+    }
+}

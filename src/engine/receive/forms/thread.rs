@@ -1,0 +1,191 @@
+//! The forms of receiving for threads: blocking, with a time limit, and `try_`.
+
+use super::{
+    CallStep, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
+};
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Caller, Unfinished, WaitFor};
+use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
+use crate::engine::wait::Deadline;
+
+impl Waiter {
+    /// Receives the next message; waits for it until the deadline.
+    #[inline]
+    pub(in crate::engine::receive) fn recv<R: Reader>(
+        &self,
+        reader: &mut R,
+        deadline: Option<Deadline>,
+    ) -> Result<(Seq, R::Message), RecvTimeoutError> {
+        loop {
+            self.ensure_message(reader, deadline)?;
+            if let Some(message) = reader.take_message() {
+                return Ok(message);
+            }
+        }
+    }
+
+    /// Receives the next message, if there is one now.
+    #[inline]
+    pub(in crate::engine::receive) fn try_recv<R: Reader>(
+        &self,
+        reader: &mut R,
+    ) -> Result<(Seq, R::Message), TryRecvError> {
+        loop {
+            self.try_ensure_message(reader)?;
+            if let Some(message) = reader.take_message() {
+                return Ok(message);
+            }
+        }
+    }
+
+    /// Waits for a message, and lets `take` have up to `max`. It returns how many it has taken.
+    #[inline]
+    pub(in crate::engine::receive) fn recv_batch<R: Reader>(
+        &self,
+        reader: &mut R,
+        max: usize,
+        take: impl FnMut(&mut R) -> usize,
+    ) -> Result<usize, RecvError> {
+        let ensure = |reader: &mut R| self.ensure_message(reader, None);
+        batch(reader, max, ensure, take).map_err(RecvTimeoutError::without_limit)
+    }
+
+    /// Lets `take` have up to `max` messages, if there is one now. It returns how many it has taken.
+    #[inline]
+    pub(in crate::engine::receive) fn try_recv_batch<R: Reader>(
+        &self,
+        reader: &mut R,
+        max: usize,
+        take: impl FnMut(&mut R) -> usize,
+    ) -> Result<usize, TryRecvError> {
+        batch(reader, max, |reader| self.try_ensure_message(reader), take)
+    }
+
+    /// Receives the next event; waits for it until the deadline.
+    pub(in crate::engine::receive) fn recv_event<R: Reader>(
+        &self,
+        reader: &mut R,
+        deadline: Option<Deadline>,
+    ) -> Result<Event<R::Message>, RecvTimeoutError> {
+        loop {
+            let found =
+                reader.find_event().or_else(|| reader.spin().then(|| reader.find_event())?);
+            let next = match found {
+                Some(next) => next,
+                None => {
+                    self.wait(reader, kind_of_event_wait(reader), deadline, &mut R::find_event)?
+                }
+            };
+            if let Some(event) = reader.take_event(next) {
+                return event.ok_or(RecvTimeoutError::Closed);
+            }
+        }
+    }
+
+    /// Receives the next event, if there is one now.
+    pub(in crate::engine::receive) fn try_recv_event<R: Reader>(
+        &self,
+        reader: &mut R,
+    ) -> Result<Event<R::Message>, TryRecvError> {
+        loop {
+            let next = self.try_find(reader, R::find_event).or_else(|| {
+                // The messages of other shards move the clock, too.
+                self.shard.as_ref().filter(|shard| shard.is_sharded())?.sweep_for_waiter();
+                reader.find_event()
+            });
+            if let Some(event) = reader.take_event(next.ok_or(TryRecvError::Empty)?) {
+                return event.ok_or(TryRecvError::Closed);
+            }
+        }
+    }
+
+    /// Succeeds if there is a message, at the latest after a pass.
+    #[inline]
+    pub(in crate::engine::receive) fn try_ensure_message<R: Reader>(
+        &self,
+        reader: &mut R,
+    ) -> Result<(), TryRecvError> {
+        Ok(self.try_find(reader, R::find_message).ok_or(TryRecvError::Empty)?.expect_message()?)
+    }
+
+    /// Tries `find`, and once more after a pass.
+    fn try_find<R: Reader>(
+        &self,
+        reader: &mut R,
+        find: impl Fn(&mut R) -> Option<Next>,
+    ) -> Option<Next> {
+        if let found @ Some(_) = find(reader) {
+            return found;
+        }
+        loop {
+            self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
+            reader.note(CallStep::HasRunPass);
+            let found = find(reader);
+            // The pass may have filled the inbox with runs that have no message, such as the end of a lane.
+            if found.is_some() || !reader.has_unblocked_lane() {
+                return found;
+            }
+        }
+    }
+
+    /// Waits until there is a message.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn ensure_message<R: Reader>(
+        &self,
+        reader: &mut R,
+        deadline: Option<Deadline>,
+    ) -> Result<(), RecvTimeoutError> {
+        if reader.find_ready() { Ok(()) } else { self.wait_for_message(reader, deadline) }
+    }
+
+    #[inline(never)]
+    fn wait_for_message<R: Reader>(
+        &self,
+        reader: &mut R,
+        deadline: Option<Deadline>,
+    ) -> Result<(), RecvTimeoutError> {
+        reader.note(CallStep::Waits);
+        if reader.spin()
+            && let Some(next) = reader.find_message()
+        {
+            return Ok(next.expect_message()?);
+        }
+        let Some(shard) = &self.shard else { return Err(RecvTimeoutError::Closed) };
+        let kind = kind_of_message_wait(reader, shard, Caller::Thread);
+        Ok(self.wait(reader, kind, deadline, &mut R::find_message)?.expect_message()?)
+    }
+
+    /// Blocks the thread until `find` finds what comes next.
+    pub(in crate::engine::receive) fn wait<R: Reader>(
+        &self,
+        reader: &mut R,
+        kind: WaitFor,
+        deadline: Option<Deadline>,
+        find: &mut dyn FnMut(&mut R) -> Option<Next>,
+    ) -> Result<Next, RecvTimeoutError> {
+        let Self { shard: Some(shard), parker, .. } = self else { return Ok(Next::Closed) };
+        let (caller, next) = (Caller::Thread, Next::Closed);
+        let mut found = Found { reader, find, kind, caller, parker, next };
+        match shard.wait(&mut found, deadline) {
+            Ok(()) | Err(Unfinished::Poisoned) => Ok(found.next),
+            Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),
+        }
+    }
+}
+
+/// Lets `take` have messages after `ensure` has found one, until it has got any.
+#[inline]
+fn batch<R: Reader, E>(
+    reader: &mut R,
+    max: usize,
+    ensure: impl Fn(&mut R) -> Result<(), E>,
+    mut take: impl FnMut(&mut R) -> usize,
+) -> Result<usize, E> {
+    let mut taken = 0;
+    reader.note(CallStep::BatchBegins);
+    while max > 0 && taken == 0 {
+        ensure(reader)?;
+        taken = take(reader);
+    }
+    Ok(taken)
+}

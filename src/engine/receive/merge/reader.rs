@@ -1,0 +1,179 @@
+//! How a merge finds and takes its next event. The forms of receiving are those of a receiver.
+
+use super::input_set::{InputSet, Selection};
+use crate::engine::clock::Seq;
+use crate::engine::driver::{Caller, Shard, WaitFor};
+use crate::engine::lane::Notice;
+use crate::engine::receive::forms::{Next, Reader};
+use crate::engine::wait::Parker;
+use crate::sync::Arc;
+
+/// The inputs of a merge, and what it has returned of them.
+pub(in crate::engine::receive) struct MergeReader<M> {
+    /// None if there never was an input.
+    pub(super) shard: Option<Arc<Shard>>,
+    pub(super) inputs: InputSet<M>,
+    /// The sequence number of the last event that was returned.
+    pub(super) last_seq: Seq,
+    /// The highest result of [`caught_up_to`](Self::caught_up_to), also of the parts of this merge.
+    pub(super) caught_up: Seq,
+    /// All receivers had closed when the merge returned the last clock, so it returns no further clock.
+    pub(super) last_clock_returned: bool,
+}
+
+impl<M: 'static> MergeReader<M> {
+    /// Makes the reader of a merge of nothing.
+    pub(super) fn empty() -> Self {
+        Self {
+            shard: None,
+            inputs: InputSet::new(),
+            last_seq: Seq::ZERO,
+            caught_up: Seq::ZERO,
+            last_clock_returned: true,
+        }
+    }
+
+    /// Adds the inputs of another merge.
+    pub(super) fn append(&mut self, other: Self) {
+        if let (Some(own), Some(other)) = (&self.shard, &other.shard) {
+            drop(own.unite(other));
+        }
+        self.shard = self.shard.take().or(other.shard);
+        self.inputs.append(other.inputs);
+        self.last_seq = self.last_seq.max(other.last_seq);
+        self.caught_up = self.caught_up.max(other.caught_up);
+        self.last_clock_returned &= other.last_clock_returned;
+    }
+
+    /// Up to where everything that was meant for one of the inputs was received.
+    pub(super) fn caught_up_to(&mut self) -> Seq {
+        let Some(shard) = &self.shard else { return Seq::ZERO };
+        let known = self.caught_up.max(self.last_seq).get();
+        let received = self.inputs.received_up_to(shard, known);
+        // Dependencies cap only what the merge has not reported yet. An input that was added may have older messages.
+        let caught_up = Seq::new(self.inputs.cap_clock(received).max(known.min(received)));
+        self.caught_up = self.caught_up.max(caught_up);
+        caught_up
+    }
+
+    /// Takes up to `max` messages: those at hand, and those that were sent before.
+    pub(super) fn take_batch(
+        &mut self,
+        max: usize,
+        caller: Caller,
+        mut f: impl FnMut(Seq, M),
+    ) -> usize {
+        let taken = self.take_selected(max, &mut f);
+        match &self.shard {
+            Some(shard) if taken < max && !shard.is_manual() && self.inputs.need_pass() => {
+                shard.pass_for(caller, || true);
+                taken + self.take_selected(max - taken, f)
+            }
+            _ => taken,
+        }
+    }
+
+    fn take_selected(&mut self, max: usize, mut f: impl FnMut(Seq, M)) -> usize {
+        let Self { shard: Some(shard), inputs, last_seq, .. } = self else { return 0 };
+        let mut taken = 0;
+        while taken < max && inputs.select(shard) == Selection::Ready {
+            let more = inputs.take_batch(max - taken, &mut |seq, value| {
+                *last_seq = seq.max(*last_seq);
+                f(seq, value);
+            });
+            if more == 0 {
+                break;
+            }
+            taken += more;
+        }
+        taken
+    }
+
+    #[inline]
+    fn note_returned<E>(&mut self, event: (Seq, E)) -> (Seq, E) {
+        self.last_seq = self.last_seq.max(event.0);
+        event
+    }
+}
+
+impl<M: 'static> Reader for MergeReader<M> {
+    type Message = M;
+
+    #[inline]
+    fn find_ready(&mut self) -> bool {
+        self.find_message() == Some(Next::Message)
+    }
+
+    fn find_message(&mut self) -> Option<Next> {
+        let Some(shard) = &self.shard else { return Some(Next::Closed) };
+        match self.inputs.select_past_gaps(shard) {
+            Selection::Ready => Some(Next::Message),
+            Selection::Notice => Some(Next::Notice),
+            Selection::Empty | Selection::Blocked => None,
+            Selection::Closed => Some(Next::Closed),
+        }
+    }
+
+    fn find_event(&mut self) -> Option<Next> {
+        let Some(shard) = &self.shard else { return Some(Next::Closed) };
+        let is_closed = match self.inputs.select(shard) {
+            Selection::Ready => return Some(Next::Message),
+            Selection::Notice => return Some(Next::Notice),
+            selection => selection == Selection::Closed,
+        };
+
+        let clock = self.inputs.capped_clock();
+        let has_moved = !self.last_clock_returned
+            && clock > self.last_seq
+            && self.inputs.has_joined_before(clock);
+        self.last_clock_returned |= is_closed;
+        if has_moved { Some(Next::Clock(clock)) } else { is_closed.then_some(Next::Closed) }
+    }
+
+    #[inline]
+    fn take_at_hand(&mut self) -> Option<(Seq, M)> {
+        self.inputs.take_ready().map(|message| self.note_returned(message))
+    }
+
+    fn take_message(&mut self) -> Option<(Seq, M)> {
+        self.inputs.take().map(|message| self.note_returned(message))
+    }
+
+    fn take_notice(&mut self) -> Option<(Seq, Notice)> {
+        self.inputs.take_notice().map(|notice| self.note_returned(notice))
+    }
+
+    fn take_clock(&mut self, clock: Seq) {
+        self.last_seq = clock;
+    }
+
+    fn needs_pass(&self) -> bool {
+        self.inputs.need_pass()
+    }
+
+    fn has_unblocked_lane(&mut self) -> bool {
+        self.inputs.has_unblocked_lane()
+    }
+
+    fn is_behind(&self) -> bool {
+        self.inputs.is_behind()
+    }
+
+    fn kind_of_plain_wait(&self, _: Caller) -> WaitFor {
+        WaitFor::EAGER
+    }
+
+    fn announce(&mut self, _: WaitFor, _: Caller, parker: &Arc<Parker>) {
+        let Some(shard) = &self.shard else { return };
+        self.inputs.request_wakeups(shard, parker);
+        self.inputs.dependencies().for_each(|it| it.announce(parker));
+    }
+
+    fn after_empty_look(&mut self, parker: &Parker) {
+        self.inputs.dependencies().for_each(|it| it.after_empty_look(parker));
+    }
+
+    fn withdraw(&mut self) {
+        self.inputs.dependencies().for_each(|it| it.withdraw());
+    }
+}
