@@ -43,6 +43,7 @@ const UNSAFE: &[&str] = &[
     "perf/src/scenario/suspended.rs",
     "tests/allocation.rs",
     "tests/engine/isolation.rs",
+    "tests/engine/mixed/suspender.rs",
     "tests/engine/sandbox.rs",
     "tests/histories/entropy.rs",
 ];

@@ -1,5 +1,7 @@
 //! The feature `tracing`: which events a subscriber gets, in which order, and that it may use the engine.
 
+mod every_send;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::mpsc::{Receiver as Told, Sender as Tell, channel};

@@ -17,11 +17,14 @@ mod follower_groups;
 mod groups;
 mod isolation;
 mod lag;
+mod lost_by_a_stage;
 mod marks;
 mod memory;
 mod merge;
+mod mixed;
 mod model;
 mod notices;
+mod offers;
 #[cfg(feature = "openmetrics")]
 mod open_metrics;
 mod parking;
@@ -29,6 +32,7 @@ mod progress;
 mod promises;
 mod regressions;
 mod replies;
+mod reported_numbers;
 mod reservations;
 #[cfg(target_os = "linux")]
 mod sandbox;
@@ -48,4 +52,5 @@ mod together;
 mod try_forms;
 mod unwinding;
 mod waiting;
+mod wake_ups;
 mod work_queue;
