@@ -109,6 +109,9 @@ impl World {
     }
 }
 
+/// What a thread of a round does.
+type Work = Box<dyn FnOnce(&World, fastrand::Rng) + Send>;
+
 /// Reports the end of a thread, also by a panic.
 struct Ending(Sender<bool>);
 
@@ -144,7 +147,7 @@ fn round(seed: u64) {
 
     let (done, has_ended) = channel();
     let mut threads = Vec::new();
-    let mut spawn = |work: Box<dyn FnOnce(&World, fastrand::Rng) + Send>| {
+    let mut spawn = |work: Work| {
         let (world, rng, ending) = (world.clone(), rng.fork(), Ending(done.clone()));
         threads.push(thread::spawn(move || {
             let _ending = ending;

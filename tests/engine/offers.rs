@@ -76,9 +76,9 @@ fn a_close_reports_each_message_that_no_caller_has_got() {
         poll_until_asleep(&mut waiting, Waker::noop());
         tx.send(drops.value()).unwrap();
         if is_given_back {
-            drop(waiting)
+            drop(waiting);
         } else {
-            forget(waiting)
+            forget(waiting);
         }
         assert_eq!((jobs.len(), engine.stats().receivers[0].received), (1, 2));
 

@@ -125,9 +125,9 @@ fn a_message_that_was_lent_and_forgotten_is_not_unread() {
         tx.send_batch([1, 2]).unwrap();
         std::mem::forget(rx.recv_ref().unwrap());
         if is_dropped {
-            drop(rx)
+            drop(rx);
         } else {
-            assert_eq!(rx.into_unread(), [2])
+            assert_eq!(rx.into_unread(), [2]);
         }
         assert_eq!(engine.close(Duration::ZERO).discarded_before, u64::from(is_dropped));
     }

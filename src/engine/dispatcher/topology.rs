@@ -172,7 +172,7 @@ impl Dispatcher {
                 self.add_source(SourceKind::Lane { lane, route });
             }
             Change::AddClosedLane { lane } => {
-                self.add_source(SourceKind::Lane { lane, route: None })
+                self.add_source(SourceKind::Lane { lane, route: None });
             }
             Change::AddBroadcaster { lane, after, members } => {
                 self.add_source(SourceKind::Broadcast(Broadcast::new(lane, after)));

@@ -8,7 +8,7 @@ use super::serialize::{Closed, serialize_as_closed};
 /// - The engine was [closed](crate::Engine::close). Then its clock stands still for ever. That is also so if a pass has
 ///   [panicked](crate::embedding#panics), which would be a bug of the engine.
 /// - Or the last publisher of a [`Slot`](crate::Slot) was dropped, so no new state will come.
-/// - Or a [stage](crate::Receiver::stage) was dropped before it had handled so much.
+/// - Or a [stage](crate::Receiver::stage) has ended early, before it had handled so much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(from = "Closed", into = "Closed"))]

@@ -26,7 +26,7 @@ pub(crate) struct Producer<T> {
     /// Positions below are free. An old value is too low, never too high.
     limit: u64,
     /// How many of the messages before `tail` have returned to the sender, because the receiver had left.
-    returned: u64,
+    returned: u32,
     /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
     is_closed: bool,
     /// In the lane of a broadcaster.
@@ -63,7 +63,7 @@ impl<T> Producer<T> {
 
     /// Returns how many of the last messages have come back, because the receiver had left.
     pub(crate) fn returned(&self) -> u64 {
-        self.returned
+        self.returned.into()
     }
 
     /// Sets the hash of the next message's key.
@@ -218,7 +218,8 @@ impl<T> Producer<T> {
     ) -> Vec<T> {
         self.state().set_head_as_sender(self.tail);
         let first = head.max(self.tail.saturating_sub(count as u64));
-        self.returned += self.tail - first;
+        // At most the capacity, and only once: the producer is closed after this.
+        self.returned += (self.tail - first) as u32;
         // SAFETY: the receiver has drained up to `head`, and touches no slot any more (DRAINED, Acquire). So the slots
         // of head..tail hold messages (I1) that belong to the producer. The head has just been moved past them.
         unsafe { self.move_out(head..self.tail, count, unread) }

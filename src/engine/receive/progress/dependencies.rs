@@ -222,7 +222,8 @@ impl Dependencies {
             && self.can_end_early()
         {
             *lost = None;
-            self.loss.get_or_insert(Loss { seq: seq.get(), message_before: self.last_message });
+            let loss = Loss { seq: seq.get(), message_before: self.last_message };
+            self.loss.get_or_insert(loss);
         }
     }
 
