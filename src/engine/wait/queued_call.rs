@@ -20,6 +20,11 @@ impl<O> QueuedCall<O> {
         *self.outcome.lock() = Some(outcome);
     }
 
+    /// Gives the call another outcome. Returns the one that it had.
+    pub(crate) fn replace_outcome(&self, outcome: O) -> Option<O> {
+        self.outcome.lock().replace(outcome)
+    }
+
     pub(crate) fn has_outcome(&self) -> bool {
         self.outcome.lock().is_some()
     }

@@ -166,10 +166,10 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn take_back_timed_offers(&mut self) -> bool {
         let open = self.offers.len();
         while let Some(Offer { call, .. }) = self.offers.pop_front_if(|offer| offer.is_timed) {
-            if let Some(Ok(Ok(message))) = call.take_outcome() {
+            // In one step: a future that found no outcome in between would park again, and never be woken.
+            if let Some(Ok(Ok(message))) = call.replace_outcome(Ok(Err(TryRecvError::Empty))) {
                 self.give_back(message);
             }
-            call.finish(Ok(Err(TryRecvError::Empty)));
         }
         self.offers.len() < open
     }
