@@ -272,7 +272,7 @@ impl Outbox {
                 return Poll::Ready(Err(reason.into()));
             }
             let mut entry = FreeEntry { log, tail: *log_tail, limit: log_limit };
-            ready!(entry.wait(shard, form, &mut waits.log))?;
+            ready!(entry.wait(shard, form, &mut waits.log, &mut || false))?;
 
             let candidates = routes.candidates(selection);
             let mut member = FreeMember { routes, targets, candidates, found: None };

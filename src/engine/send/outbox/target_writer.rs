@@ -158,9 +158,7 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
         let producer = &mut self.lane.producer;
         let mut entry = FreeEntry { log: self.log, tail: *self.log_tail, limit: self.log_limit };
         // A sender whose receiver has gone does not wait for the log.
-        if !detect_close(producer) {
-            ready!(entry.wait(self.shard, form, &mut waits.log))?;
-        }
+        ready!(entry.wait(self.shard, form, &mut waits.log, &mut || detect_close(producer)))?;
 
         if producer.has_free_slot() {
             waits.lane.end(|| true);
@@ -255,18 +253,19 @@ pub(super) struct FreeEntry<'a> {
 }
 
 impl FreeEntry<'_> {
-    /// Waits until there is a free entry. Fails if the outbox is closed before that.
+    /// Waits until there is a free entry, unless `gives_up`. Fails if the outbox is closed before that.
     #[inline]
     pub(super) fn wait(
         &mut self,
         shard: &Arc<Shard>,
         form: Form<'_, '_>,
         task_wait: &mut TaskWait,
+        gives_up: &mut dyn FnMut() -> bool,
     ) -> Poll<Result<(), Refusal>> {
         if self.tail < *self.limit {
             return Poll::Ready(Ok(()));
         }
-        self.wait_for_pass(shard, form, task_wait)
+        self.wait_for_pass(shard, form, task_wait, gives_up)
     }
 
     #[cold]
@@ -275,9 +274,12 @@ impl FreeEntry<'_> {
         shard: &Arc<Shard>,
         form: Form<'_, '_>,
         task_wait: &mut TaskWait,
+        gives_up: &mut dyn FnMut() -> bool,
     ) -> Poll<Result<(), Refusal>> {
         if self.look() {
             task_wait.end(|| self.tail < *self.limit);
+        } else if gives_up() {
+            return Poll::Ready(Ok(()));
         } else if ready!(shard.wait_as(form, self, task_wait)) == Err(Unfinished::Timeout) {
             return Poll::Ready(Err(Refusal::Full));
         }
