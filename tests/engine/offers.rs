@@ -19,13 +19,14 @@ fn the_end_waits_for_a_message_that_can_come_back() {
         poll_until_asleep(&mut second, &waker);
         tx.send(7).unwrap();
         drop(tx);
-        assert_ne!(jobs.try_recv(), Err(TryRecvError::Closed));
+        let tried = jobs.try_recv();
+        assert_ne!(tried, Err(TryRecvError::Closed));
 
         let first_got = if is_dropped { None } else { now_or_never(&mut first) };
         drop(first);
         assert!(woken.count() > 0);
-        // If this thread was suspended for long, the timer has given the job to the second call.
-        let mut got = first_got.into_iter().chain([block_on(second)]);
+        // If this thread was suspended for long, the timer has given the job to another call.
+        let mut got = first_got.into_iter().chain([block_on(second)]).chain(tried.ok().map(Ok));
         assert_eq!(got.find(Result::is_ok), Some(Ok((seq(1), 7))));
         assert_eq!(jobs.recv(), Err(RecvError::Closed));
     }
