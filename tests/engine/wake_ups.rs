@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
-use futures_util::Stream;
 use mainspring::{Drive, Engine, Group, Idle, Merge, Receiver, TryRecvError, parts};
+use smol::stream::Stream;
 
 use crate::support::executors::{Hooked, counter, poll_until_asleep};
 use crate::support::{TILL_ASLEEP, repeats, to_the_end};

@@ -5,11 +5,11 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use mainspring::{
     Event, Merge, Progress, Receiver, RecvError, RecvTimeoutError, Seq, SharedReceiver,
     TryRecvError,
 };
+use smol::stream::StreamExt;
 
 use super::{Message, World};
 use crate::support::executors::{block_on, poll_times};
@@ -77,11 +77,11 @@ pub(super) fn read_merge(world: &World, mut new_inputs: Receiver<Receiver<Messag
     let (mut quiet, mut all) = (Some(quiet), Some(Merge::from(first)));
     block_on(poll_fn(|cx| {
         loop {
-            match all.as_mut().unwrap().poll_next_unpin(cx) {
+            match all.as_mut().unwrap().poll_next(cx) {
                 Poll::Ready(Some((seq, message))) => world.receive(seq, &message),
                 Poll::Ready(None) => return Poll::Ready(()),
                 Poll::Pending if quiet.is_none() => return Poll::Pending,
-                Poll::Pending => match std::task::ready!(new_inputs.poll_next_unpin(cx)) {
+                Poll::Pending => match std::task::ready!(new_inputs.poll_next(cx)) {
                     Some((_, input)) => all = all.take().map(|all| all.merge(input).unwrap()),
                     None => quiet = None,
                 },
