@@ -14,7 +14,7 @@ use crate::promises::engine;
 
 models! {
     a_fence_may_meet_a_send, 2, 700;
-    a_fence_may_meet_a_send_of_an_outbox, 2, 1000;
+    a_fence_may_meet_a_send_of_an_outbox, 3, 1000;
     a_fence_wakes_a_full_sender, 2, 600;
     a_fence_may_meet_a_wait_for_a_number, 2, 1000;
     a_fence_may_meet_a_cancelled_wait, 2, 1000;

@@ -47,10 +47,6 @@ impl<T: Send + 'static> Receiver<T> {
     fn leave_lanes(&mut self, are_discarded: bool, take: &mut dyn FnMut(T)) {
         self.end_stage();
         let forgotten = self.events.runs.forgotten();
-        if forgotten.is_none() {
-            // A member's cursor counts a forgotten message as received from now on.
-            self.events.runs.release_slots();
-        }
         let mut take_unread = |lane: Arc<dyn AnyLane>| {
             let forgotten = forgotten.filter(|(state, _)| *state == Arc::as_ptr(lane.state()));
             let received = forgotten.map_or(0, |(_, count)| count);
