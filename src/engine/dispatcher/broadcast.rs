@@ -270,6 +270,8 @@ pub(super) fn drop_member(
     if removed.next().is_some() {
         // Without the list of destinations that have lost their last source: this receiver has gone.
         destinations[destination].end_source();
+        // The member may have been handed a run after its cursor had finished. It never reports those slots as free.
+        sources.wake_writer(id);
     }
 }
 
