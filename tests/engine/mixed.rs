@@ -15,9 +15,9 @@ mod readers;
 mod suspender;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,7 @@ struct Message {
     /// A number that its author knew before.
     after: u64,
     is_broadcast: bool,
-    is_received: Arc<AtomicBool>,
+    is_received: Arc<OnceLock<()>>,
     reply: Arc<Mutex<Option<Reply<u64>>>>,
 }
 
@@ -87,7 +87,7 @@ impl World {
         drop(received);
         let reply = message.reply.lock().take();
         reply.into_iter().for_each(|reply| reply.send(seq.get()).unwrap());
-        message.is_received.store(true, SeqCst);
+        message.is_received.get_or_init(|| ());
     }
 
     /// Each message has arrived once, under the number that its author was told, in the order of its handle.

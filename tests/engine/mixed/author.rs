@@ -1,7 +1,7 @@
 //! The sending threads of a round. Each step is one feature, in one of its forms.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::Duration;
 
@@ -109,7 +109,8 @@ impl Author<'_> {
                 if self.rng.bool() { answer.wait() } else { block_on(answer) }.unwrap();
             assert!(seq.get() > asked, "O3 of a reply");
         } else if self.rng.bool() {
-            wait_outside(&is_received);
+            // Without a call of the engine, which could make up for a lost wake-up.
+            is_received.wait();
         }
     }
 
@@ -207,12 +208,5 @@ impl Author<'_> {
             let message = Message { is_broadcast: true, ..self.message(self.feed.0) };
             self.feed.1.send(message).unwrap();
         }
-    }
-}
-
-/// Waits without a call of the engine, which could make up for a lost wake-up.
-fn wait_outside(is_received: &AtomicBool) {
-    while !is_received.load(SeqCst) {
-        thread::sleep(Duration::from_micros(20));
     }
 }

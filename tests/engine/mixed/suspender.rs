@@ -9,6 +9,7 @@ pub(super) fn suspend(thread: &JoinHandle<()>) {
     use std::sync::Once;
 
     extern "C" fn sleep(_: libc::c_int) {
+        // The sleep is the suspension itself, not a wait for an event.
         std::thread::sleep(std::time::Duration::from_micros(200));
     }
     static HANDLER: Once = Once::new();
