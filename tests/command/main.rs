@@ -8,6 +8,8 @@ mod node;
 mod ports;
 mod process;
 mod route;
+#[path = "../signals/mod.rs"]
+mod signals;
 #[path = "../skipped/mod.rs"]
 mod skipped;
 mod values;

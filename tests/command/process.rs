@@ -1,6 +1,5 @@
 //! What all tests of the command do with its process.
 
-use std::process::{Child, Command};
 use std::sync::{Arc, Once};
 
 use signal_hook::consts::{SIGHUP, SIGINT};
@@ -13,10 +12,4 @@ pub(crate) fn heed_signals() {
             signal_hook::flag::register_conditional_default(signal, Arc::new(true.into())).unwrap();
         }
     });
-}
-
-pub(crate) fn send_signal(child: &Child, signal: &str) {
-    // The shell's own `kill`: not every system has it as a program.
-    let script = format!("kill -s {signal} {}", child.id());
-    assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
 }

@@ -20,7 +20,8 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
 use tempfile::TempDir;
 
-use super::process::{heed_signals, send_signal};
+use super::process::heed_signals;
+use super::signals::send_signal;
 
 /// The home of a user, in which the nodes of one test find each other.
 struct User(TempDir);

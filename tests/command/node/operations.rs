@@ -12,7 +12,7 @@ use mainspring::node::Secret;
 
 use super::{Running, User, code, text};
 use crate::demo::terminal::open_terminal;
-use crate::process::send_signal;
+use crate::signals::send_signal;
 use crate::skipped::skip;
 
 /// A command that runs, with the lines of both its outputs.

@@ -7,7 +7,7 @@ use super::workspace::{
     AssertStatus, Workspace, assert_dense, assert_in_order, assert_summary_matches, lines, rows_in,
     start, summary_in, texts_of,
 };
-use crate::process::send_signal;
+use crate::signals::send_signal;
 
 #[test]
 fn a_key_without_by_means_hash() {

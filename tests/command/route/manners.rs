@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 
 use super::workspace::{AssertStatus, Workspace, start, text};
 use crate::demo::terminal::open_terminal;
-use crate::process::send_signal;
+use crate::signals::send_signal;
 
 /// Runs `script` with a terminal as standard input and error, and returns what the terminal shows.
 fn shown_by(script: &str) -> String {

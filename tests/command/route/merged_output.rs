@@ -9,7 +9,7 @@ use super::workspace::{
     AssertStatus, Workspace, assert_dense, assert_in_order, lines, rows_in, start, summary_in,
     texts_of,
 };
-use crate::process::send_signal;
+use crate::signals::send_signal;
 
 #[test]
 fn several_receivers_are_merged_by_sequence_number() {

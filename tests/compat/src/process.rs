@@ -7,6 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
 /// Nothing here takes longer, unless it never ends.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 
@@ -108,9 +110,14 @@ impl Process {
         }
     }
 
+    /// For `STOP` it returns when all threads of the process have stopped.
     pub(crate) fn signal(&self, name: &str) -> Outcome {
         let kill = format!("kill -s {name} {}", self.child.id());
-        expect(Command::new("sh").args(["-c", &kill]).status()?.success(), true)
+        expect(Command::new("sh").args(["-c", &kill]).status()?.success(), true)?;
+        if name == "STOP" {
+            waitid(WaitId::Pid(Pid::from_child(&self.child)), WaitIdOptions::STOPPED)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn expect_lines(&self, lines: &[impl AsRef<str>]) -> Outcome {

@@ -8,6 +8,10 @@ mod support;
 #[path = "../../ports/mod.rs"]
 mod ports;
 
+#[cfg(all(feature = "net", feature = "object", unix))]
+#[path = "../../signals/mod.rs"]
+mod signals;
+
 mod actor;
 mod ask;
 mod hello;

@@ -8,6 +8,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::signals::send_signal;
+
 const LONG: Duration = Duration::from_secs(120);
 /// Enough that each of three shards has some.
 const ACCOUNTS: usize = 60;
@@ -46,8 +48,7 @@ impl Process {
     }
 
     fn signal(&self, name: &str) {
-        let script = format!("kill -s {name} {}", self.child.id());
-        assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
+        send_signal(&self.child, name);
     }
 
     fn has_ended(&mut self) -> bool {
