@@ -1,9 +1,13 @@
 //! However a stage loses a message, no receiver behind it gets that message, and each is told.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
 
-use mainspring::{Broadcaster, Engine, Event, Group, Progress, Receiver, StageEnded, WaitError};
+use mainspring::{
+    Broadcaster, Engine, Event, Group, Progress, Receiver, StageEnded, WaitError, WaitTimeoutError,
+};
 
+use crate::support::executors::{counter, poll_till_parked, poll_until_asleep};
 use crate::support::seq;
 
 /// An order whose `clone` panics if it is marked.
@@ -79,6 +83,43 @@ fn a_removed_stage_that_is_dropped_without_a_look_ends_early() {
     orders.remove(&journal.address());
     drop(journal);
     behind.assert_ends_after_the_first();
+}
+
+/// Goal: a stage that is removed with nothing unread lets no later broadcast pass, and ends by a look or by its drop.
+#[test]
+fn a_removed_stage_is_not_idle() {
+    for is_dropped in [false, true] {
+        let orders = Engine::new().group();
+        let (mut journal, mut desk) = (orders.subscribe(), orders.subscribe());
+        let (on_disk, mut gateway) = (journal.stage(), orders.broadcaster());
+        desk.behind(std::slice::from_ref(&on_disk)).unwrap();
+        gateway.send(Order { panics: false }).unwrap();
+        let (first, _) = journal.recv().unwrap();
+        journal.handled(first);
+
+        orders.remove(&journal.address());
+        gateway.send_stamped(Order { panics: false }).unwrap();
+        assert_eq!(on_disk.now(), first);
+        let mut journal = Some(journal).filter(|_| !is_dropped);
+        assert!(journal.iter_mut().all(|journal| journal.try_recv().is_err()));
+        Behind { desk, on_disk, _gateway: gateway }.assert_ends_after_the_first();
+    }
+}
+
+/// Goal: a parked stage learns of its removal from a group that has no broadcaster yet.
+#[test]
+fn a_parked_stage_wakes_for_its_removal() {
+    let orders = Engine::new().group::<Order>();
+    let mut journal = orders.subscribe();
+    let (on_disk, address, (waker, woken)) = (journal.stage(), journal.address(), counter());
+    let mut receiving = journal.recv_async();
+    poll_until_asleep(&mut receiving, &waker);
+
+    let before = woken.count();
+    orders.remove(&address);
+    assert!(woken.count() > before);
+    poll_till_parked(&mut receiving, &waker);
+    assert_eq!(on_disk.wait_for_timeout(seq(1), Duration::ZERO), Err(WaitTimeoutError::Closed));
 }
 
 /// Goal: a later `handled` does not carry the progress over a message whose `clone` has panicked.

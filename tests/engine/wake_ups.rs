@@ -1,13 +1,15 @@
 //! A parked wait learns of each change of what it waits for, and its waker runs while no lock is held.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use mainspring::{Drive, Engine, Group, Idle, Merge, Receiver, TryRecvError, parts};
+use parking_lot::Mutex;
 use smol::stream::Stream;
 
-use crate::support::executors::{Hooked, counter, poll_until_asleep};
-use crate::support::{TILL_ASLEEP, repeats, to_the_end};
+use crate::support::executors::{Hooked, counter, poll_once, poll_until_asleep};
+use crate::support::{TILL_ASLEEP, by_hand_with, repeats, to_the_end};
 
 fn poll_next<S: Stream + Unpin>(stream: &mut S, waker: &Waker) -> Poll<Option<S::Item>> {
     Pin::new(stream).poll_next(&mut Context::from_waker(waker))
@@ -113,6 +115,34 @@ fn the_waker_of_an_outbox_may_use_the_group() {
             assert!(hooked.count() > before);
         }
     });
+}
+
+/// Goal: a broadcaster with a full lane wakes if a pass has handed its messages to a member that is being dropped.
+/// Method: the drop wakes the broadcaster, whose waker parks it again, and then runs that pass.
+#[test]
+fn a_broadcaster_wakes_when_a_member_goes_in_the_middle_of_a_pass() {
+    let engine = by_hand_with(1, 4);
+    let quotes = engine.group();
+    let (member, mut feed) = (quotes.subscribe(), quotes.broadcaster());
+    engine.pass();
+    feed.send(1).unwrap();
+
+    let sending = Arc::new(Mutex::new(Box::pin(async move { feed.send_async(2).await })));
+    let (waker, woken) = counter();
+    let parks_again = Hooked::new({
+        let (engine, sending) = (engine.clone(), sending.clone());
+        move || {
+            poll_until_asleep(&mut *sending.lock(), &waker);
+            engine.pass();
+        }
+    });
+    poll_until_asleep(&mut *sending.lock(), &Waker::from(parks_again.clone()));
+    drop(member);
+    assert_eq!((parks_again.count(), woken.count()), (1, 0));
+
+    engine.pass();
+    assert_eq!(woken.count(), 1);
+    assert_eq!(poll_once(&mut *sending.lock(), Waker::noop()), Poll::Ready(Ok(())));
 }
 
 /// Goal: a `try_` call finds a message whose lane has waited for an inbox entry that the end of another lane took.

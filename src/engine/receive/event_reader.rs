@@ -178,8 +178,9 @@ impl<T: Send + 'static> EventReader<T> {
         if let Some(dependencies) = &mut self.dependencies {
             dependencies.note_loss(&mut self.runs.first_lost);
             // Everything before the next message is handled, including messages that were skipped.
-            let passed = self.runs.consumed_up_to();
-            dependencies.publish(next.map_or(passed, |next| next - 1));
+            let passed = next.map_or_else(|| self.runs.consumed_up_to(), |next| next - 1);
+            dependencies.note_removal(next, passed);
+            dependencies.publish(passed);
             dependencies.report_next(next.unwrap_or(0));
         }
         next

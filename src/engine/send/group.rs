@@ -147,7 +147,8 @@ impl<T: Send + 'static> Group<T> {
     /// yet to read what it got before. Returns false if the receiver is neither.
     ///
     /// The receiver counts what it lost ([`Receiver::missed`]), and closes if it has no other source. It still gets
-    /// what an outbox has sent to it alone.
+    /// what an outbox has sent to it alone. A member that is a [stage](Receiver::stage) ends early, so nothing behind
+    /// it gets a later broadcast.
     ///
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.

@@ -206,6 +206,8 @@ impl GroupState {
             }
             self.increment_generation();
         }
+        let is_removed = at_once && position.is_some();
+        let ends_stage = is_removed && endpoint.stop_stage_at(self.shard.clock().now());
         if at_once {
             removals.iter().for_each(|removal| removal.remove());
             memberships.iter().for_each(|membership| membership.cursor.revoke());
@@ -224,6 +226,10 @@ impl GroupState {
             }
         }
         self.shard.request_pass_for_changes(listed);
+        if ends_stage {
+            // No pass tells a member of a group without lanes.
+            endpoint.inbox.parker().wake();
+        }
         if position.is_some() {
             trace::left(Participant::Member(self.name.as_deref(), &endpoint.label));
         }

@@ -8,9 +8,10 @@
 //!   └──── spinning ────┘   └───────────────── the parking steps ──────────────────┘
 //! ```
 //!
-//! Only the runner spins, parks, passes the waiter's barrier, counts stalls and traces backpressure. It knows no
-//! message type, so it is compiled once. A call that finds what it wants at once never reaches it. `wait/parker.rs`
-//! explains why a waiter cannot sleep through a publication.
+//! Only the runner spins for a condition, parks, passes the waiter's barrier, counts stalls and traces backpressure.
+//! (A short lock has a back-off of its own.) The runner knows no message type, so it is compiled once. A call that
+//! finds what it wants at once never reaches it. `wait/parker.rs` explains why a waiter cannot sleep through a
+//! publication.
 //!
 //! In reading order:
 //!

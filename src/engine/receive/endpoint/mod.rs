@@ -104,6 +104,8 @@ struct EndpointState {
     past_stalls: u64,
     /// Where the receiver publishes its progress, if it does.
     progress: Option<Arc<ProgressCell>>,
+    /// The receiver is a stage, which ends early if a group removes it.
+    is_stage: bool,
 }
 
 impl EndpointState {
@@ -128,6 +130,7 @@ impl Endpoint {
             past_received: 0,
             past_stalls: 0,
             progress: None,
+            is_stage: false,
         });
         let (inbox, forwarded) = (Inbox::new(inbox), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
@@ -150,6 +153,19 @@ impl Endpoint {
     /// From now on, the receiver publishes its progress in `cell`.
     pub(super) fn set_progress(&self, cell: &Arc<ProgressCell>) {
         self.state.lock().progress = Some(cell.clone());
+    }
+
+    /// From now on, the receiver is a stage.
+    pub(super) fn set_stage(&self) {
+        self.state.lock().is_stage = true;
+    }
+
+    /// A group is about to remove the receiver. If that is a stage, its progress stays at `clock`, and the caller has
+    /// to wake it afterwards. Returns whether it is one.
+    pub(crate) fn stop_stage_at(&self, clock: u64) -> bool {
+        let state = self.state.lock();
+        let stage = state.progress.as_ref().filter(|_| state.is_stage);
+        stage.inspect(|cell| cell.set_removed_at(clock)).is_some()
     }
 
     /// Adds a lane to this receiver, and announces it by the change that `joining` makes of its key.

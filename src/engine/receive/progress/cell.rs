@@ -23,12 +23,14 @@ pub(crate) struct ProgressCell {
     next: AtomicU64,
 }
 
-/// What only the receiver writes, and what readers look at each time: so it has a cache line of its own.
+/// What the receiver writes often, and what readers look at each time: so it has a cache line of its own.
 struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
     /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
     ended_early: OnceBox<Option<Box<str>>>,
+    /// The clock when a group removed the receiver, a stage. Otherwise the highest number. Written by that thread.
+    removed_at: AtomicU64,
 }
 
 impl ProgressCell {
@@ -38,6 +40,7 @@ impl ProgressCell {
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
                 ended_early: OnceBox::new(),
+                removed_at: AtomicU64::new(u64::MAX),
             }),
             waiters: SeqWaiters::default(),
             handled_at_drop: AtomicU64::new(0),
@@ -86,6 +89,20 @@ impl ProgressCell {
         self.publish(u64::MAX);
     }
 
+    /// A group is about to remove the receiver, a stage. Its progress never passes `clock`, since it misses the
+    /// broadcasts after that.
+    pub(crate) fn set_removed_at(&self, clock: u64) {
+        // Relaxed: see `removed_at`.
+        self.own.removed_at.fetch_min(clock, Relaxed);
+    }
+
+    /// The clock when a group removed the receiver, a stage.
+    pub(super) fn removed_at(&self) -> Option<u64> {
+        // Relaxed: written before the removal was submitted. So it is acquired with each number that a pass has
+        // assigned after it has applied the removal.
+        Some(self.own.removed_at.load(Relaxed)).filter(|&clock| clock != u64::MAX)
+    }
+
     /// The name of the receiver, if it was a stage that has ended early.
     pub(super) fn early_end(&self) -> Option<&Option<Box<str>>> {
         self.own.ended_early.get()
@@ -107,7 +124,8 @@ impl ProgressCell {
     pub(crate) fn current(&self, clock: u64, given: u64) -> u64 {
         let handled = self.handled();
         let is_at_clock = handled >= given && self.early_end().is_none();
-        self.raise_reported(if is_at_clock { handled.max(clock) } else { handled })
+        let now = if is_at_clock { handled.max(clock) } else { handled };
+        self.raise_reported(self.removed_at().map_or(now, |removed_at| now.min(removed_at)))
     }
 
     /// For statistics, with timestamps: the sequence number of the oldest message that the receiver was given and has

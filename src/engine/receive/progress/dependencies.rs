@@ -32,7 +32,8 @@ pub(crate) enum Outcome {
     GivenUp,
 }
 
-/// The first message that a stage was given and has never returned. Its progress ends before that.
+/// The first message that a stage was given and has never returned, or can have missed since a group has removed it.
+/// Its progress ends before that.
 #[derive(Clone, Copy)]
 struct Loss {
     seq: u64,
@@ -224,6 +225,21 @@ impl Dependencies {
             *lost = None;
             let loss = Loss { seq: seq.get(), message_before: self.last_message };
             self.loss.get_or_insert(loss);
+        }
+    }
+
+    /// The clock when a group removed this stage.
+    pub(crate) fn removed_at(&self) -> Option<u64> {
+        self.progress.as_ref().filter(|_| self.is_stage())?.removed_at()
+    }
+
+    /// Ends a stage that a group has removed, unless its `next` message is from before that. The stage has returned
+    /// everything up to `passed`.
+    #[inline]
+    pub(crate) fn note_removal(&mut self, next: Option<u64>, passed: u64) {
+        if self.removed_at().is_some_and(|removed_at| next.is_none_or(|next| next > removed_at)) {
+            self.loss.get_or_insert(Loss { seq: passed + 1, message_before: self.last_message });
+            self.publish_with_care(passed);
         }
     }
 

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! A stage ends *early* if it is dropped before it has handled all that its sources have sent, or while it still has a
-//! source. It also ends early before a message that it loses, as soon as it has handled the messages before that one.
+//! source. It also ends early before a message that it loses, and at its removal from a group, as soon as it has
+//! handled the messages before that.
 //! Its progress then stays where it is, for ever. A receiver behind it takes what that allows, and looks for
 //! the failure only when it finds nothing more. So it may return nothing else afterwards, and ends.
 
@@ -27,10 +28,9 @@ impl<T: Send + 'static> Receiver<T> {
     /// if it is dropped before it has handled all messages, or before it is [closed](Self#closing): messages could
     /// still come that it would not handle. Receivers behind one that is no stage are free when it is dropped.
     ///
-    /// A stage also ends early if it loses a message: because [`Group::remove`](crate::Group::remove) has taken it out
-    /// of a group, or because the message's `clone` has panicked. The stage finds that out when it asks for the
-    /// message, and ends when it has handled the messages before that one. It can go on receiving, but its progress
-    /// stays.
+    /// A stage also ends early if [`Group::remove`](crate::Group::remove) takes it out of a group, or if it loses a
+    /// message because the message's `clone` has panicked. The stage finds that out when it asks for the next message,
+    /// and ends when it has handled the messages before. It can go on receiving, but its progress stays.
     ///
     /// Only a [`Receiver`] can declare what it has handled. If a stage is [merged](Self::merge), [mapped](Self::map) or
     /// [shared](Self::into_shared), what is behind it gets nothing more.
@@ -43,6 +43,9 @@ impl<T: Send + 'static> Receiver<T> {
                 self.events.runs.first_lost = None;
             }
             dependencies.declare_stage(last_seq, self.endpoint.name.clone());
+            if dependencies.can_end_early() {
+                self.endpoint.set_stage();
+            }
         }
         self.events.publish_handled();
         progress
@@ -76,10 +79,10 @@ impl<T: Send + 'static> Receiver<T> {
         // The depth does not count what a removed member has yet to find lost.
         let has_unread = self.events.runs.find_run() || self.endpoint.depth() > 0;
         self.events.publish_handled();
-        if let Some(dependencies) = &self.events.dependencies
-            && (has_sources || has_unread || dependencies.has_undeclared())
+        if let Some(stage) = &self.events.dependencies
+            && (has_sources || has_unread || stage.has_undeclared() || stage.removed_at().is_some())
         {
-            dependencies.end_early(clock);
+            stage.end_early(clock);
         }
     }
 }
