@@ -8,8 +8,10 @@
 //!   Without messages, the lanes are idle after some passes.
 //! - *window*: assigning sequence numbers to an outbox's messages, by the number of its targets.
 //! - *alone*: sending a message and receiving it at once, which takes the fast path of the receiver.
+//! - *empty poll*: a `try_recv` that finds nothing, by the number of the receiver's lanes.
+//! - *channels*: sending and receiving a message on each channel of an engine in turn, by their number.
 //!
-//! All engines except the last have a manual drive, so that only the measured passes run. Reading the system's clock
+//! The engines of the first five have a manual drive, so that only the measured passes run. Reading the system's clock
 //! takes some 25 ns. If only a part of a round is timed, the round is long enough to make this irrelevant.
 
 #[cfg(loom)]
@@ -26,7 +28,7 @@ mod engine {
     use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
     use mainspring::{Drive, Engine, Receiver, Sender, TryRecvError};
 
-    criterion_group!(benches, ring, broadcast, clock, pass, window, alone);
+    criterion_group!(benches, ring, broadcast, clock, pass, window, alone, empty_poll, channels);
 
     /// Messages of a round: half of the ring's capacity.
     const ROUND: u64 = 512;
@@ -240,6 +242,40 @@ mod engine {
                 rx.recv().expect("it was sent")
             });
         });
+        group.finish();
+    }
+
+    fn empty_poll(c: &mut Criterion) {
+        let mut group = c.benchmark_group("empty poll");
+        for lanes in [1_usize, 12, 1_000] {
+            group.bench_function(BenchmarkId::new("lanes", lanes), |b| {
+                let (tx, mut rx) = Engine::new().channel::<u64>();
+                let _senders = vec![tx; lanes];
+                b.iter(|| rx.try_recv().expect_err("nothing was sent"));
+            });
+        }
+        group.finish();
+    }
+
+    fn channels(c: &mut Criterion) {
+        let mut group = c.benchmark_group("channels");
+        for count in [10_u64, 1_000, 10_000] {
+            group.throughput(Throughput::Elements(count));
+            group.bench_function(BenchmarkId::new("in turn", count), |b| {
+                let engine = Engine::builder().capacity(16).inbox(16).build();
+                let engine = engine.expect("the capacities are sound");
+                let mut channels: Vec<_> = (0..count).map(|_| engine.channel::<u64>()).collect();
+                let mut round = || {
+                    for (tx, rx) in &mut channels {
+                        tx.try_send(1).expect("the lane is empty");
+                        black_box(rx.try_recv().expect("it was sent"));
+                    }
+                };
+                // The first round also joins and allocates.
+                round();
+                b.iter(round);
+            });
+        }
         group.finish();
     }
 

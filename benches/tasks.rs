@@ -6,6 +6,7 @@
 //!   alone: the send, and the poll that finds the message.
 //! - *two tasks*: a stream from one task to another on a single-threaded executor. The tasks switch when the lane is
 //!   full or empty.
+//! - *mesh*: a token hops at random between tasks, each of which has a sender to each; by the number of tasks.
 
 #[cfg(loom)]
 fn main() {}
@@ -26,7 +27,7 @@ mod tasks {
     use mainspring::{Engine, Receiver, Sender, Seq};
     use smol::{LocalExecutor, future};
 
-    criterion_group!(benches, there, asleep, two_tasks);
+    criterion_group!(benches, there, asleep, two_tasks, mesh);
 
     /// Messages of a stream.
     const STREAM: u64 = 10_000;
@@ -190,5 +191,43 @@ mod tasks {
             });
         });
         group.finish();
+    }
+
+    fn mesh(c: &mut Criterion) {
+        let mut group = c.benchmark_group("mesh");
+        group.throughput(Throughput::Elements(STREAM));
+        for tasks in [4_usize, 13, 100] {
+            group.bench_function(BenchmarkId::new("tasks", tasks), |b| {
+                let engine = Engine::builder().capacity(16).inbox(16).build();
+                let (engine, executor) =
+                    (engine.expect("the sizes are sound"), LocalExecutor::new());
+                let (mut senders, receivers): (Vec<_>, Vec<_>) =
+                    (0..tasks).map(|_| engine.channel()).unzip();
+                let (done, mut ended) = engine.channel();
+                for (seed, rx) in (0..).zip(receivers) {
+                    executor.spawn(pass_tokens(seed, rx, senders.clone(), done.clone())).detach();
+                }
+                b.iter(|| {
+                    senders[0].send(STREAM).expect("the task is there");
+                    future::block_on(executor.run(ended.recv_async())).expect("the token ends")
+                });
+            });
+        }
+        group.finish();
+    }
+
+    /// A task of a mesh. A token is the number of hops that it has left.
+    async fn pass_tokens(
+        seed: u64,
+        mut rx: Receiver<u64>,
+        mut tasks: Vec<Sender<u64>>,
+        mut done: Sender<u64>,
+    ) {
+        let mut dice = fastrand::Rng::with_seed(seed);
+        while let Ok((_, left)) = rx.recv_async().await {
+            let next = dice.usize(..tasks.len());
+            let to = if left == 0 { &mut done } else { &mut tasks[next] };
+            to.send_async(left.saturating_sub(1)).await.expect("the receiver is there");
+        }
     }
 }

@@ -2,11 +2,12 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Waker};
 
 use loom::thread;
-use mainspring::Seq;
 use mainspring::parts::hold_shard;
+use mainspring::{Drive, Engine, Seq};
 
 use crate::harness::models;
 use crate::isolation::WakeUps;
@@ -15,7 +16,8 @@ use crate::shards::used_channel;
 
 models! {
     a_task_wakes_for_a_mark_while_its_shard_is_held, 2, 5;
-    a_flag_that_a_pass_sets_again_misses_no_message, 2, 5;
+    a_flag_that_a_pass_sets_misses_no_message, 3, 15;
+    a_flag_that_a_pass_keeps_misses_no_message, 2, 5;
     a_parked_receiver_that_joins_misses_no_broadcast, 2, 5;
 }
 
@@ -38,8 +40,28 @@ fn a_task_wakes_for_a_mark_while_its_shard_is_held() {
     });
 }
 
-/// The pass of one thread clears the flag, and sets it for the waiter of the clock. Another thread sends meanwhile.
-fn a_flag_that_a_pass_sets_again_misses_no_message() {
+/// An engine with one shard has no sweeps: a pass sets the flag for the waiter of the clock. Another thread sends
+/// meanwhile, and calls the hook if it sees the flag.
+fn a_flag_that_a_pass_sets_misses_no_message() {
+    let hooks = Arc::new(AtomicUsize::new(0));
+    let counted = hooks.clone();
+    let drive = Drive::manual(move || _ = counted.fetch_add(1, Relaxed));
+    let engine = Engine::builder().capacity(2).inbox(2).drive(drive).build().unwrap();
+    let ((mut tx, _rx), clock) = (engine.channel(), engine.clock());
+    tx.send(0).unwrap();
+    engine.run_until_idle();
+    let mut reached = pin!(clock.reached(Seq::new(2)));
+    let wake_ups = park(&mut reached).unwrap();
+
+    let before = hooks.load(Relaxed);
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    engine.pass();
+    let _tx = sender.join().unwrap();
+    assert!(wake_ups.count() > 0 || hooks.load(Relaxed) > before);
+}
+
+/// The pass of one thread keeps the flag for the waiter of the clock. Another thread sends meanwhile.
+fn a_flag_that_a_pass_keeps_misses_no_message() {
     let engine = engine(2, 2);
     let ((mut tx, rx), clock) = (used_channel(&engine), engine.clock());
     let mut reached = pin!(clock.reached(Seq::new(3)));

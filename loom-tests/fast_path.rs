@@ -15,7 +15,7 @@ models! {
     o5_after_the_fast_path, 2, 1000;
     o3_on_the_fast_path, 2, 8;
     a_wait_for_the_clock_ends_with_the_fast_path, 2, 200;
-    a_request_meets_the_fast_path, 2, 1000;
+    a_request_meets_the_fast_path, 2, 500;
     the_fast_path_keeps_a_run_that_a_look_has_begun, 2, 1000;
 }
 

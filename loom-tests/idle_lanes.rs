@@ -180,7 +180,7 @@ fn a_new_lane_finds_its_place_in_the_ready_set() {
     let mut rx = engine.receiver::<u64>();
     let mut tx = engine.sender(&rx.address()).unwrap();
     let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
-    let early = rx.try_recv();
+    pass_each_shard(&engine);
     let _tx = sender.join().unwrap();
-    assert_eq!(early.or_else(|_| rx.try_recv()).unwrap().1, 1);
+    assert_eq!(rx.try_recv().unwrap().1, 1);
 }

@@ -28,6 +28,8 @@ mod closing;
 #[cfg(loom)]
 mod command_line;
 #[cfg(loom)]
+mod doorbell;
+#[cfg(loom)]
 mod fast_path;
 #[cfg(loom)]
 mod fences;
@@ -85,6 +87,7 @@ fn main() -> std::process::ExitCode {
         reservations::MODELS,
         isolation::MODELS,
         fast_path::MODELS,
+        doorbell::MODELS,
         idle_lanes::MODELS,
         waiting::MODELS,
         barriers::MODELS,

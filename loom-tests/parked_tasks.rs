@@ -1,14 +1,15 @@
-//! Receivers that park again and again: with a fence in place of a heavy barrier, and as tasks without a pass.
+//! Ends that park again and again: with a fence in place of a heavy barrier, and as tasks without a pass.
 
 use loom::thread;
-use mainspring::{Engine, Receiver, Sender};
+use mainspring::parts::receiver_passes_fences;
+use mainspring::{Engine, Merge, Receiver, Sender};
 
 use crate::harness::{models, must_reach};
 use crate::promises::engine;
 use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
-    a_task_on_fences_wakes_for_a_message, 3, 300;
+    a_task_on_fences_wakes_for_a_message, 3, 70;
     a_thread_on_fences_wakes_for_a_message, 3, 100;
     a_thread_woken_by_one_lane_sees_the_other, 2, 100;
     a_parked_task_wakes_for_a_message, 3, 30;
@@ -16,6 +17,12 @@ models! {
     a_task_woken_by_one_lane_sees_the_other, 3, 100;
     a_parked_task_wakes_for_a_sender_that_was_blocked, 3, 100;
     a_parked_task_wakes_for_the_end, 2, 100;
+    a_task_on_fences_wakes_for_its_last_lane, 3, 100;
+    a_parked_task_wakes_for_an_outbox, 3, 50;
+    a_subscriber_on_fences_wakes_for_a_message, 3, 50;
+    a_merge_on_fences_wakes_for_a_message, 3, 50;
+    a_sender_on_fences_wakes_for_a_free_slot, 3, 100;
+    a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 100;
 }
 
 /// A receiver of two lanes that has parked before, and has told their senders to pass fences. So it passes a fence
@@ -33,8 +40,7 @@ fn has_fences(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     (tx1, tx2, rx)
 }
 
-/// The same, after another wait and a message of the first lane alone. So the flag of the second lane is still set, and
-/// the receiver polls the first itself: it parks without a pass.
+/// The same, after another wait and a message of the first lane. The receiver parks without a pass.
 fn may_nap(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (mut tx1, tx2, mut rx) = has_fences(engine);
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
@@ -49,13 +55,95 @@ fn a_task_on_fences_wakes_for_a_message() {
     hears(rx, &mut tx);
 }
 
-/// The receiver has parked so often that it relies on fences as a thread, too. The flags of both lanes are clear. Its
+/// The message comes in the lane of the last one, whose tail the receiver reads itself.
+fn a_task_on_fences_wakes_for_its_last_lane() {
+    must_reach(&["slept"]);
+    let (_tx, mut other, rx) = has_fences(&engine(2, 2));
+    hears(rx, &mut other);
+}
+
+/// An outbox has no bell: a pass wakes the task, which has parked without one.
+fn a_parked_task_wakes_for_an_outbox() {
+    must_reach(&["slept"]);
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = engine.channel();
+    assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
+    tx.send(0).unwrap();
+    assert_eq!(rx.try_recv().unwrap().1, 0);
+    let mut outbox = engine.outbox();
+    let target = outbox.add(&rx.address()).unwrap();
+
+    let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
+    outbox.send(target, 1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// A broadcaster has no bell: it passes a fence, and reads its flags again.
+fn a_subscriber_on_fences_wakes_for_a_message() {
+    must_reach(&["slept"]);
+    let group = engine(4, 2).group();
+    let (mut rx, mut all) = (group.subscribe(), group.broadcaster());
+    for _ in 0..2 {
+        assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
+        all.send(0).unwrap();
+        assert_eq!(rx.try_recv().unwrap().1, 0);
+    }
+    let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
+    all.send(1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// The sender wakes the input's parker, which wakes the merge.
+fn a_merge_on_fences_wakes_for_a_message() {
+    must_reach(&["slept"]);
+    let (mut tx, rx) = engine(2, 2).channel();
+    let mut merge = Merge::new([rx]).unwrap();
+    assert!(poll(&mut merge.recv_async(), &ThreadWaker::new()).is_pending());
+    tx.send(0).unwrap();
+    assert_eq!(merge.try_recv().unwrap().1, 0);
+    assert!(poll(&mut merge.recv_async(), &ThreadWaker::new()).is_pending());
+
+    let receiver = thread::spawn(move || (block_on(merge.recv_async()).unwrap().1, merge));
+    tx.send(1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// A sender with a full lane that has parked twice, and has told its receiver to pass fences.
+fn is_full_often(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
+    let (mut tx, rx) = engine.channel();
+    tx.send(0).unwrap();
+    for _ in 0..2 {
+        assert!(poll(&mut tx.send_async(1), &ThreadWaker::new()).is_pending());
+    }
+    assert!(receiver_passes_fences(&tx));
+    (tx, rx)
+}
+
+fn a_sender_on_fences_wakes_for_a_free_slot() {
+    let (mut tx, mut rx) = is_full_often(&engine(1, 2));
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    assert_eq!(rx.recv().unwrap().1, 0);
+    let _tx = sender.join().unwrap();
+}
+
+fn a_shared_sender_on_fences_wakes_for_a_free_slot() {
+    let (tx, mut rx) = is_full_often(&engine(1, 2));
+    let tx = tx.into_shared();
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    assert_eq!(rx.recv().unwrap().1, 0);
+    let _tx = sender.join().unwrap();
+}
+
+/// The receiver has parked so often that it relies on fences as a thread, too. Its
 /// last run was of a lane that has ended, so it does not spin: that would let the sender finish first.
 fn parks_often(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (tx, mut other, mut rx) = may_nap(engine);
     other.send(0).unwrap();
     tx.clone().send(0).unwrap();
     assert_eq!(std::iter::from_fn(|| rx.try_recv().ok()).count(), 2);
+    for _ in 0..2 {
+        assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
+    }
     (tx, other, rx)
 }
 
@@ -66,7 +154,7 @@ fn a_thread_on_fences_wakes_for_a_message() {
     assert_eq!(receiver.join().unwrap().0, 1);
 }
 
-/// A sender sees it parked before it has set the flags of both lanes.
+/// The wake-up for one lane meets the message of the other.
 fn a_thread_woken_by_one_lane_sees_the_other() {
     let (mut tx, mut other, mut rx) = parks_often(&engine(2, 2));
     let receiver = thread::spawn(move || (rx.recv().unwrap().1 + rx.recv().unwrap().1, rx));
@@ -87,7 +175,7 @@ fn a_parked_task_wakes_for_another_lane() {
     hears(rx, &mut other);
 }
 
-/// A sender sees it parked before it has set the flags of both lanes.
+/// The wake-up for one lane meets the message of the other.
 fn a_task_woken_by_one_lane_sees_the_other() {
     must_reach(&["slept"]);
     let (mut tx, mut other, mut rx) = has_fences(&engine(2, 2));
@@ -102,17 +190,21 @@ fn a_task_woken_by_one_lane_sees_the_other() {
     let _rx = receiver.join().unwrap();
 }
 
-/// A pass finds the inbox full while the task reads what is there, and parks without a pass.
+/// A pass finds the inbox full while the task reads what is there, and parks without a pass. The source that has to
+/// wait is an outbox: a sender would wake the task by its ring.
 fn a_parked_task_wakes_for_a_sender_that_was_blocked() {
     must_reach(&["slept"]);
-    let (mut tx, mut other, mut rx) = may_nap(&engine(2, 1));
+    let engine = engine(2, 1);
+    let (mut tx, _other, mut rx) = may_nap(&engine);
+    let mut outbox = engine.outbox();
+    let target = outbox.add(&rx.address()).unwrap();
     tx.send_stamped(1).unwrap();
     let receiver = thread::spawn(move || {
         assert_eq!(block_on(rx.recv_async()).unwrap().1, 1);
         assert_eq!(block_on(rx.recv_async()).unwrap().1, 2);
         rx
     });
-    other.send(2).unwrap();
+    outbox.send(target, 2).unwrap();
     let _rx = receiver.join().unwrap();
 }
 

@@ -14,7 +14,7 @@ models! {
     a_wait_to_catch_up_ends_when_the_floor_is_lifted, 2, 100;
     a_broadcast_reaches_inboxes_of_two_shards, 2, 100;
     a_message_is_found_while_its_shard_is_absorbed, 2, 100;
-    a_parked_receiver_wakes_while_its_shard_is_absorbed, 2, 100;
+    a_parked_receiver_wakes_while_its_shard_is_absorbed, 2, 60;
     notices_keep_their_order_while_their_shard_is_absorbed, 2, 100;
     a_notice_and_a_run_come_in_the_order_of_their_numbers, 2, 100;
     a_notice_is_merged_with_the_fast_path, 2, 100;

@@ -22,7 +22,7 @@ models! {
     a_blocked_sender_wakes_for_a_close_before_the_drain, 2, 200;
     a_close_wakes_for_a_dropped_receiver, 2, 1000;
     a_message_that_waits_for_a_shared_lane_arrives, 2, 5000;
-    a_number_behind_a_full_inbox_opens_a_shared_lane, 2, 2000;
+    a_number_behind_a_full_inbox_opens_a_shared_lane, 2, 1000;
 }
 
 const LONG: Duration = Duration::from_secs(1_000_000);

@@ -17,7 +17,7 @@ models! {
     linked_devices_may_end_at_once, 2, 100;
     devices_may_link_each_other_at_once, 3, 5;
     a_stop_wakes_the_work_of_a_device, 3, 1000;
-    the_notice_of_a_device_follows_its_last_message, 1, 1000;
+    the_notice_of_a_device_follows_its_last_message, 1, 400;
     the_notice_of_a_killed_device_follows_what_was_sent, 2, 500;
     a_monitor_of_a_receiver_may_meet_the_end_of_a_device, 3, 60;
 }

@@ -15,7 +15,7 @@ models! {
     a_message_behind_a_full_inbox_arrives, 3, 100;
     a_parked_receiver_behind_a_full_inbox_wakes, 2, 700;
     a_receiver_of_events_wakes_for_the_clock, 2, 60;
-    what_was_sent_before_is_found, 2, 40;
+    what_was_sent_before_is_found, 2, 20;
 }
 
 /// Two messages; the receiver may park before each.

@@ -103,17 +103,16 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
     ("wait.fence=AcqRel", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
     ("wait.fence=none", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
-    ("park.fence=AcqRel", "pass.light=none", "a_parked_task_wakes_for_another_lane"),
-    ("park.fence=none", "pass.light=none", "a_parked_task_wakes_for_another_lane"),
-    ("lane.attention.fence=AcqRel", "lane.attention.light=none", WAKES_FOR_ONE),
-    ("lane.attention.fence=none", "lane.attention.light=none", WAKES_FOR_ONE),
-    ("lane.call.fence=AcqRel", "lane.attention.light=none", WAKES_FOR_ONE),
-    ("lane.call.fence=none", "lane.attention.light=none", WAKES_FOR_ONE),
+    ("park.fence=AcqRel", "pass.light=none", "a_parked_task_wakes_for_an_outbox"),
+    ("park.fence=none", "pass.light=none", "a_parked_task_wakes_for_an_outbox"),
+    ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
+    ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
+    ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
     // Loom has no step between a store and the fence that follows.
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];
 
-const WAKES_FOR_ONE: &str = "a_task_woken_by_one_lane_sees_the_other";
+const SUBSCRIBER_WAKES: &str = "a_subscriber_on_fences_wakes_for_a_message";
 
 /// The executions of the first attempt, of the second, and so on.
 const LIMITS: &[Option<usize>] = &[Some(300), Some(3_000), Some(30_000), None];

@@ -20,7 +20,7 @@ const COLUMNS_MAX: usize = 120;
 const UNSAFE: &[&str] = &[
     "src/command/route/output/stdout.rs",
     "src/command/signal.rs",
-    "src/engine/lane/consumer.rs",
+    "src/engine/lane/consumer/mod.rs",
     "src/engine/lane/producer.rs",
     "src/engine/lane/ring.rs",
     "src/engine/send/outbox/any_box.rs",
@@ -38,6 +38,7 @@ const UNSAFE: &[&str] = &[
     "src/object/registry.rs",
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
+    "src/sync/prefetch.rs",
     "benches/slots.rs",
     "perf/c/src/shell.rs",
     "perf/src/scenario/suspended.rs",

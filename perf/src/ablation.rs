@@ -30,7 +30,6 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
-    ("early-wake",    &[case("idle-wakeup").per("way p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("parked-neighbours").setting("beside 256")]),

@@ -1,10 +1,10 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::board::{Floor, ReadPoints, ReadPointsView, ReadySet};
+pub use super::board::{Floor, ReadPoints, ReadPointsView};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
-pub use super::wait::{CombiningGuard, CombiningLock};
-pub use crate::sync::{at_each_site, barrier_form, sites};
+pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
+pub use crate::sync::{at_each_site, barrier_form, lane_reads, sites};
 
 use super::dispatcher::ActivityLimits;
 use super::handle::{Builder, Engine};
@@ -22,9 +22,25 @@ pub fn pass_requests(engine: &Engine) -> u64 {
     requests
 }
 
+/// Returns how often receivers have assigned numbers on the fast path.
+pub fn short_ways(engine: &Engine) -> u64 {
+    let [_, short_ways, _] = engine.shard.pass_counts();
+    short_ways
+}
+
 /// Returns whether a sender passes a fence for each message.
 pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().needs_fence()
+}
+
+/// Returns whether the sweeper or the passes of its shard have stopped reading a sender's lane.
+pub fn is_armed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
+    sender.writer.producer.state().needs_pass()
+}
+
+/// Returns whether the receiver passes a fence for each slot of this sender that it frees.
+pub fn receiver_passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
+    sender.writer.producer.state().parker().has_fences()
 }
 
 /// Returns how many passes there have been, or none while one is running.

@@ -1,12 +1,14 @@
-//! `Count`: a number for reports. No other data depends on it, so a model need not explore it.
+//! Counts for reports and tests. No other data depends on them, so a model need not explore them.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// See the module's documentation.
+/// A number for reports.
 #[derive(Debug, Default)]
 pub(crate) struct Count(AtomicU64);
 
 impl Count {
+    #[inline]
     pub(crate) fn get(&self) -> u64 {
         // Relaxed, here and below: a count.
         self.0.load(Relaxed)
@@ -32,4 +34,19 @@ impl Count {
         // Relaxed: see `get`.
         self.0.fetch_max(least, Relaxed).max(least)
     }
+}
+
+thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+
+/// Counts that the calling thread reads the tail of a lane. Does nothing without debug assertions.
+#[inline(always)]
+pub(crate) fn count_read() {
+    if cfg!(debug_assertions) {
+        READS.set(READS.get() + 1);
+    }
+}
+
+/// Returns how often the calling thread has read the tail of a lane; 0 without debug assertions.
+pub fn lane_reads() -> u64 {
+    READS.get()
 }

@@ -12,10 +12,8 @@ pub(crate) enum Mechanism {
     FastPath,
     /// After a burst, a receiver waits for several messages.
     Coalescing,
-    /// A task parks without a pass, and its sender wakes it without one.
+    /// A task parks without a pass.
     DirectWake,
-    /// A sender wakes a parked thread before it runs the pass.
-    EarlyWake,
     /// A receiver's thread polls a while longer before it parks.
     Lingering,
     /// A receiver's thread asks its senders for fences, so that it parks without a heavy barrier.
@@ -38,7 +36,6 @@ impl Mechanism {
             "fast-path" => Self::FastPath,
             "coalescing" => Self::Coalescing,
             "direct-wake" => Self::DirectWake,
-            "early-wake" => Self::EarlyWake,
             "lingering" => Self::Lingering,
             "thread-fences" => Self::ThreadFences,
             "outbox-window" => Self::OutboxWindow,

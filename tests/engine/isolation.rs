@@ -252,9 +252,11 @@ fn a_waiter_for_the_clock_learns_of_channels_that_were_silent() {
         let mut watcher = engine.receiver::<u64>();
         for round in 2..5 {
             (0..300).for_each(|_| drop(watcher.try_recv_event()));
-            let requests = parts::pass_requests(&engine);
+            let forgotten = channels.iter().filter(|(tx, _)| parts::is_armed(tx)).count();
+            assert!(forgotten > 50, "few lanes were forgotten");
+            let passes = parts::passes(&engine);
             channels.iter_mut().for_each(|(tx, _)| tx.send(round).unwrap());
-            assert!(parts::pass_requests(&engine) > requests + 50, "few lanes were forgotten");
+            assert_eq!(parts::passes(&engine), passes, "a send has run a pass");
             assert_eq!(engine.clock().wait_for(seq(100 * round)), Ok(seq(100 * round)));
         }
     });

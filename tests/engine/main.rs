@@ -7,9 +7,10 @@ mod backpressure;
 mod behind;
 mod closing;
 mod counters;
+#[cfg(feature = "tracing")]
+mod doorbell;
 mod drops;
 mod errors;
-#[cfg(feature = "tracing")]
 mod events;
 mod fairness;
 mod follower;
@@ -28,6 +29,7 @@ mod offers;
 #[cfg(feature = "openmetrics")]
 mod open_metrics;
 mod parking;
+mod polling;
 mod progress;
 mod promises;
 mod regressions;

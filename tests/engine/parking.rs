@@ -1,4 +1,4 @@
-//! A receiver that parks asks its senders for fences, and spares them the fences again in a stream.
+//! An end that parks often asks the other end for fences, and spares it the fences again in a stream.
 
 use std::task::Poll;
 use std::thread;
@@ -27,8 +27,8 @@ fn park_briefly(rx: &mut Receiver<u64>) {
 fn a_sender_passes_fences_only_while_its_thread_parks_often() {
     let (mut tx, mut rx) = Engine::new().channel();
     pass_on(&mut tx, &mut rx, 1);
+    assert!(!parts::passes_fences(&tx), "before a park");
     park_briefly(&mut rx);
-    assert!(!parts::passes_fences(&tx), "after one park");
     for _ in 0..STREAM / 100 {
         pass_on(&mut tx, &mut rx, 100);
         park_briefly(&mut rx);
@@ -37,7 +37,34 @@ fn a_sender_passes_fences_only_while_its_thread_parks_often() {
     pass_on(&mut tx, &mut rx, STREAM);
     assert!(!parts::passes_fences(&tx), "after a stream");
     park_briefly(&mut rx);
+    tx.send_batch([1, 2]).unwrap();
+    rx.recv().unwrap();
     assert!(!parts::passes_fences(&tx), "after a park that follows a stream");
+}
+
+#[test]
+fn a_receiver_passes_fences_only_while_its_sender_parks_often() {
+    let (mut tx, mut rx) = Engine::builder().capacity(2).build().unwrap().channel();
+    let park_at_full_lane = |tx: &mut Sender<u64>, rx: &mut Receiver<u64>| {
+        tx.send_batch([1, 2]).unwrap();
+        let ((waker, wakes), mut sending) = (counter(), tx.send_async(3));
+        poll_until_asleep(&mut sending, &waker);
+        let before = wakes.count();
+        rx.recv().unwrap();
+        assert_eq!(wakes.count(), before + 1);
+        rx.recv().unwrap();
+    };
+    park_at_full_lane(&mut tx, &mut rx);
+    assert!(!parts::receiver_passes_fences(&tx), "after one park");
+    for _ in 0..STREAM / 100 {
+        pass_on(&mut tx, &mut rx, 100);
+        park_at_full_lane(&mut tx, &mut rx);
+        assert!(parts::receiver_passes_fences(&tx));
+    }
+    pass_on(&mut tx, &mut rx, STREAM);
+    assert!(!parts::receiver_passes_fences(&tx), "after a stream");
+    park_at_full_lane(&mut tx, &mut rx);
+    assert!(!parts::receiver_passes_fences(&tx), "after a park that follows a stream");
 }
 
 #[test]

@@ -95,8 +95,8 @@ fn short_ways_are_counted() {
             let Stats { clock, passes, short_ways, messages_per_pass, .. } = engine.stats();
             assert_eq!(clock.get(), 2000);
             assert_eq!(messages_per_pass, 2000.0 / (passes + short_ways) as f64);
-            assert!(passes >= 1000, "{passes} passes");
-            assert!(if short { short_ways >= 900 } else { short_ways == 0 }, "{short_ways}");
+            assert!(passes + short_ways >= 2000, "{passes} passes, {short_ways} short ways");
+            assert!(if short { short_ways >= 1900 } else { short_ways == 0 }, "{short_ways}");
         }
     });
 }

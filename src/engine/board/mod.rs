@@ -17,7 +17,6 @@
 //! | [`floor`] | how far everything for a shard's receivers is handed out |
 //! | [`reservations`] | numbers that a sweep has claimed for a shard's unread messages |
 //! | [`topology`] | the list of joins, leaves and ends |
-//! | [`ready_set`] | which idle lanes have new messages |
 //! | [`mark`] | an event without a receiver |
 //! | [`mark_queue`] | marks that wait for a pass |
 //! | [`callbacks`] | callbacks of marks, which run in the order of their numbers |
@@ -29,7 +28,6 @@ mod floor;
 mod mark;
 mod mark_queue;
 mod read_points;
-mod ready_set;
 mod report;
 mod reservations;
 mod topology;
@@ -39,7 +37,6 @@ pub(crate) use mark::{ANSWER_WAITER, Callback, Mark, MarkKind, Origin, TICKET_WA
 pub(crate) use mark_queue::{Chain, DONE_LINK, QUEUE_LINK};
 pub use read_points::{ReadPoints, ReadPointsView};
 pub(crate) use read_points::{VersionStore, weak_store};
-pub use ready_set::ReadySet;
 pub(crate) use report::{AnyReceiver, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
 pub(crate) use reservations::{Backlog, Reservation};
@@ -48,22 +45,23 @@ pub(crate) use topology::{Change, Membership, Topology, TopologyGuard};
 use crossbeam_utils::CachePadded;
 
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
-use crate::engine::wait::SeqWaiters;
+use crate::engine::wait::{ReadySet, SeqWaiters};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Count, Ordering::Relaxed};
 use callbacks::CallbackQueue;
 use mark_queue::PendingMarks;
 use reservations::{Reservations, Spares};
 
-/// The inputs and outputs of one shard, except lanes and inboxes. Aligned, since each claim writes the floor.
-#[repr(align(128))]
+/// The inputs and outputs of one shard, except lanes and inboxes. Aligned, since each claim writes the floor. What the
+/// fast path needs comes first.
+#[repr(C, align(128))]
 pub(crate) struct Board {
     pub(crate) floor: Floor,
+    pub(crate) counts: PassCounts,
     pub(crate) reservations: Reservations,
+    pub(crate) marks: PendingMarks,
     pub(crate) topology: Topology,
     pub(crate) ready: ReadySet,
-    pub(crate) marks: PendingMarks,
-    pub(crate) counts: PassCounts,
 }
 
 /// What a shard counts for reports.
@@ -143,6 +141,12 @@ impl Board {
             marks: PendingMarks::default(),
             counts: PassCounts::default(),
         }
+    }
+
+    /// Whether no pass or sweep has claimed numbers that are not handed out.
+    #[inline(always)]
+    pub(crate) fn has_handed_out_all(&self) -> bool {
+        self.cap(u64::MAX, || true) == u64::MAX
     }
 
     /// Returns how much of a clock is handed out to a receiver. The caller has read the clock before.

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, SubscriberCursor, TargetLog};
-use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
@@ -57,8 +56,6 @@ pub(crate) enum Change {
     /// The owner of a group ends this lane of an outbox: its member has left, or the group is closed.
     #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only topics own groups"))]
     RetireTarget { log: Arc<TargetLog>, lane: Arc<LaneState> },
-    /// A receiver became an input of a merge, and parks with the merge's parker from now on.
-    SetParker { inbox: Arc<Inbox>, parker: Arc<Parker> },
     /// A receiver has left.
     RemoveReceiver { inbox: Arc<Inbox> },
 }
@@ -166,6 +163,7 @@ impl Topology {
     }
 
     /// Whether a change waits for which its author requests a pass. Each other change concerns only a new sender.
+    #[inline]
     pub(crate) fn is_pass_due(&self) -> bool {
         // Relaxed: see `generation`.
         self.is_pass_due.load(Relaxed)

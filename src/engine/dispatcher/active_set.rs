@@ -10,12 +10,13 @@
 //! ```
 //!
 //! Every pass polls the active sources and the candidates. An idle source costs a pass nothing. Its writer finds the
-//! wake-up flag after it has published a message, sets the source's bit in the [`ReadySet`], and requests a pass.
+//! wake-up flag after it has published a message, sets the source's bit in the [`ReadySet`], and sees to a pass: it
+//! requests one, or rings for its receiver.
 //!
 //! **No message is missed on the way to idle.** The dispatcher passes a heavy barrier after it has set the flag, and
 //! before the poll that makes a candidate idle. If the writer reads its flags before the flag was set, then it has
 //! published its message before the barrier, and that poll finds the message. Otherwise the writer sees the flag (and
-//! the index that the dispatcher gave the lane), sets the bit, and requests a pass. One barrier serves all candidates
+//! the index that the dispatcher gave the lane), sets the bit, and sees to a pass. One barrier serves all candidates
 //! of the moment. So the dispatcher waits until there are many, or until some passes have gone by, and polls them
 //! meanwhile.
 //!
@@ -25,7 +26,7 @@
 use slab::Slab;
 
 use super::source::{Phase, SourceState};
-use crate::engine::board::ReadySet;
+use crate::engine::wait::ReadySet;
 
 /// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
 const ALWAYS_ACTIVE: usize = 4;

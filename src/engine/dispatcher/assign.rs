@@ -52,6 +52,7 @@ impl Dispatcher {
         sequencer.use_reservations(|sequencer, reservation| {
             let id = reservation.source as usize;
             let source = &mut sources[id];
+            source.follow_fast_path();
             (source.tail, source.ended, source.is_reserved) = (reservation.end, false, true);
             while match sources[id].kind {
                 SourceKind::Lane { .. } => {

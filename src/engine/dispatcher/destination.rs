@@ -19,8 +19,6 @@ use crate::sync::Arc;
 pub(super) struct Destination {
     id: usize,
     writer: InboxWriter,
-    /// Where the receiver parks: at its inbox, or at that of a merge.
-    parker: Arc<Parker>,
     /// The sources that wait, by ticket. A source that has another ticket now, or none, no longer waits.
     waiting: VecDeque<Waiting>,
     /// The sources that broadcast to this receiver among others. A source is listed once for each of its lanes.
@@ -56,7 +54,6 @@ impl Destination {
     pub(super) fn new(id: usize, inbox: Arc<Inbox>) -> Self {
         let writer = InboxWriter::new(inbox);
         Self {
-            parker: writer.inbox().parker().clone(),
             id,
             kept: writer.reserved(),
             writer,
@@ -284,18 +281,12 @@ impl Destination {
     /// parked.
     pub(super) fn take_to_wake(&mut self) -> Option<&Arc<Parker>> {
         self.is_to_wake = false;
-        Some(&self.parker).filter(|parker| parker.has_waiter())
+        Some(self.inbox().parker()).filter(|parker| parker.has_waiter())
     }
 
-    /// The receiver parks elsewhere from now on.
-    pub(super) fn set_parker(&mut self, parker: Arc<Parker>) {
-        self.parker = parker;
-    }
-
-    /// Closes the inbox when the engine has ended, and wakes the receiver wherever it is parked.
+    /// Closes the inbox when the engine has ended, and wakes the receiver.
     pub(super) fn close(&self) {
         close_inbox(self.inbox());
-        self.parker.wake();
     }
 }
 

@@ -114,6 +114,7 @@ impl Destinations {
     // Full inboxes.
 
     /// Whether sources wait for a free entry of some inbox.
+    #[inline]
     pub(super) fn has_full(&self) -> bool {
         !self.full.is_empty()
     }

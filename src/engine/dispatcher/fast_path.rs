@@ -4,13 +4,17 @@
 //! numbers, as in a pass. The run goes to the receiver directly, without an entry in its inbox. So a round trip shares
 //! little memory: the lane with the message, and the clock. All promises hold.
 //!
+//! The fast path does not touch the dispatcher's table of sources, which would cost two more cache lines. The next pass
+//! reads from the lane how far the fast path has come.
+//!
 //! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that
 //! wait for a free entry, and lanes with a wake-up flag. The receiver runs a full pass now and then
 //! (`receive/fast_path.rs`), so none of these waits for long.
 
 use super::Dispatcher;
 use super::source::Phase;
-use crate::engine::lane::{Inbox, LaneState, NO_POSITION};
+use crate::engine::board::Global;
+use crate::engine::lane::{Inbox, LaneState};
 
 impl Dispatcher {
     /// Assigns sequence numbers to the messages of a lane. To be called by the lane's receiver, when it has read
@@ -21,27 +25,35 @@ impl Dispatcher {
         lane: &LaneState,
         inbox: &Inbox,
     ) -> Option<(u64, u64)> {
-        let pass = self.sources.passes();
-        let source = self.sources.get_mut(lane.id()? as usize)?;
-        let (tail, ended) = lane.published();
-        let is_plain = !ended && source.revoked_at == NO_POSITION && source.phase == Phase::Active;
+        let ((tail, ended), assigned) = (lane.published(), lane.assigned_relaxed());
         // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
-        if !is_plain
-            || lane.needs_pass()
+        if ended
+            || tail <= assigned
+            || lane.refuses_fast_path()
             || self.board.marks.has_pending()
             || self.board.reservations.is_open()
-            || tail == source.assigned
+            || self.destinations.has_full() && self.is_blocked(lane)
         {
             return None;
         }
-        let len = tail - source.assigned;
-        source.assigned = tail;
-        source.active_pass = pass;
+        let len = tail - assigned;
         self.board.counts.fast_path_runs.increment_alone();
         let first_seq = self.sequencer.assign_at_once(len, self.destinations.len() == 1, |last| {
             lane.set_assigned(tail, last);
             inbox.set_last_seq(last);
         });
         Some((len, first_seq))
+    }
+
+    #[cold]
+    fn is_blocked(&self, lane: &LaneState) -> bool {
+        let source = lane.id().and_then(|id| self.sources.get(id as usize));
+        source.is_none_or(|source| source.phase != Phase::Active)
+    }
+
+    /// Returns what the shards share, from the cache line of the shard's lock.
+    #[inline]
+    pub(crate) fn global(&self) -> &Global {
+        &self.global
     }
 }

@@ -37,8 +37,8 @@ use super::destinations::Destinations;
 use super::sequencer::Sequencer;
 use super::source::{Broadcast, ForwarderState, Phase, Recipients, Route, SourceKind};
 use super::sources::Sources;
-use crate::engine::board::ReadySet;
 use crate::engine::lane::{ExplicitSeqs, Run, SeqSpan};
+use crate::engine::wait::ReadySet;
 use crate::sync::Arc;
 
 pub(super) struct OrderedMerge {

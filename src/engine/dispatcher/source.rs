@@ -18,13 +18,10 @@ pub(super) fn reach_suspended_writers() {
 }
 
 /// One source. A *position* counts the messages of its lane; of an outbox, the entries of its target log.
-///
-/// Aligned, because the receivers of two lanes write to their sources on the fast path.
-#[repr(align(64))]
 pub(super) struct SourceState {
     pub(super) kind: SourceKind,
     pub(super) phase: Phase,
-    /// Messages before this position have their sequence numbers.
+    /// Messages before this position have their sequence numbers. The fast path can have numbered more.
     pub(super) assigned: u64,
     /// The pass may assign numbers up to this position: published before the pass polled the source.
     pub(super) tail: u64,
@@ -263,8 +260,8 @@ impl SourceState {
         outbox
     }
 
-    /// Reads how far the writer has come. True if the pass has something to do here. Writes nothing if not.
-    #[inline]
+    /// Reads how far the writer has come. True if the pass has something to do here.
+    #[inline(always)]
     pub(super) fn poll(&mut self, pass: u64) -> bool {
         if let SourceKind::Forwarder(_) = self.kind {
             return self.poll_forwarder(pass);
@@ -273,8 +270,17 @@ impl SourceState {
         if tail == self.assigned && !ended {
             return false;
         }
+        self.follow_fast_path();
         (self.tail, self.ended, self.active_pass) = (tail, ended, pass);
-        true
+        tail != self.assigned || ended
+    }
+
+    /// Learns of the messages that the receiver has numbered on the fast path.
+    #[inline]
+    pub(super) fn follow_fast_path(&mut self) {
+        if let SourceKind::Lane { lane, .. } = &self.kind {
+            self.assigned = self.assigned.max(lane.assigned_relaxed());
+        }
     }
 
     /// Reads how far a forwarder has come. True if it has published a message, advanced, or ended.

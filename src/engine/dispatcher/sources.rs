@@ -8,9 +8,9 @@ use super::absorb::NewIds;
 use super::active_set::{ActiveSet, ActivityLimits};
 use super::gates::Gates;
 use super::source::{Broadcast, Member, Phase, Recipients, SourceKind, SourceState};
-use crate::engine::board::{Mark, Origin, ReadySet};
+use crate::engine::board::{Mark, Origin};
 use crate::engine::lane::NO_POSITION;
-use crate::engine::wait::Parker;
+use crate::engine::wait::{Parker, ReadySet};
 use crate::sync::{Arc, Mechanism};
 
 /// See the module's documentation.

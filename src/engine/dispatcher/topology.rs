@@ -13,7 +13,6 @@ use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind
 use super::sources::Sources;
 use crate::engine::board::{Change, Membership, Topology};
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, TargetLog};
-use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// One pass applies at most this many changes. The threads that make changes never wait, so they could keep the thread
@@ -64,10 +63,6 @@ impl Shutdown {
             | Change::AddGroupTarget { lane, members, .. } => {
                 self.close_lane(lane);
                 self.close_members(members);
-            }
-            Change::SetParker { inbox, parker } => {
-                destination::close_inbox(inbox);
-                parker.wake();
             }
             Change::AddLane { lane, inbox, .. } | Change::AddTarget { lane, inbox, .. } => {
                 self.close_lane(lane);
@@ -214,7 +209,6 @@ impl Dispatcher {
             Change::RemoveTarget { log, target } => self.remove_target(&log, target),
             Change::RetireTarget { log, lane } => self.retire_target(&log, &lane),
             Change::RemoveReceiver { inbox } => self.remove_receiver(&inbox),
-            Change::SetParker { inbox, parker } => self.set_parker(&inbox, parker),
         }
     }
 
@@ -299,13 +293,6 @@ impl Dispatcher {
             merge.abandon(id, sources);
         }
         destinations.remove_if_unused(id);
-    }
-
-    /// The receiver parks elsewhere from now on. What it was handed before has not woken it there, so this pass does.
-    fn set_parker(&mut self, inbox: &Inbox, parker: Arc<Parker>) {
-        let Some(id) = inbox.destination_id() else { return };
-        self.destinations[id].set_parker(parker);
-        self.destinations.wake_receiver(id);
     }
 
     /// Closes every end that the dispatcher knows, when the engine has ended, so that none of them waits for a pass.

@@ -5,8 +5,10 @@
 
 use super::Shard;
 use super::shards::Locked;
+use crate::engine::board::Global;
 use crate::engine::clock::Seq;
 use crate::engine::lane::{Inbox, LaneState};
+use crate::sync::prefetch;
 
 /// What a thread has to do after a claim, once it has released all its locks.
 #[derive(Clone, Copy, Default)]
@@ -37,9 +39,20 @@ impl Shard {
             #[inline(always)]
             |dispatcher| if has_run() { None } else { dispatcher.assign_own_lane(lane, inbox) },
         );
-        let mut deferred = if run.is_some() { self.find_waiters() } else { Deferred::default() };
+        let global = held.dispatcher.global();
+        let mut deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
         deferred.needs_pass = held.dispatcher.release();
         (run, deferred)
+    }
+
+    /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self) {
+        let dispatcher = std::ptr::from_ref(&self.dispatcher).cast::<[u8; 64]>();
+        prefetch(dispatcher);
+        prefetch(dispatcher.wrapping_add(1));
+        prefetch(&raw const self.board.floor);
+        prefetch(&raw const self.board.marks);
     }
 
     /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.
@@ -64,14 +77,7 @@ impl Shard {
         if self.time_origin().is_some() {
             self.global.record.publish(seq.get(), self.timestamp());
         }
-        self.find_waiters()
-    }
-
-    #[inline(always)]
-    fn find_waiters(&self) -> Deferred {
-        // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
-        light!("short.light");
-        Deferred { needs_pass: false, wakes_clock_waiters: self.global.clock_waiters.has_waiters() }
+        find_waiters(&self.global)
     }
 
     /// Does what a claim has left to do.
@@ -92,4 +98,11 @@ impl Shard {
             self.global.clock_waiters.wake(self.clock().now());
         }
     }
+}
+
+#[inline(always)]
+fn find_waiters(global: &Global) -> Deferred {
+    // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
+    light!("short.light");
+    Deferred { needs_pass: false, wakes_clock_waiters: global.clock_waiters.has_waiters() }
 }

@@ -1,8 +1,8 @@
 //! What a `try_` method does before it reports that it has found nothing: a pass, or a wait for one.
 //!
-//! A `try_` method has to see everything that was sent before it was called. That takes a pass which begins after the
-//! call. If another thread holds the shard, the caller *takes a ticket* and requests a pass. Then it waits until a
-//! pass has ended that had seen the ticket when it began, or until it can run one itself.
+//! A `try_` method has to see everything that was sent before it was called. If a lane has such a message, that takes
+//! a pass which begins after the call. If another thread holds the shard, the caller *takes a ticket* and requests a
+//! pass. Then it waits until a pass has ended that had seen the ticket when it began, or until it can run one itself.
 //!
 //! ```text
 //!   caller                          thread that runs passes
@@ -18,7 +18,7 @@
 //! the caller does not rely on that pass: it also looks for a free shard, now and then.
 
 use super::mode::Drive;
-use super::{Condition, Shard, WaitFor};
+use super::{Caller, Condition, Shard, WaitFor};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
@@ -74,14 +74,6 @@ impl PassTickets {
     }
 }
 
-/// Whether a call that looks for messages may wait for the pass of another thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
-    Thread,
-    /// A poll never waits. Nor does a call that can park next, and may have a time limit.
-    Task,
-}
-
 impl Shard {
     /// Runs a pass for a call that has taken all that was handed out.
     pub(crate) fn pass_for(&self, caller: Caller, is_needed: impl FnOnce() -> bool) {
@@ -90,6 +82,30 @@ impl Shard {
             Caller::Task if self.is_sharded() || is_needed() => self.try_pass_beside_thread(),
             Caller::Task => {}
         }
+    }
+
+    /// Whether a `try_` method needs no pass if the lanes to its receiver have no news. It needs one if a member has
+    /// left, if the hook has to be called, or if only the callers' passes move a follower's clock.
+    #[inline]
+    pub(crate) fn may_skip_pass(&self) -> bool {
+        let others_run_passes = self.is_sharded() || matches!(self.engine.drive, Drive::Thread(_));
+        others_run_passes && !self.live().board.topology.is_pass_due()
+    }
+
+    /// Whether the shard still runs, [has handed out all](Self::has_handed_out_all), and no change of its topology waits
+    /// for a pass.
+    #[inline(always)]
+    pub(crate) fn is_settled(&self) -> bool {
+        // A shard that was absorbed takes the long way, which keeps this free of calls.
+        self.dispatcher.is_in_use()
+            && !self.board.topology.is_pass_due()
+            && self.board.has_handed_out_all()
+    }
+
+    /// Whether each message that the caller has seen the clock cover is in its inbox, or the receiver reads the tails of
+    /// all its lanes. A message can get its number before its sender has rung.
+    pub(crate) fn has_handed_out_all(&self) -> bool {
+        !self.is_sharded() || self.live().board.has_handed_out_all()
     }
 
     /// Runs a pass for a `try_` method that has found nothing.

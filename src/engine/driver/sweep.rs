@@ -2,7 +2,7 @@
 //!
 //! A pass serves one shard. But a caller that waits for the clock has to learn of all messages, and a busy receiver
 //! moves the clock over them now and then. So the sweeper keeps a list of the sources whose wake-up flag may be clear.
-//! Each other source requests a pass itself, after its next message.
+//! Each other source requests a pass itself after its next message, or adds itself to the list.
 //!
 //! ```text
 //!   pass ──has served a source──▶ list ──sweep: a message without a number?──▶ a reservation in its shard
@@ -12,6 +12,9 @@
 //! A sweep reads the lanes, and [reserves](super::reserve) numbers without the lock of their shard. One thread sweeps
 //! at a time, and no thread waits for it.
 //!
+//! **A busy thread reads only a few sources**, and the next such sweep goes on behind them. So a message costs the same
+//! however many channels the engine has. A *round* has read the whole list. Each other sweep is a whole round.
+//!
 //! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier, and
 //! then reads the tails. A pass that clears a flag later sees the waiter: see `dispatcher/active_set.rs`. A thread that
 //! lists a source passes a fence, and sweeps if there is a waiter.
@@ -20,6 +23,7 @@
 //! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a light barrier, and lists
 //! the source if it is not. One of them sees what the other has written.
 
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use smallvec::SmallVec;
@@ -28,11 +32,15 @@ use super::Shard;
 use super::reserve::Reserved;
 use crate::engine::board::Origin;
 use crate::engine::dispatcher::ActivityLimits;
+use crate::engine::lane::LaneState;
 use crate::engine::wait::{CombiningLock, Node, Stack};
 use crate::sync::{self, Count};
 
 /// A sweep follows so many new sources, so that those that have ended do not pile up.
 const LISTINGS_MAX: u64 = 16;
+
+/// The sweep of a busy thread reads so many sources, and two more for each that it adds to the list.
+const BUSY_STEP: usize = 8;
 
 /// See the module's documentation.
 pub(super) struct Sweeper {
@@ -55,7 +63,10 @@ pub(super) enum Occasion {
 
 struct List {
     sources: Vec<Listed>,
-    sweeps: u64,
+    /// How many rounds have begun.
+    rounds: u64,
+    /// The round that is under way has read the sources before this index.
+    next: usize,
     limits: ActivityLimits,
 }
 
@@ -66,8 +77,8 @@ struct Listed {
     assigned: u64,
     /// Whether the last sweep has left a message without a number.
     was_behind: bool,
-    /// The last sweep that found the source in use.
-    active_sweep: u64,
+    /// The last round that found the source in use.
+    active_round: u64,
     /// Whether this sweep tries to forget the source.
     is_leaving: bool,
 }
@@ -82,7 +93,8 @@ type FollowUps = SmallVec<[(Arc<Shard>, Reserved); 8]>;
 impl Sweeper {
     /// With memory for a few sources, so that the first need not allocate.
     pub(super) fn new(limits: ActivityLimits) -> Self {
-        let list = List { sources: Vec::with_capacity(LISTINGS_MAX as usize), sweeps: 0, limits };
+        let sources = Vec::with_capacity(LISTINGS_MAX as usize);
+        let list = List { sources, rounds: 0, next: 0, limits };
         Self { added: Stack::default(), listings: Count::default(), list: CombiningLock::new(list) }
     }
 }
@@ -91,19 +103,40 @@ impl Shard {
     /// Lists sources of this shard, whose wake-up flags a pass may have cleared. Returns the sweep that has to follow.
     #[cold]
     pub(super) fn list_sources(&self, origins: Vec<Origin>) -> Option<Occasion> {
-        let sweeper = &self.engine.sweeper;
         let mut is_due = false;
         for origin in origins {
-            sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
-            is_due |= sweeper.listings.add(1).is_multiple_of(LISTINGS_MAX);
+            self.add_to_list(origin);
+            is_due |= self.engine.sweeper.listings.add(1).is_multiple_of(LISTINGS_MAX);
         }
-        // Pairs with the heavy barrier of a waiter: its sweep finds these sources, or this thread finds the waiter.
-        fence_after_write!("sweep.list.fence");
-        if self.global.clock_waiters.has_waiters() {
+        if self.has_waiter_after_listing() {
             Some(Occasion::Waiting)
         } else {
             is_due.then_some(Occasion::Busy)
         }
+    }
+
+    fn add_to_list(&self, origin: Origin) {
+        self.engine.sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
+    }
+
+    /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write.
+    fn has_waiter_after_listing(&self) -> bool {
+        // Pairs with the heavy barrier of a waiter: its sweep finds the sources, or this thread finds the waiter.
+        fence_after_write!("sweep.list.fence");
+        self.global.clock_waiters.has_waiters()
+    }
+
+    /// Spares a sender with a bell the pass that its lane's flag asks for. The sweeper learns of the lane instead, in
+    /// case the receiver is not reading. False if the pass is needed: for a new lane, or for a waiter for the clock.
+    #[cold]
+    pub(super) fn leave_pass_to_receiver(&self, source: &Arc<LaneState>) -> bool {
+        if !source.has_bell() || source.assigned() == 0 {
+            return false;
+        }
+        if source.set_listed() {
+            self.add_to_list(Origin::Lane(source.clone()));
+        }
+        !self.has_waiter_after_listing()
     }
 
     /// Has numbers assigned to all messages of the engine that were sent before. Never waits.
@@ -127,11 +160,11 @@ impl Shard {
             Occasion::Waiting | Occasion::Asked => sweeper.list.lock_or_request(),
         };
         while let Some(mut list) = lock(occasion) {
-            list.add(sweeper.added.take());
-            list.set_flags(
-                occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters(),
-            );
-            let (due, forgotten) = list.check(occasion);
+            let part = list.begin_sweep(sweeper.added.take(), occasion);
+            let has_waiters =
+                occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();
+            list.set_flags(part.clone(), has_waiters);
+            let (due, forgotten) = list.check(part, occasion);
             let follow_ups = self.reserve_all(&due, occasion);
             let mut is_requested = list.release();
 
@@ -183,26 +216,38 @@ fn is_behind(origin: &Origin) -> bool {
 }
 
 impl List {
-    fn add(&mut self, sources: impl Iterator<Item = Listed>) {
-        self.sweeps += 1;
-        let active_sweep = self.sweeps;
-        self.sources.extend(sources.map(|source| Listed { active_sweep, ..source }));
+    /// Adds the new sources. Returns the part of the list that the sweep reads.
+    fn begin_sweep(
+        &mut self,
+        added: impl Iterator<Item = Listed>,
+        occasion: Occasion,
+    ) -> Range<usize> {
+        let known = self.sources.len();
+        if occasion != Occasion::Busy || self.next == 0 || self.next >= known {
+            (self.rounds, self.next) = (self.rounds + 1, 0);
+        }
+        let active_round = self.rounds;
+        self.sources.extend(added.map(|source| Listed { active_round, ..source }));
+
+        let len = self.sources.len();
+        let step = if occasion == Occasion::Busy { BUSY_STEP + 2 * (len - known) } else { len };
+        self.next..len.min(self.next + step)
     }
 
     /// Sets the wake-up flags of the sources that were silent for long; with `of_all`, of all.
-    fn set_flags(&mut self, of_all: bool) {
+    fn set_flags(&mut self, part: Range<usize>, of_all: bool) {
         let ActivityLimits { active_min, silent_passes, probation_passes, .. } = self.limits;
         // One barrier serves many sources.
         let forgets =
-            self.sources.len() > active_min && self.sweeps.is_multiple_of(probation_passes + 1);
+            self.sources.len() > active_min && self.rounds.is_multiple_of(probation_passes + 1);
         if !(forgets || of_all) {
             return;
         }
 
         let mut needs_barrier = false;
-        for source in &mut self.sources {
+        for source in &mut self.sources[part] {
             let state = source.origin.state();
-            source.is_leaving = forgets && self.sweeps - source.active_sweep >= silent_passes;
+            source.is_leaving = forgets && self.rounds - source.active_round >= silent_passes;
             if source.is_leaving {
                 state.clear_listed();
                 needs_barrier = true;
@@ -218,35 +263,40 @@ impl List {
     }
 
     /// Reads the lanes. Returns the sources that need numbers, and those that the list has no more.
-    fn check(&mut self, occasion: Occasion) -> (Due, Vec<Listed>) {
-        let (mut due, sweep) = (Due::new(), self.sweeps);
-        let forgotten = self.sources.extract_if(.., |source| {
-            if source.check(occasion, sweep) {
+    fn check(&mut self, part: Range<usize>, occasion: Occasion) -> (Due, Vec<Listed>) {
+        let mut due = Due::new();
+        self.next = part.start;
+        for at in part.clone() {
+            let source = &mut self.sources[at];
+            if source.check(occasion, self.rounds) {
                 due.push((source.origin.clone(), source.shard.clone()));
             }
-            source.is_forgotten()
-        });
-        let forgotten = forgotten.collect();
-        (due, forgotten)
+            if !source.is_forgotten() {
+                self.sources.swap(self.next, at);
+                self.next += 1;
+            }
+        }
+        // The last sources of the list fill the gap, so the round has yet to read them.
+        (due, (self.next..part.end).rev().map(|at| self.sources.swap_remove(at)).collect())
     }
 }
 
 impl Listed {
     fn new(origin: Origin, shard: Weak<Shard>) -> Self {
         let assigned = origin.state().numbered();
-        Self { origin, shard, assigned, was_behind: false, active_sweep: 0, is_leaving: false }
+        Self { origin, shard, assigned, was_behind: false, active_round: 0, is_leaving: false }
     }
 
     /// Whether the sweep has to see to the source's messages.
-    fn check(&mut self, occasion: Occasion, sweep: u64) -> bool {
+    fn check(&mut self, occasion: Occasion, round: u64) -> bool {
         let state = self.origin.state();
         let (assigned, is_behind) = (state.numbered(), is_behind(&self.origin));
         let has_moved = assigned > self.assigned;
         if has_moved || is_behind {
-            self.active_sweep = sweep;
+            self.active_round = round;
         }
 
-        // A sender that finds its flag is about to run the pass itself.
+        // A sender that finds its flag may be about to run the pass itself.
         let is_unread = !has_moved && (self.was_behind || !state.needs_pass());
         let is_due = is_behind && (occasion >= Occasion::Waiting || is_unread);
         self.was_behind = is_behind && !is_due;

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     fn seqs_of(capacity: usize, numbers: &[u64]) -> Arc<ExplicitSeqs> {
-        let seqs = ExplicitSeqs::new(Arc::new(LaneState::new(Arc::default(), None)), capacity);
+        let seqs = ExplicitSeqs::new(Arc::new(LaneState::new(Arc::default())), capacity);
         for (position, &number) in numbers.iter().enumerate() {
             seqs.write(position as u64, number);
         }

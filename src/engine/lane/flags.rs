@@ -3,7 +3,8 @@
 //!
 //! | flag | set by | cleared by | the sender that finds it |
 //! |---|---|---|---|
-//! | `NEEDS_PASS` | a receiver that parks; a pass; a new lane has it | a pass | requests a pass |
+//! | `NEEDS_PASS` | a receiver that parks; a pass; a sweep; a new lane has it | a pass | sees to a pass |
+//! | `NEEDS_RING` | a receiver that parks; a new lane has it | the same, in a stream | rings the doorbell |
 //! | `NEEDS_FENCE` | a receiver that parks | the same, in a stream | passes a fence, reads the flags again |
 //! | `RECEIVER_GONE` | the receiver that leaves | – | takes messages back, or leaves them to it |
 //! | `DRAIN_AGAIN` | the sender, if not `DRAINED` | the receiver | – |
@@ -16,17 +17,16 @@
 //! | `CLOSED` | the same, with `POISONED` | – | takes back what has no number, closes |
 //! | `POISONED` | a pass that has panicked; a closed engine | – | closes |
 //!
-//! [`WAKE_RECEIVER`] is never in the word. The sender adds it to what it has read if it finds the receiver parked.
-//!
 //! **Only a pass clears `NEEDS_PASS`.** It does so when it assigns sequence numbers to messages of the lane, before it
 //! publishes the run: the receiver that reads the run may set the flag again. A pass sets the flag on a lane that the
 //! next passes will not poll. The sender must not clear it. A sender that is delayed after its publication would clear
 //! the flag of a *later* wait, on behalf of a message that has long had its sequence number, and the next message would
 //! wake nothing.
 //!
-//! **`WAKE_RECEIVER` replaces the pass** for a task that waits for messages of this lane alone, since it can assign
-//! their sequence numbers by itself (`receive/fast_path.rs`). A task that has only begun to park may still set
-//! `NEEDS_PASS`. A thread is woken in this way only before it has set that flag.
+//! **`NEEDS_RING`** is for the lane of a `Sender` in the default drive, which has a bit in its receiver's doorbell
+//! (`wait/doorbell.rs`). The sender sets the bit, and wakes the receiver if that is parked. It runs no pass: the
+//! receiver assigns the sequence numbers. The flag stays set from one park to the next. The receiver clears it when the
+//! lane streams, and then reads the tail itself. For all other lanes, a receiver that parks sets `NEEDS_PASS`.
 //!
 //! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
 //! receiver that parks once for each message needs no other. The receiver clears the flag when it has read many
@@ -57,5 +57,8 @@ pub(super) const NEEDS_FENCE: u32 = 1 << 9;
 pub(crate) const REVOKED: u32 = 1 << 10;
 /// What lies beyond the end of a revoked sender is the sender's, also if the receiver leaves.
 pub(super) const TAKEN_BACK: u32 = 1 << 11;
-/// The receiver is parked, and can read this lane by itself when it is woken. Never in the word itself.
-pub(crate) const WAKE_RECEIVER: u32 = 1 << 12;
+/// The sender has to ring the receiver's doorbell after each publication.
+pub(crate) const NEEDS_RING: u32 = 1 << 12;
+
+/// The flags after which the sender tells the receiver or the dispatcher of its message. That can run user code.
+pub(crate) const WAKE_FLAGS: u32 = NEEDS_PASS | NEEDS_RING;

@@ -20,7 +20,7 @@ use super::state::LaneState;
 use super::subscriber::Subscribers;
 use super::target_log::TargetLog;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, UnsafeCell, drop_catching, resume_panic};
+use crate::sync::{Arc, UnsafeCell, drop_catching, prefetch, resume_panic};
 
 /// The largest capacity of a lane: the longest run that an inbox entry can express.
 pub(crate) const CAPACITY_MAX: usize = 1 << 31;
@@ -107,17 +107,7 @@ impl<T> Lane<T> {
         parker: Arc<Parker>,
         target_log: Option<Arc<TargetLog>>,
     ) -> Arc<Self> {
-        Self::create(capacity, LaneState::new(parker, None), target_log, None)
-    }
-
-    /// Makes the lane of a `Sender`, which can wake its receiver without a pass: that waits at `receiver`.
-    ///
-    /// # Panics
-    ///
-    /// If `capacity` is 0 or above [`CAPACITY_MAX`].
-    pub(crate) fn with_receiver(receiver: &Arc<Parker>, capacity: usize) -> Arc<Self> {
-        let state = LaneState::new(Arc::default(), Some(receiver.clone()));
-        Self::create(capacity, state, None, None)
+        Self::create(capacity, parker, target_log, None)
     }
 
     /// Makes a lane that any number of subscribers can read.
@@ -133,18 +123,18 @@ impl<T> Lane<T> {
     where
         T: Clone + Sync,
     {
-        Self::create(capacity, LaneState::new(parker, None), target_log, Some(T::clone))
+        Self::create(capacity, parker, target_log, Some(T::clone))
     }
 
     fn create(
         capacity: usize,
-        state: LaneState,
+        parker: Arc<Parker>,
         target_log: Option<Arc<TargetLog>>,
         clone: Option<fn(&T) -> T>,
     ) -> Arc<Self> {
         assert!((1..=CAPACITY_MAX).contains(&capacity), "lane of {capacity} slots");
         Arc::new(Self {
-            state: Arc::new(state),
+            state: Arc::new(LaneState::new(parker)),
             slots: UnsafeCell::new(Box::default()),
             capacity: capacity.next_power_of_two(),
             target_log,
@@ -155,8 +145,7 @@ impl<T> Lane<T> {
 
     /// Makes an empty lane of the same kind and capacity. None if this lane cannot have subscribers.
     pub(crate) fn new_like(&self) -> Option<Arc<Self>> {
-        let state = LaneState::new(Arc::default(), None);
-        Some(Self::create(self.capacity, state, None, Some(self.clone?)))
+        Some(Self::create(self.capacity, Arc::default(), None, Some(self.clone?)))
     }
 
     /// Returns the indices and flags.
@@ -167,6 +156,11 @@ impl<T> Lane<T> {
     /// Returns how many messages the lane can hold.
     pub(crate) fn capacity(&self) -> usize {
         self.capacity
+    }
+
+    /// Whether the lane has one receiver, and belongs to no outbox. Then only that receiver frees slots.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.subscribers.is_none() && self.target_log.is_none()
     }
 
     /// Returns the slots: none before the first message.
@@ -254,13 +248,8 @@ impl<T> LaneRef<T> {
 
     /// Has the processor fetch the slot of a position, while the caller does something else.
     #[inline(always)]
-    pub(super) fn prefetch(&self, _position: u64) {
-        #[cfg(all(target_arch = "x86_64", not(miri)))]
-        // SAFETY: every x86-64 processor has SSE, and a prefetch is no access.
-        unsafe {
-            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-            _mm_prefetch(self.address(_position).cast(), _MM_HINT_T0);
-        }
+    pub(super) fn prefetch(&self, position: u64) {
+        prefetch(self.address(position));
     }
 
     #[inline(always)]

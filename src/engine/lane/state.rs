@@ -17,15 +17,16 @@ use std::sync::OnceLock;
 use crossbeam_utils::CachePadded;
 
 use super::flags::{
-    CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, POISONED, RECEIVER_GONE, REVOKED, WAKE_RECEIVER,
+    CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
-use super::stall_count::StallCount;
+use super::stall::{LastPark, StallCount};
+use super::subscriber::SubscriberCursor;
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Ordering::Relaxed};
+use crate::sync::{Arc, Ordering::Relaxed, count_read, prefetch};
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
 const ENDED: u64 = 1 << 63;
@@ -45,8 +46,6 @@ pub(crate) struct LaneState {
     assigned: CachePadded<AssignedLine>,
     /// Where the sender waits for free slots or for a sequence number.
     pub(super) parker: Arc<Parker>,
-    /// Where the receiver waits, if the sender may wake it without a pass.
-    receiver: Option<Arc<Parker>>,
     /// The dispatcher's index for this lane. Written by the dispatcher.
     id: AtomicU32,
     /// Whether the sweeper has this source in its list: see `driver/sweep.rs`.
@@ -56,6 +55,7 @@ pub(crate) struct LaneState {
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
     pub(crate) stalls: StallCount,
+    pub(super) last_park: LastPark,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
@@ -72,6 +72,8 @@ pub(super) struct SenderLine {
     pub(super) flags: AtomicU32,
     /// Of a forwarder's lane: no message with a sequence number up to this one will come. Written by the forwarder.
     advanced_to: AtomicU64,
+    /// The receiver's parker, and the lane's key in its doorbell. Set before the first message, or never.
+    bell: OnceLock<(Arc<Parker>, u32)>,
 }
 
 /// Written by the dispatcher, read by a sender that waits for a sequence number.
@@ -99,12 +101,13 @@ impl LaneCounts {
 
 impl LaneState {
     /// Makes the state of an empty lane. It has `NEEDS_PASS`: the receiver can be parked, and does not know the lane.
-    pub(crate) fn new(parker: Arc<Parker>, receiver: Option<Arc<Parker>>) -> Self {
+    pub(crate) fn new(parker: Arc<Parker>) -> Self {
         Self {
             sender: CachePadded::new(SenderLine {
                 tail: AtomicU64::new(0),
                 flags: AtomicU32::new(NEEDS_PASS),
                 advanced_to: AtomicU64::new(0),
+                bell: OnceLock::new(),
             }),
             head: CachePadded::new(AtomicU64::new(0)),
             assigned: CachePadded::new(AssignedLine {
@@ -112,12 +115,12 @@ impl LaneState {
                 last_seq: AtomicU64::new(0),
             }),
             parker,
-            receiver,
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
             reserved: AtomicU64::new(0),
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
+            last_park: LastPark::default(),
             receiver_label: LabelCell::default(),
             tally: OnceLock::new(),
             keys: OnceLock::new(),
@@ -127,6 +130,19 @@ impl LaneState {
     /// Returns where the sender of this lane waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker
+    }
+
+    /// Gives a new lane a bit in the doorbell of its receiver, if there is one for its key.
+    pub(crate) fn connect_bell(&self, receiver: &Arc<Parker>, key: u32) {
+        if receiver.doorbell.reserve(key) && self.sender.bell.set((receiver.clone(), key)).is_ok() {
+            self.request_fences();
+        }
+    }
+
+    /// Whether the lane has a bit in the doorbell of its receiver.
+    #[inline]
+    pub(crate) fn has_bell(&self) -> bool {
+        self.sender.bell.get().is_some()
     }
 
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
@@ -160,34 +176,27 @@ impl LaneState {
         if seen & NEEDS_FENCE == 0 {
             return seen;
         }
-        let is_parked =
-            || self.receiver.as_ref().is_some_and(|receiver| receiver.has_waiter_unfenced());
-        // No fence needed: to wake the receiver is a barrier, too, and `wake_receiver` reads the flags again after it.
-        if seen & NEEDS_PASS == 0 && is_parked() {
-            return seen & !NEEDS_FENCE | WAKE_RECEIVER;
-        }
-        // Pairs with the fence of a receiver that parks: it sees our tail, or we see its `NEEDS_PASS` or its waker.
+        // Pairs with the fence of a receiver that parks: it sees our tail, or we see its `NEEDS_PASS`.
         fence!("lane.attention.fence", SeqCst);
         // Relaxed: the fence orders it.
-        let flags = self.sender.flags.load(Relaxed) & !NEEDS_FENCE;
-        // With `NEEDS_PASS`, the pass wakes the receiver.
-        if flags & NEEDS_PASS == 0 && is_parked() { flags | WAKE_RECEIVER } else { flags }
+        self.sender.flags.load(Relaxed) & !NEEDS_FENCE
     }
 
-    /// Wakes the receiver, which then reads this lane by itself. True if it needs a pass after all, since it had only
-    /// begun to park.
+    /// Sets the lane's bit in the doorbell, if it has one. Runs no user code.
     #[inline]
-    pub(crate) fn wake_receiver(&self) -> bool {
-        let Some(receiver) = &self.receiver else { return false };
-        receiver.wake();
-        // Pairs with the fence of a receiver that parks: its pass sees our tail, or we see its `NEEDS_PASS`.
-        fence_after_write!("lane.call.fence");
-        self.needs_pass()
+    pub(crate) fn ring(&self) {
+        self.sender.bell.get().inspect(|(receiver, key)| receiver.doorbell.ring(*key));
     }
 
-    /// Wakes the receiver if it is a parked thread. The pass that follows is over before the thread runs, most often.
-    pub(crate) fn wake_receiver_early(&self) {
-        self.receiver.as_ref().inspect(|receiver| receiver.wake_thread());
+    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring).
+    #[inline]
+    pub(crate) fn wake_receiver(&self) {
+        let Some((receiver, _)) = self.sender.bell.get() else { return };
+        // Pairs with the fence of a receiver that parks: it sees our tail and our bit, or we see its waiter.
+        fence_after_write!("doorbell.fence");
+        if receiver.has_waiter_unfenced() {
+            receiver.wake();
+        }
     }
 
     /// Promises that the forwarder will send no message with a sequence number up to `seq`.
@@ -244,6 +253,7 @@ impl LaneState {
     }
 
     /// Whether nothing more can be sent.
+    #[inline]
     pub(crate) fn is_closed(&self) -> bool {
         // Relaxed: a hint, as above.
         self.sender.flags.load(Relaxed) & (RECEIVER_GONE | POISONED | CLOSING | REVOKED) != 0
@@ -254,6 +264,7 @@ impl LaneState {
     /// Returns how many messages were published, and whether the lane has ended there.
     #[inline]
     pub(crate) fn published(&self) -> (u64, bool) {
+        count_read();
         // Acquire: pairs with `publish` and `end`. Passes the slots on to the receiver of the run.
         let tail = self.sender.tail.load(ord!("lane.tail.read", Acquire));
         (tail & !ENDED, tail & ENDED != 0)
@@ -286,6 +297,13 @@ impl LaneState {
         self.sender.flags.load(Relaxed) & NEEDS_PASS != 0
     }
 
+    /// Whether the lane's next messages need a pass, and not the fast path. The caller holds the shard.
+    #[inline]
+    pub(crate) fn refuses_fast_path(&self) -> bool {
+        // Relaxed: see `needs_pass`. Only the holder of the shard revokes.
+        self.sender.flags.load(Relaxed) & (NEEDS_PASS | REVOKED) != 0
+    }
+
     /// Publishes that the messages before `position` have their sequence numbers, the last of them `last_seq`.
     #[inline]
     pub(crate) fn set_assigned(&self, position: u64, last_seq: u64) {
@@ -314,6 +332,7 @@ impl LaneState {
     }
 
     /// Returns the dispatcher's index for this lane, if there is one. For the dispatcher and the sweeper.
+    #[inline]
     pub(crate) fn id(&self) -> Option<u32> {
         // Relaxed: written under the lock that the caller holds, or has found free.
         Some(self.id.load(Relaxed)).filter(|&id| id < RELEASED)
@@ -354,6 +373,24 @@ impl LaneState {
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────
 
+    /// Returns a word that changes with each publication, and with the lane's end. It is 0 at first.
+    #[inline]
+    pub(crate) fn tail_word(&self) -> u64 {
+        count_read();
+        // Relaxed: the caller reads no slot because of it.
+        self.sender.tail.load(Relaxed)
+    }
+
+    /// Whether the lane has ended, or has a message that its receiver has yet to read; of a lane with several readers,
+    /// the subscriber with this cursor.
+    #[inline]
+    pub(crate) fn has_news(&self, cursor: Option<&SubscriberCursor>) -> bool {
+        let tail = self.tail_word();
+        // Relaxed: the caller has written the head.
+        let head = cursor.map_or_else(|| Some(self.head.load(Relaxed)), |it| it.needed_from());
+        tail & ENDED != 0 || head.is_some_and(|head| head < tail)
+    }
+
     /// Sets `NEEDS_PASS`. A heavy barrier, or a fence if the sender passes fences, and a last check have to follow.
     /// True if the flag was not set before.
     pub(crate) fn set_needs_pass(&self) -> bool {
@@ -363,22 +400,31 @@ impl LaneState {
             && self.sender.flags.fetch_or(NEEDS_PASS, Relaxed) & NEEDS_PASS == 0
     }
 
-    /// Asks the sender to pass a fence after each publication. A heavy barrier has to follow.
+    /// Asks the sender to pass a fence after each publication: by a ring, if it has a bell. A heavy barrier has to
+    /// follow.
     pub(crate) fn request_fences(&self) {
+        let flag = if self.has_bell() { NEEDS_RING } else { NEEDS_FENCE };
         // Relaxed: the barrier orders it before the checks that follow.
-        self.sender.flags.fetch_or(NEEDS_FENCE, Relaxed);
+        self.sender.flags.fetch_or(flag, Relaxed);
     }
 
     /// Revokes [`request_fences`](Self::request_fences). The caller is the lane's only reader.
     pub(crate) fn end_fences(&self) {
         // Relaxed: a sender that still sees the flag passes a fence too many.
-        self.sender.flags.fetch_and(!NEEDS_FENCE, Relaxed);
+        self.sender.flags.fetch_and(!(NEEDS_FENCE | NEEDS_RING), Relaxed);
     }
 
     /// Whether the sender was asked for fences.
     pub(crate) fn needs_fence(&self) -> bool {
         // Relaxed: a report.
-        self.sender.flags.load(Relaxed) & NEEDS_FENCE != 0
+        self.sender.flags.load(Relaxed) & (NEEDS_FENCE | NEEDS_RING) != 0
+    }
+
+    /// Has the processor fetch the words that the fast path writes.
+    #[inline(always)]
+    pub(super) fn prefetch(&self) {
+        prefetch(&raw const self.assigned);
+        prefetch(&raw const self.head);
     }
 
     /// Frees the slots before `head`.
@@ -388,19 +434,9 @@ impl LaneState {
         self.head.store(head, ord!("lane.head.publish", Release));
     }
 
-    /// Wakes a sender that waits for free slots, after a head has moved.
-    #[inline]
-    pub(crate) fn wake_sender(&self) {
-        // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we see its waiter.
-        light!("lane.head.light");
-        // Only receivers ask for fences.
-        if self.parker.has_waiter_unfenced() {
-            self.parker.wake_rarely();
-        }
-    }
-
     /// Returns how many messages have sequence numbers, for a caller that has synchronised with the last pass.
-    pub(super) fn assigned_relaxed(&self) -> u64 {
+    #[inline]
+    pub(crate) fn assigned_relaxed(&self) -> u64 {
         // Relaxed: the caller has synchronised.
         self.assigned.count.load(Relaxed)
     }

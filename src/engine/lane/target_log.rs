@@ -33,7 +33,7 @@ impl TargetLog {
         Arc::new(Self {
             name,
             id: unique_id(),
-            state: LaneState::new(Arc::default(), None),
+            state: LaneState::new(Arc::default()),
             entries: (0..capacity.next_power_of_two()).map(|_| AtomicU16::new(0)).collect(),
         })
     }

@@ -350,6 +350,10 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         !is_held_back && self.runs.endpoint.needs_pass()
     }
 
+    fn is_quiet(&mut self) -> bool {
+        !self.is_behind() && self.runs.is_quiet()
+    }
+
     fn has_unblocked_lane(&mut self) -> bool {
         std::mem::take(&mut self.runs.has_unblocked_lane)
     }
@@ -361,7 +365,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
     fn kind_of_plain_wait(&self, caller: Caller) -> WaitFor {
         WaitFor::Message {
             polls: self.runs.pace,
-            one_lane: self.waits_for_one_lane(),
+            is_single: self.waits_for_single_messages(),
             fenced: caller == Caller::Task || self.runs.has_parked(),
         }
     }

@@ -4,6 +4,8 @@
 //! same lane. When the tail moves, the receiver locks its shard, assigns the sequence numbers of this lane alone
 //! (`dispatcher/fast_path.rs`), and has the message.
 //!
+//! The receiver also takes the fast path for its other lanes, which it finds by its doorbell (`reader/news.rs`).
+//!
 //! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
 //!
 //! Now and then the receiver runs a full pass instead, for its other lanes, and a sweep for all other receivers. It
@@ -18,14 +20,14 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::spin_until;
 use crate::sync::{LINGER, Mechanism, SPIN_ROUNDS};
 
-/// A receiver of several lanes runs a full pass in place of every 64th use of the fast path.
+/// A receiver with other lanes that neither ring nor request a pass runs a full pass in place of every 64th use of the
+/// fast path.
 const FULL_PASS_INTERVAL: u32 = 64;
 
-/// A receiver that has had runs of one lane only since it last parked runs a full pass in place of every 256th use. Its
-/// other lanes have their wake-up flag set, so the pass serves other receivers only. A round trip uses the fast path
-/// twice, once at each end. So less than one round trip in a hundred has a full pass, and the pass does not show in the
-/// 99th percentile.
-const FULL_PASS_INTERVAL_ONE_LANE: u32 = 256;
+/// Each other receiver runs a full pass in place of every 256th use. That pass serves other
+/// receivers only. A round trip uses the fast path twice, once at each end. So less than one round trip in a hundred
+/// has a full pass, and the pass does not show in the 99th percentile.
+const RARE_PASS_INTERVAL: u32 = 256;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Finds a message of the current lane without waiting. False if there are dependencies, which need more checks.
@@ -46,28 +48,56 @@ impl<T: Send + 'static> EventReader<T> {
         self.take_plain()
     }
 
-    /// Whether the receiver waits for the next message of one lane, and reads that lane's tail itself.
+    /// Finds a message in the inbox, or in any lane that allows the fast path. False if that takes a pass.
+    #[inline(never)]
+    pub(super) fn find_in_any_lane(&mut self) -> bool {
+        if self.fast_path_uses.is_none() || self.dependencies.is_some() {
+            return false;
+        }
+        if !self.runs.find_run() && self.runs.turn_to_news() {
+            self.assign_after_turn();
+            return self.runs.find_run();
+        }
+        self.runs.has_more()
+    }
+
+    /// Whether it is certain, without any further look, that a `try_` call finds nothing.
+    #[inline(always)]
+    pub(super) fn is_plainly_empty(&self) -> bool {
+        self.fast_path_uses.is_some()
+            && self.dependencies.is_none()
+            && self.runs.is_plainly_quiet()
+            && !self.runs.inbox().is_closed()
+            && self.shard.is_settled()
+            && !self.runs.has_pending()
+    }
+
+    /// Whether the receiver waits for single messages, and reads the tails of their lanes itself.
     #[inline]
-    pub(super) fn waits_for_one_lane(&self) -> bool {
+    pub(super) fn waits_for_single_messages(&self) -> bool {
         self.runs.is_one_by_one() & self.fast_path_uses.is_some() & self.dependencies.is_none()
     }
 
-    /// Polls a receiver that may wait for one lane only. That parks without a pass if it can: its sender wakes it
+    /// Polls a receiver whose messages may come one by one. That parks without a pass if it can: its senders wake it
     /// directly. Ready with false if the wait needs a pass.
     #[inline(always)]
     pub(super) fn poll_lane(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> Poll<bool> {
         if self.find_ready_in_lane() {
             return Poll::Ready(true);
         }
-        if self.waits_for_one_lane() {
+        if self.waits_for_single_messages() {
             let Waiter { parker, task_wait, .. } = waiter;
-            if task_wait.is_still_parked(cx)
-                || self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending())
-            {
+            if task_wait.is_still_parked(cx) {
+                return Poll::Pending;
+            }
+            if !self.runs.is_current_alone() && self.find_in_any_lane() {
+                return Poll::Ready(true);
+            }
+            if self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending()) {
                 return Poll::Pending;
             }
             if Mechanism::DirectWake.is_on()
-                && self.runs.are_others_armed()
+                && self.runs.rely_on_flags()
                 && self.shard.park_without_pass(task_wait, parker, cx)
             {
                 if !self.has_pending() {
@@ -84,7 +114,11 @@ impl<T: Send + 'static> EventReader<T> {
     /// By `|`, here and in the functions called: nearly always all of them have to look, and a branch costs more.
     #[inline(always)]
     fn has_pending(&self) -> bool {
-        self.runs.is_fast_path_worthwhile() | self.runs.has_pending() | self.is_closed()
+        let Self { runs, .. } = self;
+        runs.is_fast_path_worthwhile()
+            | runs.has_other_rung()
+            | runs.has_pending()
+            | self.is_closed()
     }
 
     /// Spins for the next message; after a burst, for about half as many messages as that had. False if the wait has to
@@ -103,7 +137,7 @@ impl<T: Send + 'static> EventReader<T> {
                 self.take_fast_path();
                 return true;
             }
-            self.runs.has_pending()
+            self.runs.has_pending() || self.runs.has_other_rung() && self.find_in_any_lane()
         })
     }
 
@@ -111,7 +145,7 @@ impl<T: Send + 'static> EventReader<T> {
     /// its end. The first yields come at once: the sender may need this core.
     pub(super) fn spins_between_yields(&self, nth: u32) -> bool {
         let lingers = LINGER.is_some() && Mechanism::Lingering.is_on();
-        nth > SPIN_ROUNDS + 2 && lingers && self.waits_for_one_lane()
+        nth > SPIN_ROUNDS + 2 && lingers && self.waits_for_single_messages()
     }
 
     /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers
@@ -123,17 +157,49 @@ impl<T: Send + 'static> EventReader<T> {
 
     #[inline(always)]
     fn take_fast_path_inlined(&mut self) {
-        let Some(uses) = &mut self.fast_path_uses else { return };
+        if self.runs.has_other_rung() {
+            self.take_turns();
+        } else {
+            self.assign_or_pass();
+        }
+    }
+
+    /// Serves the lanes that have rung before the current one, so that a busy lane delays no other.
+    #[inline(never)]
+    fn take_turns(&mut self) {
+        if self.fast_path_uses.is_some() && self.runs.turn_to_news() {
+            self.assign_after_turn();
+        } else {
+            self.assign_or_pass();
+        }
+    }
+
+    #[inline(always)]
+    fn assign_after_turn(&mut self) {
+        if !self.assign_or_pass() {
+            self.runs.ring_again();
+        }
+    }
+
+    /// True if the messages of the current lane have got their numbers without a pass.
+    #[inline(always)]
+    fn assign_or_pass(&mut self) -> bool {
+        let Some(uses) = &mut self.fast_path_uses else { return false };
         *uses = uses.wrapping_add(1);
-        let has_one = self.runs.has_one_lane_to_rearm();
-        let interval = if has_one { FULL_PASS_INTERVAL_ONE_LANE } else { FULL_PASS_INTERVAL };
+        let are_others_heard = self.runs.are_others_heard();
+        let interval = if are_others_heard { RARE_PASS_INTERVAL } else { FULL_PASS_INTERVAL };
         if *uses & (interval - 1) == 0 {
             std::hint::cold_path();
             self.shard.try_pass();
-            return self.shard.sweep_while_busy();
+            self.shard.sweep_while_busy();
+            return false;
         }
-        // That is a look at all lanes if the others have their wake-up flags: their senders run passes.
-        self.has_looked |= self.runs.assign_own_lane() & has_one;
+        let has_assigned = self.runs.assign_own_lane();
+        if has_assigned {
+            // Also in a wait, which a batch otherwise takes for a look at all lanes.
+            self.has_looked = are_others_heard && !self.runs.has_other_rung();
+        }
+        has_assigned
     }
 }
 

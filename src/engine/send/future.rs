@@ -153,9 +153,7 @@ impl<T: Send + 'static> Stamping<'_, T> {
             }
             ready!(writer.poll_push(value, place, wait, cx))?;
             *is_published = true;
-            if writer.publish_for_seq() {
-                writer.shard.notify_dispatcher(writer.producer.state());
-            }
+            writer.notify(writer.publish_for_seq());
         }
         let mut decided = SeqDecided::new(&writer.shard, &writer.producer);
         if !decided.look() {

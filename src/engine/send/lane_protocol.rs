@@ -18,7 +18,7 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, CAPACITY_POLLS};
+use crate::sync::Arc;
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
 ///
@@ -58,7 +58,7 @@ pub(crate) fn finish_publish_locked<T>(
     count: usize,
     unread: &mut Vec<T>,
 ) -> Vec<T> {
-    shard.notify_published(producer.state(), flags);
+    shard.notify_published(producer.lane().state(), flags);
     if flags & (RECEIVER_GONE | POISONED | CLOSING | REVOKED | SUSPENDED) == 0 {
         return Vec::new();
     }
@@ -79,6 +79,17 @@ pub(crate) fn finish_publish_locked<T>(
     };
     producer.close();
     returned
+}
+
+/// Runs the pass of a `try_` method that has found the lane full: the receiver may be waiting for these messages.
+///
+/// A loop that tries a plain lane again and again runs only one, and leaves the shard to the receiver.
+pub(super) fn pass_for_full_lane<T>(shard: &Shard, producer: &Producer<T>) {
+    let is_handed_out =
+        producer.lane().is_plain() && producer.state().assigned() == producer.tail();
+    if !(is_handed_out && shard.may_skip_pass()) {
+        shard.pass_for_try(|| producer.needs_pass());
+    }
 }
 
 /// Why a wait for free slots found none.
@@ -124,7 +135,7 @@ fn to_capacity(waited: Result<(), Unfinished>, is_closed: bool) -> Result<(), Ca
 }
 
 /// How many looks of a spinning sender require that half of the lane is free.
-const LOOKS_FOR_HALF: u32 = 10;
+pub(super) const LOOKS_FOR_HALF: u32 = 10;
 
 /// A lane has free slots, or is closed.
 ///
@@ -133,7 +144,7 @@ pub(super) struct FreeSlots<'a, T>(pub(super) &'a mut Producer<T>);
 
 impl<T> Condition for FreeSlots<'_, T> {
     fn kind(&self) -> WaitFor {
-        WaitFor::Message { polls: CAPACITY_POLLS, one_lane: false, fenced: false }
+        WaitFor::FreeSlots { is_plain: self.0.lane().is_plain() }
     }
 
     fn look(&mut self) -> bool {
@@ -149,6 +160,10 @@ impl<T> Condition for FreeSlots<'_, T> {
 
     fn parker(&self) -> Option<&Arc<Parker>> {
         Some(self.0.state().parker())
+    }
+
+    fn announce(&mut self, _: &Arc<Parker>) {
+        self.0.state().note_sender_parks(self.0.tail());
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {

@@ -317,6 +317,7 @@ impl GroupState {
     }
 
     /// How often the members have changed.
+    #[inline]
     pub(crate) fn generation(&self) -> u64 {
         // Relaxed: a sender that sees a change takes the lock next. One that does not sends to the previous members.
         self.generation.load(Relaxed)

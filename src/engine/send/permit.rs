@@ -4,7 +4,9 @@ use std::fmt;
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
-use super::lane_protocol::{detect_close, poll_free_slots, wait_for_free_slots};
+use super::lane_protocol::{
+    detect_close, pass_for_full_lane, poll_free_slots, wait_for_free_slots,
+};
 use super::writer::Writer;
 use crate::engine::driver::TaskWait;
 use crate::engine::error::{SendError, TrySendError};
@@ -78,7 +80,7 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(super) fn try_reserve(&mut self) -> Result<Permit<'_, T>, TrySendError<()>> {
         if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
-            self.shard.pass_for_try(|| self.producer.needs_pass());
+            pass_for_full_lane(&self.shard, &self.producer);
             if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
                 return Err(TrySendError::Full(()));
             }

@@ -1,46 +1,45 @@
-//! The call of a shared sender whose value is in the [queue](super::shared_queue), and its wait for the outcome.
+//! The wait of a shared sender's call whose value is in the [queue](super::shared_queue).
 
-use crate::engine::clock::Seq;
+use super::lane_protocol::LOOKS_FOR_HALF;
+use super::shared_queue::{Place, SharedQueue};
 use crate::engine::driver::{Backpressure, Condition, WaitFor};
-use crate::engine::error::SendError;
 use crate::engine::lane::LaneState;
-use crate::engine::wait::{Parker, QueuedCall};
+use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
-/// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
-pub(super) type Outcome<T> = Result<Option<Seq>, SendError<T>>;
-
-/// A call that waits to learn what has become of its value.
-pub(super) type SendCall<T> = QueuedCall<Outcome<T>>;
-
 /// A queued call has its outcome. The thread that flushes the queue publishes it, and wakes the call.
-pub(super) struct QueuedSend<T> {
-    pub(super) call: Arc<SendCall<T>>,
-    pub(super) needs_seq: bool,
-    /// The lane, if it had no free slot for the value.
-    pub(super) full_lane: Option<Arc<LaneState>>,
+pub(super) struct QueuedSend<'a, T: Send + 'static> {
+    pub(super) queue: &'a SharedQueue<T>,
+    pub(super) place: &'a Place,
 }
 
-impl<T> Condition for QueuedSend<T> {
+impl<T: Send + 'static> Condition for QueuedSend<'_, T> {
     fn kind(&self) -> WaitFor {
-        if self.needs_seq { WaitFor::OwnSeq } else { WaitFor::EAGER }
+        if self.place.needs_seq { WaitFor::OwnSeq } else { WaitFor::Turn }
     }
 
     fn look(&mut self) -> bool {
-        self.call.has_outcome()
+        self.queue.has_outcome(self.place)
+    }
+
+    /// At first, half of the lane must be free, too. Otherwise the caller's next value would be queued again.
+    fn look_while_spinning(&mut self, nth: u32) -> bool {
+        let SharedQueue { lane, capacity, .. } = self.queue;
+        let lingers = nth <= LOOKS_FOR_HALF && self.place.is_lane_full;
+        self.look() && !(lingers && lane.depth() > capacity.div_ceil(2))
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {
-        Some(&self.call.parker)
+        Some(&self.place.parker)
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {
-        self.full_lane.is_some().then_some(self)
+        self.place.is_lane_full.then_some(self)
     }
 }
 
-impl<T> Backpressure for QueuedSend<T> {
+impl<T: Send + 'static> Backpressure for QueuedSend<'_, T> {
     fn for_each_full(&self, visit: &mut dyn FnMut(&LaneState)) {
-        self.full_lane.iter().for_each(|lane| visit(lane));
+        visit(&self.queue.lane);
     }
 }

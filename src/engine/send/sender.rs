@@ -69,7 +69,7 @@ pub struct Sender<T: Send + 'static> {
 impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver.
     pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
-        let lane = Lane::with_receiver(endpoint.inbox.parker(), endpoint.capacity);
+        let lane = Lane::new(endpoint.capacity, Arc::default(), None);
         let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
             lane,
             inbox: endpoint.inbox.clone(),
@@ -144,6 +144,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// [`Full`](TrySendError::Full) if the lane is full, or another variant if the sender is [closed](Self#closing).
     /// The error returns the value.
+    #[inline]
     pub fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
         self.writer.try_send(value)
     }

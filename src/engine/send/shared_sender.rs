@@ -7,9 +7,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use super::queued_send::{Outcome, QueuedSend};
+use super::queued_send::QueuedSend;
 use super::sender::Sender;
-use super::shared_queue::{SharedQueue, Submitted};
+use super::shared_queue::{Outcome, Place, SharedQueue, Submitted};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{SendError, SendTimeoutError, TrySendError};
@@ -95,11 +95,12 @@ impl<T: Send + 'static> SharedSender<T> {
     /// # Errors
     ///
     /// If the sender is [closed](Self#closing). The error returns the value.
+    #[inline]
     pub fn send(&self, value: T) -> Result<(), SendError<T>> {
         match self.queue.submit(value, false) {
             Submitted::Sent => Ok(()),
             Submitted::Refused(error) => Err(error),
-            Submitted::Queued(queued) => self.wait(queued).map(drop),
+            Submitted::Queued(place) => self.wait(&place).map(drop),
         }
     }
 
@@ -136,19 +137,20 @@ impl<T: Send + 'static> SharedSender<T> {
     /// [`Timeout`](SendTimeoutError::Timeout) if the value could not be sent in time, or another variant if the sender
     /// is [closed](Self#closing). The error returns the value.
     pub fn send_timeout(&self, value: T, timeout: Duration) -> Result<(), SendTimeoutError<T>> {
-        let mut queued = match self.queue.submit(value, false) {
+        let place = match self.queue.submit(value, false) {
             Submitted::Sent => return Ok(()),
             Submitted::Refused(error) => return Err(error.into()),
-            Submitted::Queued(queued) => queued,
+            Submitted::Queued(place) => place,
         };
+        let mut queued = QueuedSend { queue: &self.queue, place: &place };
         let waited = self.queue.shard().wait(&mut queued, Deadline::after(timeout));
         // The value may have left the queue at the last moment.
         if waited == Err(Unfinished::Timeout)
-            && let Some(value) = self.queue.dequeue(&queued.call)
+            && let Some(value) = self.queue.dequeue(&place)
         {
             return Err(SendTimeoutError::Timeout(value));
         }
-        self.queue.final_outcome(&queued.call).map(drop).map_err(SendTimeoutError::from)
+        self.queue.final_outcome(&place).map(drop).map_err(SendTimeoutError::from)
     }
 
     /// Sends a value, waits for its sequence number, and returns the number.
@@ -172,7 +174,7 @@ impl<T: Send + 'static> SharedSender<T> {
     pub fn send_stamped(&self, value: T) -> Result<Seq, SendError<T>> {
         match self.queue.submit(value, true) {
             Submitted::Refused(error) => Err(error),
-            Submitted::Queued(queued) => self.wait(queued).map(expect_seq),
+            Submitted::Queued(place) => self.wait(&place).map(expect_seq),
             Submitted::Sent => unreachable!("a call that needs the number is queued"),
         }
     }
@@ -202,6 +204,7 @@ impl<T: Send + 'static> SharedSender<T> {
     /// # Errors
     ///
     /// If the sender is [closed](Self#closing). The error returns the value.
+    #[inline]
     pub fn send_async(&self, value: T) -> SharedSending<'_, T> {
         SharedSending::new(&self.queue, value, false)
     }
@@ -225,10 +228,11 @@ impl<T: Send + 'static> SharedSender<T> {
         SharedStamping(SharedSending::new(&self.queue, value, true))
     }
 
-    fn wait(&self, mut queued: QueuedSend<T>) -> Outcome<T> {
+    #[inline(never)]
+    fn wait(&self, place: &Place) -> Outcome<T> {
         // Fails if the engine is closed.
-        self.queue.shard().wait(&mut queued, None).ok();
-        self.queue.final_outcome(&queued.call)
+        self.queue.shard().wait(&mut QueuedSend { queue: &self.queue, place }, None).ok();
+        self.queue.final_outcome(place)
     }
 
     /// Returns a handle that names this lane, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
@@ -307,36 +311,41 @@ pub struct SharedSending<'a, T: Send + 'static> {
     value: Option<T>,
     needs_seq: bool,
     /// After the first poll, if the value had to be queued.
-    queued: Option<QueuedSend<T>>,
-    task_wait: TaskWait,
+    queued: Option<(Place, TaskWait)>,
     budget: ThreadBudget,
 }
 
 impl<'a, T: Send + 'static> SharedSending<'a, T> {
     fn new(queue: &'a Arc<SharedQueue<T>>, value: T, needs_seq: bool) -> Self {
-        let (task_wait, budget) = (TaskWait::default(), ThreadBudget::default());
-        Self { queue, value: Some(value), needs_seq, queued: None, task_wait, budget }
+        Self { queue, value: Some(value), needs_seq, queued: None, budget: ThreadBudget::default() }
     }
 
     /// Cancels sending, and returns the value if it was not sent.
     pub fn into_inner(mut self) -> Option<T> {
-        let queued = self.queued.take().and_then(|queued| self.queue.cancel(&queued.call));
+        let queued = self.queued.take().and_then(|(place, _)| self.queue.cancel(&place));
         self.value.take().or(queued)
     }
 
+    #[inline(always)]
     fn poll_outcome(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
         ready!(self.budget.poll_proceed(cx));
         if let Some(value) = self.value.take() {
             match self.queue.submit(value, self.needs_seq) {
                 Submitted::Sent => return Poll::Ready(Ok(None)),
                 Submitted::Refused(error) => return Poll::Ready(Err(error)),
-                Submitted::Queued(queued) => self.queued = Some(queued),
+                Submitted::Queued(place) => self.queued = Some((place, TaskWait::default())),
             }
         }
-        let queued = self.queued.as_mut().expect("polled after it was ready");
+        self.poll_queued(cx)
+    }
+
+    #[inline(never)]
+    fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
+        let (place, task_wait) = self.queued.as_mut().expect("polled after it was ready");
+        let mut queued = QueuedSend { queue: self.queue, place };
         // Fails if the engine is closed.
-        ready!(self.queue.shard().poll(queued, &mut self.task_wait, cx)).ok();
-        let outcome = self.queue.final_outcome(&queued.call);
+        ready!(self.queue.shard().poll(&mut queued, task_wait, cx)).ok();
+        let outcome = self.queue.final_outcome(place);
         self.queued = None;
         Poll::Ready(outcome)
     }
@@ -351,15 +360,17 @@ impl<T: Send + 'static> Future for SharedSending<'_, T> {
     /// # Panics
     ///
     /// If the future is polled after it was ready.
+    #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         self.get_mut().poll_outcome(cx).map(|outcome| outcome.map(drop))
     }
 }
 
 impl<T: Send + 'static> Drop for SharedSending<'_, T> {
+    #[inline]
     fn drop(&mut self) {
-        if let Some(queued) = &self.queued {
-            drop(self.queue.dequeue(&queued.call));
+        if let Some((place, _)) = &self.queued {
+            drop(self.queue.cancel(place));
         }
     }
 }

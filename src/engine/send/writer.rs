@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use super::batch::{BatchTarget, send_batch};
 use super::lane_protocol::{
-    CapacityError, closed_reason, detect_close, finish_publish, wait_for_free_slots,
+    CapacityError, closed_reason, detect_close, finish_publish, pass_for_full_lane,
+    wait_for_free_slots,
 };
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
@@ -20,7 +21,7 @@ use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{LaneState, NEEDS_PASS, Producer, SUSPENDED, WAKE_RECEIVER};
+use crate::engine::lane::{LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
 use crate::engine::wait::{Budget, Deadline, Parker};
 use crate::sync::Arc;
 
@@ -57,7 +58,16 @@ impl<T: Send + 'static> Writer<T> {
         self.send(value)
     }
 
+    #[inline]
     pub(crate) fn try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
+        match self.producer.push_if_known_free(value) {
+            Ok(()) => self.publish().map_err(TrySendError::from),
+            Err(value) => self.look_and_try_send(value),
+        }
+    }
+
+    #[inline(never)]
+    fn look_and_try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
         let value = match self.producer.push(value) {
             Ok(()) => return self.publish().map_err(TrySendError::from),
             Err(value) if detect_close(&mut self.producer) => {
@@ -65,8 +75,7 @@ impl<T: Send + 'static> Writer<T> {
             }
             Err(value) => value,
         };
-        // The receiver may be waiting for the messages that fill the lane, which a pass hands out.
-        self.shard.pass_for_try(|| self.producer.needs_pass());
+        pass_for_full_lane(&self.shard, &self.producer);
         match self.producer.push(value) {
             Ok(()) => self.publish().map_err(TrySendError::from),
             Err(value) if detect_close(&mut self.producer) => Err(self.send_error(value).into()),
@@ -119,28 +128,30 @@ impl<T: Send + 'static> Writer<T> {
             pushed => pushed,
         };
         pushed.map_err(|value| self.send_error(value))?;
-        if self.publish_for_seq() {
-            self.shard.notify_dispatcher(self.producer.state());
-        }
+        self.notify(self.publish_for_seq());
         let mut decided = SeqDecided::new(&self.shard, &self.producer);
         // If the engine is closed, there is no outcome.
         self.shard.wait(&mut decided, None).ok();
         self.finish_seq_wait(decided.outcome).0
     }
 
-    /// Publishes a value whose sequence number the caller waits for. Returns whether the publication needs a pass.
+    /// Publishes a value whose sequence number the caller waits for. Returns the flags to [notify](Self::notify) for.
     ///
     /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
-    pub(crate) fn publish_for_seq(&self) -> bool {
+    pub(crate) fn publish_for_seq(&self) -> u32 {
         self.producer.state().keep_last();
         let flags = self.producer.publish();
         if flags & SUSPENDED != 0 {
             // A pass is deciding whether the value counts as sent. The sender must not go on before that.
             self.producer.state().wait_until_resumed();
         }
-        // A parked receiver needs a pass, too: the sender may give up before it runs one for the number.
-        flags & (NEEDS_PASS | WAKE_RECEIVER) != 0
+        flags & WAKE_FLAGS
+    }
+
+    /// Tells the receiver or the dispatcher of a publication that has found these flags.
+    pub(super) fn notify(&self, flags: u32) {
+        self.shard.notify_published(self.producer.lane().state(), flags);
     }
 
     /// Ends the wait for the sequence number of the last value. `outcome` is `None` if the engine is closed.
@@ -212,9 +223,15 @@ impl<T: Send + 'static> Writer<T> {
     #[cold]
     #[inline(never)]
     fn finish_publish(&mut self, flags: u32) -> Result<(), SendError<T>> {
-        let flags = self.producer.state().complete_flags(flags);
-        if flags & !WAKE_RECEIVER == 0 {
-            self.shard.notify_published(self.producer.state(), flags);
+        let state = self.producer.state();
+        if flags == NEEDS_RING {
+            state.ring();
+            state.wake_receiver();
+            return Ok(());
+        }
+        let flags = state.complete_flags(flags);
+        if flags & !WAKE_FLAGS == 0 {
+            self.notify(flags);
             return Ok(());
         }
         match finish_publish(&self.shard, &mut self.producer, flags, 1).pop() {

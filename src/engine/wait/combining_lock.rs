@@ -112,6 +112,12 @@ impl<C> CombiningLock<C> {
         }
     }
 
+    /// Whether the lock was neither retired nor poisoned.
+    #[inline]
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.end() == IN_USE
+    }
+
     /// Whether the lock was retired. If so, the caller sees everything that its holders have written.
     #[inline]
     pub fn is_retired(&self) -> bool {

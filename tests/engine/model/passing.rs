@@ -70,11 +70,21 @@ impl World {
     fn sync_after(&mut self, passed: Passed) {
         let Some(engine) = &self.engine else { return };
         let passes = parts::passes(engine).expect("no other thread uses the engine");
+        let short_ways = parts::short_ways(engine);
+        let is_short = std::mem::replace(&mut self.short_ways, short_ways) < short_ways;
         if passes == self.passes {
             let claimed = if self.is_manual { 0 } else { self.marks_with_new_numbers() };
             self.seen += claimed;
-            assert_eq!(self.now(), self.seen, "the clock moves in passes, and for marks");
-            if claimed > 0 {
+            if is_short {
+                assert!(self.now() > self.seen, "the fast path has claimed no number");
+                self.seen = self.now();
+            }
+            assert_eq!(
+                self.now(),
+                self.seen,
+                "the clock moves in passes, on the fast path, and for marks"
+            );
+            if claimed > 0 || is_short {
                 self.settle_marks();
                 self.history.check_clock(self.seen);
             }

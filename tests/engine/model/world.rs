@@ -19,6 +19,8 @@ pub(crate) struct World {
     pub(crate) history: History,
     /// Passes and the clock when the model last looked.
     pub(crate) passes: u64,
+    /// How often receivers had taken the fast path when the model last looked.
+    pub(crate) short_ways: u64,
     /// Whether only the schedule runs passes.
     pub(crate) is_manual: bool,
     pub(crate) seen: u64,
@@ -143,6 +145,7 @@ impl World {
             ledger: Ledger::new(PARCELS),
             history,
             passes: 0,
+            short_ways: 0,
             is_manual: !setup.callers,
             seen: setup.start,
             receivers: Vec::new(),

@@ -19,12 +19,12 @@ pub(super) struct Sequencer {
     board: Arc<Board>,
     global: Arc<Global>,
     /// When sequence numbers were assigned, if the engine keeps timestamps.
-    times: Option<SeqTimes>,
+    times: Option<Box<SeqTimes>>,
 }
 
 impl Sequencer {
     pub(super) fn new(board: Arc<Board>, global: Arc<Global>, timestamps: bool) -> Self {
-        let (last, times) = (global.clock.now(), timestamps.then(SeqTimes::new));
+        let (last, times) = (global.clock.now(), timestamps.then(|| Box::new(SeqTimes::new())));
         Self { last, unpublished: None, is_reserved: false, board, global, times }
     }
 

@@ -2,23 +2,30 @@
 
 use std::time::Duration;
 
-use crate::sync::{CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
+use crate::sync::{CAPACITY_POLLS, CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
 
 /// The kind of thing that a thread or task waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitFor {
-    /// Messages, or free slots for them.
+    /// Messages; or for an outbox, a place for one in its log or at any member of a group.
     Message {
         /// How often a thread looks, with a pause before each, until it runs the first pass. If messages come in
         /// bursts, more of them gather meanwhile. A pass costs as much for few messages as for many, and takes the
         /// cache lines of the senders.
         polls: u32,
-        /// The receiver waits for the next message of one lane, and polls that lane itself.
-        one_lane: bool,
+        /// The receiver waits for a single message, and polls its lanes itself.
+        is_single: bool,
         /// The waiter asks all publishers that matter for fences, and then need not pass a heavy barrier before it
         /// parks. A thread also lingers before it parks.
         fenced: bool,
     },
+    /// Free slots in a lane. The sender may ask its receivers for fences.
+    FreeSlots {
+        /// The lane has one receiver, which frees the slots without the help of the sender's passes.
+        is_plain: bool,
+    },
+    /// The turn of a value in the queue of a shared sender. The queue waits for the free slots.
+    Turn,
     /// Messages, or any move of the clock.
     Event,
     /// Like `Event`, for a receiver that is behind others. It also waits for its assigned messages after the engine was
@@ -45,17 +52,36 @@ pub(crate) enum WaitFor {
 }
 
 impl WaitFor {
-    /// Messages or free slots. The first pass runs at once.
-    pub(crate) const EAGER: Self = Self::Message { polls: 0, one_lane: false, fenced: false };
+    /// Messages, or a place for one. The first pass runs at once.
+    pub(crate) const EAGER: Self = Self::Message { polls: 0, is_single: false, fenced: false };
 
     /// Whether the waiter may rely on the fences of the publishers.
     pub(crate) fn is_fenced(self) -> bool {
+        matches!(self, Self::Message { fenced: true, .. } | Self::FreeSlots { .. })
+    }
+
+    /// Whether a thread may go on polling for a while before it parks.
+    pub(super) fn lingers(self) -> bool {
         matches!(self, Self::Message { fenced: true, .. })
     }
 
-    /// Whether a lock orders the publication and the waiter's last look. Then the waiter needs no barrier.
+    /// How often a thread looks, with a pause before each, until it runs the first pass.
+    pub(super) fn polls(self) -> u32 {
+        match self {
+            Self::Message { polls, .. } => polls,
+            Self::FreeSlots { .. } | Self::Turn => CAPACITY_POLLS,
+            _ => 0,
+        }
+    }
+
+    /// Whether a receiver ends the wait, and in a sharded engine runs the passes for that itself.
+    pub(super) fn is_left_to_receiver(self) -> bool {
+        matches!(self, Self::FreeSlots { is_plain: true } | Self::Turn)
+    }
+
+    /// Whether a lock or the waiter's cell orders the publication and the last look. Then no barrier is needed.
     pub(super) fn is_locked(self) -> bool {
-        matches!(self, Self::Mark | Self::Answer | Self::Outcome | Self::Pass)
+        matches!(self, Self::Mark | Self::Answer | Self::Outcome | Self::Pass | Self::Turn)
     }
 
     /// Whether the look itself runs the passes that the waiter needs.

@@ -28,6 +28,7 @@ mod thread;
 
 pub(crate) use backpressure::Backpressure;
 pub(crate) use kind::WaitFor;
+pub(crate) use parking::reach_publishers;
 pub(crate) use task::TaskWait;
 pub(crate) use thread::{pause_after, spin_until};
 
@@ -85,6 +86,14 @@ impl From<Unfinished> for WaitTimeoutError {
             Unfinished::Poisoned => Self::Closed,
         }
     }
+}
+
+/// Whether a call that looks for messages may wait for the pass of another thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Thread,
+    /// A poll never waits. Nor does a call that can park next, and may have a time limit.
+    Task,
 }
 
 /// The form of a call that is written once for all its forms.

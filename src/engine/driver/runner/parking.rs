@@ -2,7 +2,7 @@
 
 use std::task::Waker;
 
-use super::{Condition, Unfinished, WaitFor};
+use super::{Caller, Condition, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
@@ -13,6 +13,7 @@ impl Shard {
     pub(super) fn take_parking_steps(
         &self,
         condition: &mut dyn Condition,
+        caller: Caller,
         kind: WaitFor,
         parker: &Arc<Parker>,
         clock_id: &mut Option<WaiterId>,
@@ -20,19 +21,29 @@ impl Shard {
         self.register_for_clock(clock_id, parker, kind);
         condition.announce(parker);
         pass_barrier(parker, kind);
-        if !(kind.is_locked() || kind.passes_in_look()) {
+        let skips_pass = caller == Caller::Task && self.task_skips_passes(kind);
+        if !(skips_pass || kind.is_locked() || kind.passes_in_look()) {
             self.request_pass();
             self.sweep_for(kind);
         }
         self.look_for_the_last_time(condition, kind)
     }
 
-    /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass
-    /// and looks once more.
+    /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass,
+    /// if it needs one, and looks once more.
     pub(crate) fn park_waker(&self, parker: &Arc<Parker>, waker: &Waker, kind: WaitFor) {
         parker.register_waker(waker);
         self.register_for_clock(&mut None, parker, kind);
         pass_barrier(parker, kind);
+    }
+
+    /// Has `parker` pass its wake-ups on to `waker`, for a waiter that has registered elsewhere, and announces itself
+    /// now. A waker that is not new may still be there from the last time.
+    pub(crate) fn forward_wake_ups(parker: &Parker, waker: &Waker, is_new: bool) {
+        // A thread that is taking the waker out has yet to wake the waiter.
+        if is_new || !parker.has_waiter_unfenced() {
+            parker.register_waker(waker);
+        }
     }
 
     /// Drops the waker that [`park_waker`](Self::park_waker) or a forgotten future has left at a parker.
@@ -62,12 +73,15 @@ impl Shard {
     }
 
     /// Registers the waiter with the clock, if it waits for the clock or for the engine's end.
+    #[inline]
     fn register_for_clock(&self, id: &mut Option<WaiterId>, parker: &Arc<Parker>, kind: WaitFor) {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
         let clock_waiters = &self.global.clock_waiters;
         *id = match kind {
             WaitFor::Message { .. }
+            | WaitFor::FreeSlots { .. }
+            | WaitFor::Turn
             | WaitFor::Mark
             | WaitFor::Outcome
             | WaitFor::Pass
@@ -94,6 +108,12 @@ impl Shard {
         if let Some(id) = id.take() {
             self.global.clock_waiters.remove(id);
         }
+    }
+
+    /// Whether a task or a waker runs no passes in its wait. The receiver that ends the wait numbers the messages of
+    /// all its senders at once. (A thread has nothing better to do meanwhile.)
+    pub(crate) fn task_skips_passes(&self, kind: WaitFor) -> bool {
+        kind.is_left_to_receiver() && self.is_sharded()
     }
 
     /// Runs a pass for a waiter, if the drive allows that.
@@ -127,9 +147,14 @@ fn pass_barrier(parker: &Parker, kind: WaitFor) {
         // Pairs with the fences of all publishers. An earlier heavy barrier has made sure that they pass them.
         fence!("wait.fence", SeqCst);
     } else if !kind.is_locked() {
-        // Pairs with the light barriers of all publishers: they see the parker registered, or the last look finds what
-        // they have published.
-        heavy!("wait.heavy");
+        reach_publishers();
         parker.confirm_fences();
     }
+}
+
+/// Passes the heavy barrier after an announcement.
+pub(crate) fn reach_publishers() {
+    // Pairs with the light barriers of all publishers: they see the announcement, or the next look finds what they have
+    // published.
+    heavy!("wait.heavy");
 }

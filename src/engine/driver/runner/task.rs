@@ -7,8 +7,8 @@
 //! **Fences.** If a task can rely on the fences of its publishers (see `wait/parker.rs`), it passes a fence in place of
 //! the heavy barrier, and asks only once to be polled again.
 //!
-//! **Without a pass.** A receiver that waits for one lane only can poll that lane itself. It parks by
-//! [`park_without_pass`](Shard::park_without_pass), and its sender wakes it without a pass. If all tasks run on one
+//! **Without a pass.** A receiver that waits for single messages can poll its lanes itself. It parks by
+//! [`park_without_pass`](Shard::park_without_pass), and its senders wake it without a pass. If all tasks run on one
 //! thread, the receiver first asks to be polled again: the next task may send the message.
 //!
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
@@ -17,7 +17,7 @@
 use std::task::{Context, Poll, ready};
 
 use super::backpressure::BackpressureTrace;
-use super::{Condition, Unfinished, WaitFor};
+use super::{Caller, Condition, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::trace;
 use crate::engine::wait::{Parker, WaiterId};
@@ -66,7 +66,7 @@ impl Shard {
         self.poll_woken(condition, task_wait, cx)
     }
 
-    /// Parks a task that polls its only lane itself. No pass is needed. False if the task cannot rely on the fences of
+    /// Parks a task that polls its lanes itself. No pass is needed. False if the task cannot rely on the fences of
     /// its publishers yet.
     ///
     /// After true, the caller looks once more, and [finishes](TaskWait::finish) the wait if it finds something.
@@ -159,7 +159,9 @@ impl Shard {
             condition.backpressure().inspect(|full| full.count_stall());
         }
 
-        self.try_pass_for(kind);
+        if !self.task_skips_passes(kind) {
+            self.try_pass_for(kind);
+        }
         let mut look = || match stage {
             PARKED => condition.look(),
             yields => condition.look_while_spinning(yields + 1),
@@ -179,7 +181,7 @@ impl Shard {
             *trace = BackpressureTrace::begin(self, condition).map(Box::new);
         }
         parker.register_waker(cx.waker());
-        self.take_parking_steps(condition, kind, parker, clock_id)
+        self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id)
             .map_or(Poll::Pending, Poll::Ready)
     }
 
@@ -187,7 +189,7 @@ impl Shard {
     fn yields_before_parking(&self, condition: &dyn Condition, kind: WaitFor) -> u32 {
         let has_fences = || condition.parker().is_some_and(|parker| parker.has_fences());
         match kind {
-            WaitFor::Message { one_lane: true, .. } if self.has_many_threads() => 0,
+            WaitFor::Message { is_single: true, .. } if self.has_many_threads() => 0,
             kind if kind.is_locked() => 0,
             kind if kind.is_fenced() && has_fences() => TASK_YIELDS.min(1),
             _ => TASK_YIELDS,

@@ -4,7 +4,7 @@
 //! while longer. Then the thread parks, until a look succeeds or the time is up.
 
 use super::backpressure::BackpressureTrace;
-use super::{Condition, Unfinished, WaitFor};
+use super::{Caller, Condition, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{self, Arc, FAST_PATH_POLLS, LINGER, Mechanism, SPIN_ROUNDS, YIELD_ROUNDS};
@@ -58,7 +58,7 @@ impl Shard {
         condition.backpressure().inspect(|full| full.count_stall());
         let mut spinning = Spinning { condition, looks: 0 };
         let is_found = self.spin(&mut spinning, kind)
-            || kind.is_fenced() && self.linger(&mut spinning, deadline);
+            || kind.lingers() && self.linger(&mut spinning, deadline);
         let result = if is_found { Ok(()) } else { self.park_until(condition, kind, deadline) };
         condition.withdraw();
         result
@@ -69,12 +69,10 @@ impl Shard {
         if self.is_manual() {
             return spinning.look();
         }
-        if let WaitFor::Message { polls, .. } = kind {
-            for _ in 0..polls {
-                (0..4).for_each(|_| sync::pause());
-                if spinning.look() {
-                    return true;
-                }
+        for _ in 0..kind.polls() {
+            (0..4).for_each(|_| sync::pause());
+            if spinning.look() {
+                return true;
             }
         }
         // A receiver that polls the progress of others takes their cache line for each message. So it yields at once.
@@ -133,6 +131,10 @@ impl Shard {
             if let Some(result) = self.park_at(&parker, condition, kind, wake_at) {
                 break result;
             }
+            if matches!(kind, WaitFor::Message { .. }) && self.is_sharded() {
+                // A sender that rings leaves the pass to its receiver.
+                self.try_pass();
+            }
             if condition.look() {
                 break Ok(());
             }
@@ -170,7 +172,8 @@ impl Shard {
     ) -> Option<Result<(), Unfinished>> {
         let mut clock_id = None;
         parker.register_thread();
-        let result = self.take_parking_steps(condition, kind, parker, &mut clock_id);
+        let result =
+            self.take_parking_steps(condition, Caller::Thread, kind, parker, &mut clock_id);
 
         let wake_at =
             || Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after));

@@ -44,7 +44,7 @@ use crossbeam_utils::CachePadded;
 
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed, prefetch};
 use notices::NoticeQueue;
 
 /// The largest number of entries of an inbox.
@@ -92,7 +92,7 @@ impl Run {
 
 /// What the dispatcher and one receiver share.
 pub(crate) struct Inbox {
-    entries: Box<[Entry]>,
+    entries: Arc<[Entry]>,
     /// The capacity that reports show. An inbox of capacity 1 has a second entry, which is reserved for broadcasts: see
     /// `dispatcher/destination.rs`.
     capacity: usize,
@@ -128,6 +128,14 @@ struct Entry {
     mask: AtomicU64,
 }
 
+/// Returns the entry of a position, and its lap bit in that turn of the ring.
+#[inline]
+fn entry_at(entries: &[Entry], position: u64) -> (&Entry, u64) {
+    let capacity = entries.len() as u64;
+    let lap = if position & capacity == 0 { LAP } else { 0 };
+    (&entries[(position & (capacity - 1)) as usize], lap)
+}
+
 impl Inbox {
     /// Makes an inbox of at least `capacity` entries.
     pub(crate) fn new(capacity: usize) -> Arc<Self> {
@@ -160,13 +168,6 @@ impl Inbox {
         &self.parker
     }
 
-    /// Returns the entry of a position, and its lap bit in that turn of the ring.
-    fn entry(&self, position: u64) -> (&Entry, u64) {
-        let capacity = self.entries.len() as u64;
-        let lap = if position & capacity == 0 { LAP } else { 0 };
-        (&self.entries[(position & (capacity - 1)) as usize], lap)
-    }
-
     /// Closes the inbox: no source is left, and nothing more will be handed out.
     pub(crate) fn close(&self) {
         self.notices.close();
@@ -175,6 +176,7 @@ impl Inbox {
     }
 
     /// Whether nothing more will be handed out. The receiver reads this *before* the look that finds nothing.
+    #[inline]
     pub(crate) fn is_closed(&self) -> bool {
         // Acquire: pairs with `close`: the look that follows finds everything that was ever handed out.
         self.closed.load(ord!("inbox.closed.read", Acquire))
@@ -280,7 +282,7 @@ impl InboxWriter {
     /// Writes an entry. One must be [free](Self::free_entries).
     pub(crate) fn write(&mut self, run: Run) {
         debug_assert!(self.tail < self.limit, "no free entry");
-        let (entry, lap) = self.inbox.entry(self.tail);
+        let (entry, lap) = entry_at(&self.inbox.entries, self.tail);
         // Relaxed: the last store releases it.
         entry.first_seq.store(run.first_seq, Relaxed);
         let mut word = lap | u64::from(run.key) << KEY_SHIFT | u64::from(run.len);
@@ -331,6 +333,8 @@ impl InboxWriter {
 /// The receiver's end of an inbox.
 pub(crate) struct InboxReader {
     inbox: Arc<Inbox>,
+    /// The entries of the inbox, one load closer.
+    entries: Arc<[Entry]>,
     /// How many entries were read.
     head: u64,
     /// See [`Inbox::park_count`].
@@ -339,7 +343,7 @@ pub(crate) struct InboxReader {
 
 impl InboxReader {
     pub(crate) fn new(inbox: Arc<Inbox>) -> Self {
-        Self { inbox, head: 0, park_count: 0 }
+        Self { entries: inbox.entries.clone(), inbox, head: 0, park_count: 0 }
     }
 
     pub(crate) fn inbox(&self) -> &Arc<Inbox> {
@@ -349,7 +353,7 @@ impl InboxReader {
     /// Returns a check whether there is a run or a notice to read.
     #[inline]
     pub(crate) fn watch_next(&self) -> impl Fn() -> bool {
-        let (entry, lap) = self.inbox.entry(self.head);
+        let (entry, lap) = entry_at(&self.entries, self.head);
         let Inbox { has_overflow, notices, .. } = &*self.inbox;
         // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
         // passed a barrier.
@@ -358,10 +362,18 @@ impl InboxReader {
         }
     }
 
+    /// Has the processor fetch the words that the fast path needs.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self) {
+        prefetch(entry_at(&self.entries, self.head).0);
+        prefetch(&raw const self.inbox.has_overflow);
+    }
+
     /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to
     /// request a pass.
+    #[inline]
     pub(crate) fn next(&mut self) -> Option<(Run, bool)> {
-        let (entry, lap) = self.inbox.entry(self.head);
+        let (entry, lap) = entry_at(&self.entries, self.head);
         // Acquire: pairs with `InboxWriter::write`.
         let word = entry.run.load(ord!("inbox.entry.read", Acquire));
         if word & LAP != lap {

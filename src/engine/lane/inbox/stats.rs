@@ -1,6 +1,6 @@
 //! What reports say about an inbox, read from the words that the dispatcher and the receiver share anyway.
 
-use super::{Inbox, LAP, LEN_MASK, MASKED};
+use super::{Inbox, LAP, LEN_MASK, MASKED, entry_at};
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {
@@ -30,7 +30,7 @@ impl Inbox {
             (head..head + self.entries.len() as u64).map_while(|at| Some((at, self.word_at(at)?)));
         // An entry without messages is the end of a lane.
         let (at, word) = written.into_iter().find(|(_, word)| word & LEN_MASK > 0)?;
-        let entry = self.entry(at).0;
+        let entry = entry_at(&self.entries, at).0;
         // Relaxed, both: a report. The caller checks whether the number is possible.
         let (first, mask) = (entry.first_seq.load(Relaxed), entry.mask.load(Relaxed));
         Some(if word & MASKED != 0 { first + u64::from(mask.trailing_zeros()) } else { first })
@@ -38,7 +38,7 @@ impl Inbox {
 
     /// Returns the first word of the entry at a position, if it was written.
     fn word_at(&self, position: u64) -> Option<u64> {
-        let (entry, lap) = self.entry(position);
+        let (entry, lap) = entry_at(&self.entries, position);
         // Relaxed: a report.
         Some(entry.run.load(Relaxed)).filter(|word| word & LAP == lap)
     }

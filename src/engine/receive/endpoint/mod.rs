@@ -9,9 +9,12 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 //!
-//! [`report`] has what the endpoint says about the receiver.
+//! [`report`] has what the endpoint says about the receiver. [`watch`] is the receiver's copy of the table.
 
 mod report;
+mod watch;
+
+pub(super) use watch::Watch;
 
 use std::sync::Weak;
 
@@ -54,6 +57,8 @@ pub(crate) struct Endpoint {
     /// For reports. The receiver owns it.
     shard: Weak<Shard>,
     state: Mutex<EndpointState>,
+    /// How often a lane or a notice has come or gone. Written under the lock.
+    generation: AtomicU64,
     /// Messages that the receiver lost in gaps, or because it was removed from a group.
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
@@ -71,6 +76,15 @@ pub(crate) struct IncomingLane {
 }
 
 impl IncomingLane {
+    fn has_bell(&self) -> bool {
+        self.lane.state().has_bell()
+    }
+
+    /// Whether the lane has ended, or has a message that the receiver has not read.
+    fn has_news(&self) -> bool {
+        self.lane.state().has_news(self.cursor.as_deref())
+    }
+
     /// Whether the lane has a message for this receiver that no pass has handed out.
     fn has_unassigned(&self) -> bool {
         let (state, end) =
@@ -97,6 +111,8 @@ struct EndpointState {
     /// The messages that the dropped receiver left unread are counted.
     discards_counted: bool,
     lanes: Slab<IncomingLane>,
+    /// How many of the lanes have no bit in the doorbell.
+    lanes_without_bell: usize,
     notices: Slab<Arc<PendingNotice>>,
     /// Messages received through lanes that were removed.
     past_received: u64,
@@ -126,6 +142,7 @@ impl Endpoint {
             has_left: false,
             discards_counted: false,
             lanes: Slab::new(),
+            lanes_without_bell: 0,
             notices: Slab::new(),
             past_received: 0,
             past_stalls: 0,
@@ -145,6 +162,7 @@ impl Endpoint {
             forwarded,
             shard,
             state,
+            generation: AtomicU64::new(0),
             missed,
             passed_on,
         })
@@ -176,7 +194,9 @@ impl Endpoint {
         joining: impl FnOnce(Arc<LaneState>, u32) -> Change,
     ) -> Result<OutgoingLane<T>, AddressError> {
         lane.state().receiver_label.set(&self.label);
-        let key = self.add_lane(IncomingLane { lane: lane.clone(), cursor: None })?;
+        let wants_bell = shard.is_sharded() && lane.is_plain();
+        let key =
+            self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, wants_bell)?;
         if !shard.submit_join(joining(lane.state().clone(), key), &self.inbox) {
             self.remove_lane(key);
             return Err(AddressError::Closed);
@@ -185,6 +205,10 @@ impl Endpoint {
     }
 
     pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
+        self.insert_lane(incoming, false)
+    }
+
+    fn insert_lane(&self, incoming: IncomingLane, wants_bell: bool) -> Result<u32, AddressError> {
         let mut state = self.state.lock();
         if state.has_left {
             return Err(AddressError::Closed);
@@ -192,7 +216,14 @@ impl Endpoint {
         if state.lanes.len() >= LANES_MAX {
             return Err(AddressError::TooMany);
         }
-        Ok(u32::try_from(state.lanes.insert(incoming)).expect("fewer keys than LANES_MAX"))
+        self.increment_generation();
+        let key = u32::try_from(state.lanes.vacant_key()).expect("fewer keys than LANES_MAX");
+        if wants_bell {
+            incoming.lane.state().connect_bell(self.inbox.parker(), key);
+        }
+        state.lanes_without_bell += usize::from(!incoming.has_bell());
+        state.lanes.insert(incoming);
+        Ok(key)
     }
 
     /// Frees the key of a lane. No run of the lane is in the inbox, or ever will be.
@@ -201,7 +232,9 @@ impl Endpoint {
         let lane = state.lanes.try_remove(key as usize);
         state.past_received += lane.as_ref().map_or(0, |lane| lane.counts().received);
         state.past_stalls += lane.as_ref().map_or(0, |lane| lane.lane.state().stalls.read().0);
+        state.lanes_without_bell -= usize::from(lane.as_ref().is_some_and(|it| !it.has_bell()));
         free_if_empty(&mut state.lanes);
+        self.increment_generation();
         drop(state);
         // Outside the lock: this may be the last owner, and drop messages.
         drop(lane);
@@ -213,6 +246,8 @@ impl Endpoint {
         producer.end();
         if producer.tail() == 0 {
             self.remove_lane(key);
+        } else {
+            producer.state().ring();
         }
     }
 
@@ -242,6 +277,7 @@ impl Endpoint {
             let pending_notice =
                 Arc::new(PendingNotice::new(self.inbox.clone(), key, notice, self.clone()));
             entry.insert(pending_notice.clone());
+            self.increment_generation();
             self.inbox.notices.set_capacity(state.notices.len(), ENTRIES_KEPT);
             return Ok(pending_notice);
         };
@@ -315,14 +351,34 @@ impl Endpoint {
     /// Whether a pass can find something for the receiver: a message, a notice, or the end of a source.
     pub(super) fn needs_pass(&self) -> bool {
         let state = self.state.lock();
-        let has_news = |incoming: &IncomingLane| {
-            incoming.lane.state().published().1 || incoming.counts().depth() > 0
-        };
+        self.has_other_news(&state) || state.lanes.iter().any(|(_, incoming)| incoming.has_news())
+    }
+
+    /// Whether there is a lane with this key, which has ended or has an unread message.
+    #[cold]
+    pub(super) fn has_news(&self, key: u32) -> bool {
+        self.state.lock().lanes.get(key as usize).is_some_and(IncomingLane::has_news)
+    }
+
+    /// Whether a pass can find something that no lane shows.
+    fn has_other_news(&self, state: &EndpointState) -> bool {
         // The lane of a sender that has left without a message is not in the table any more.
-        let may_close = state.lanes.is_empty() && !self.inbox.is_closed();
-        may_close
-            || !state.notices.is_empty()
-            || state.lanes.iter().any(|(_, incoming)| has_news(incoming) || incoming.is_joining())
+        let may_close = state.lanes.is_empty() && self.generation() > 0;
+        may_close || !state.notices.is_empty()
+    }
+
+    /// How often a lane or a notice has come or gone.
+    #[inline]
+    fn generation(&self) -> u64 {
+        // Relaxed: a sender joins before it sends, so a caller that knows of its message reads the new value. The
+        // table itself has a lock.
+        self.generation.load(Relaxed)
+    }
+
+    /// The caller holds the lock.
+    fn increment_generation(&self) {
+        // Relaxed: see `generation`.
+        self.generation.store(self.generation() + 1, Relaxed);
     }
 
     /// Whether a pass has to find out which messages of a group are for the receiver.
@@ -330,11 +386,19 @@ impl Endpoint {
         self.state.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining())
     }
 
-    /// How many messages were published for the receiver and not received.
+    /// How many messages were published for the receiver and not received. A poll that follows finds them.
     pub(crate) fn depth(&self) -> u64 {
         let state = self.state.lock();
         // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
-        let in_lanes: u64 = state.lanes.iter().map(|(_, incoming)| incoming.counts().depth()).sum();
+        let mut in_lanes = 0;
+        for (_, incoming) in &state.lanes {
+            let depth = incoming.counts().depth();
+            if depth > 0 {
+                // Its sender may be about to ring.
+                incoming.lane.state().ring();
+            }
+            in_lanes += depth;
+        }
         in_lanes + if state.has_left { 0 } else { self.held(&state) }
     }
 }
@@ -344,6 +408,7 @@ impl NoticeKeys for Endpoint {
         let mut state = self.state.lock();
         let pending_notice = state.notices.try_remove(key as usize);
         free_if_empty(&mut state.notices);
+        self.increment_generation();
         if state.notices.is_empty() {
             self.inbox.notices.set_capacity(0, ENTRIES_KEPT);
         }

@@ -59,6 +59,9 @@ pub(super) trait Reader {
     /// Whether a pass can find something.
     fn needs_pass(&self) -> bool;
 
+    /// Whether it is certain that a pass can find no message, notice or end. Takes no lock, unless lanes have changed.
+    fn is_quiet(&mut self) -> bool;
+
     /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
     fn has_unblocked_lane(&mut self) -> bool;
 
@@ -132,12 +135,21 @@ pub(super) struct Waiter {
     pub(super) has_ended: bool,
     /// As a `Stream` of messages, it has passed over so many notices.
     pub(super) passed_notices: u64,
+    /// How many `try_` calls have needed no pass, since the last sweep or use of the fast path.
+    pub(super) empty_tries: u32,
 }
 
 impl Waiter {
     pub(super) fn new(shard: Arc<Shard>, parker: Arc<Parker>) -> Self {
-        let (task_wait, budget) = (TaskWait::default(), Budget::default());
-        Self { shard: Some(shard), parker, task_wait, budget, has_ended: false, passed_notices: 0 }
+        Self {
+            shard: Some(shard),
+            parker,
+            task_wait: TaskWait::default(),
+            budget: Budget::default(),
+            has_ended: false,
+            passed_notices: 0,
+            empty_tries: 0,
+        }
     }
 
     /// Has a parked task poll again, because it waits for something else from now on.

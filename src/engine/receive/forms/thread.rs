@@ -8,6 +8,9 @@ use crate::engine::driver::{Caller, Unfinished, WaitFor};
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::wait::Deadline;
 
+/// A loop that finds nothing sweeps after so many tries. So the clock moves in a program that only polls.
+const EMPTY_TRIES_PER_SWEEP: u32 = 256;
+
 impl Waiter {
     /// Receives the next message; waits for it until the deadline.
     #[inline]
@@ -27,7 +30,7 @@ impl Waiter {
     /// Receives the next message, if there is one now.
     #[inline]
     pub(in crate::engine::receive) fn try_recv<R: Reader>(
-        &self,
+        &mut self,
         reader: &mut R,
     ) -> Result<(Seq, R::Message), TryRecvError> {
         loop {
@@ -53,7 +56,7 @@ impl Waiter {
     /// Lets `take` have up to `max` messages, if there is one now. It returns how many it has taken.
     #[inline]
     pub(in crate::engine::receive) fn try_recv_batch<R: Reader>(
-        &self,
+        &mut self,
         reader: &mut R,
         max: usize,
         take: impl FnMut(&mut R) -> usize,
@@ -88,7 +91,8 @@ impl Waiter {
         reader: &mut R,
     ) -> Result<Event<R::Message>, TryRecvError> {
         loop {
-            let next = self.try_find(reader, R::find_event).or_else(|| {
+            let found = reader.find_event().or_else(|| self.find_after_pass(reader, R::find_event));
+            let next = found.or_else(|| {
                 // The messages of other shards move the clock, too.
                 self.shard.as_ref().filter(|shard| shard.is_sharded())?.sweep_for_waiter();
                 reader.find_event()
@@ -102,21 +106,39 @@ impl Waiter {
     /// Succeeds if there is a message, at the latest after a pass.
     #[inline]
     pub(in crate::engine::receive) fn try_ensure_message<R: Reader>(
-        &self,
+        &mut self,
         reader: &mut R,
     ) -> Result<(), TryRecvError> {
-        Ok(self.try_find(reader, R::find_message).ok_or(TryRecvError::Empty)?.expect_message()?)
+        let found = match reader.find_message() {
+            None if reader.is_quiet() && self.skip_pass() => None,
+            None => self.find_after_pass(reader, R::find_message),
+            found => found,
+        };
+        Ok(found.ok_or(TryRecvError::Empty)?.expect_message()?)
     }
 
-    /// Tries `find`, and once more after a pass.
-    fn try_find<R: Reader>(
+    /// Decides whether a `try_` call whose reader is quiet does without a pass. Sweeps if that is due.
+    fn skip_pass(&mut self) -> bool {
+        if !self.count_empty_try() {
+            self.empty_tries = 0;
+            self.shard.as_ref().inspect(|shard| shard.sweep_while_busy());
+        }
+        self.shard.as_ref().is_none_or(|shard| shard.may_skip_pass())
+    }
+
+    /// Counts a `try_` call whose reader is quiet. False if the call has to sweep.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn count_empty_try(&mut self) -> bool {
+        self.empty_tries += 1;
+        self.empty_tries < EMPTY_TRIES_PER_SWEEP
+    }
+
+    /// Has a pass run, and then tries `find`.
+    fn find_after_pass<R: Reader>(
         &self,
         reader: &mut R,
         find: impl Fn(&mut R) -> Option<Next>,
     ) -> Option<Next> {
-        if let found @ Some(_) = find(reader) {
-            return found;
-        }
         loop {
             self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
             reader.note(CallStep::HasRunPass);
@@ -178,7 +200,7 @@ impl Waiter {
 fn batch<R: Reader, E>(
     reader: &mut R,
     max: usize,
-    ensure: impl Fn(&mut R) -> Result<(), E>,
+    mut ensure: impl FnMut(&mut R) -> Result<(), E>,
     mut take: impl FnMut(&mut R) -> usize,
 ) -> Result<usize, E> {
     let mut taken = 0;

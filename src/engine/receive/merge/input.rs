@@ -1,6 +1,7 @@
 //! A receiver as part of a merge, without the type of its messages.
 
 use crate::engine::clock::Seq;
+use crate::engine::driver::Caller;
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
 use crate::engine::receive::forms::Reader;
@@ -32,6 +33,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether a pass can find something for the receiver.
     fn needs_pass(&self) -> bool;
 
+    /// See [`Reader::is_quiet`].
+    fn is_quiet(&mut self) -> bool;
+
     /// See [`Reader::has_unblocked_lane`].
     fn has_unblocked_lane(&mut self) -> bool;
 
@@ -55,6 +59,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
 
     /// Up to where the receiver has received everything that `clock` covers. The clock was read before the call.
     fn received_up_to(&mut self, clock: u64) -> u64;
+
+    /// Asks all that can wake the receiver for fences. True if a heavy barrier has to follow for a lane.
+    fn request_fences(&mut self, caller: Caller) -> bool;
 
     /// Sets the wake-up flags of the receiver's lanes, before the merge parks.
     fn request_wakeups(&mut self);
@@ -136,6 +143,10 @@ where
         self.receiver.events.needs_pass()
     }
 
+    fn is_quiet(&mut self) -> bool {
+        self.receiver.events.is_quiet()
+    }
+
     fn has_unblocked_lane(&mut self) -> bool {
         self.receiver.events.has_unblocked_lane()
     }
@@ -179,6 +190,10 @@ where
 
     fn received_up_to(&mut self, clock: u64) -> u64 {
         self.receiver.events.received_up_to(clock)
+    }
+
+    fn request_fences(&mut self, caller: Caller) -> bool {
+        self.receiver.events.runs.request_fences(caller)
     }
 
     fn request_wakeups(&mut self) {

@@ -22,11 +22,11 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use slab::Slab;
+use std::task::Waker;
 
 use super::input::MergeInput;
-use crate::engine::board::Change;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{Caller, Shard};
 use crate::engine::lane::Notice;
 use crate::engine::receive::progress::Dependencies;
 use crate::engine::wait::Parker;
@@ -47,8 +47,10 @@ pub(super) struct InputSet<M> {
 struct InputState<M> {
     input: Box<dyn MergeInput<M>>,
     has_dependencies: bool,
-    /// The dispatcher knows that this input's messages wake the merge.
-    wakes_merge: bool,
+    /// Wakes the merge. It waits at the input's parker while the merge is parked. None before the merge's first park.
+    waker: Option<Waker>,
+    /// The merge has asked for the fences of this input's parker.
+    has_fences: bool,
 }
 
 impl<M> InputState<M> {
@@ -89,7 +91,8 @@ impl<M: 'static> InputSet<M> {
         self.idle.push(self.inputs.insert(InputState {
             input,
             has_dependencies,
-            wakes_merge: false,
+            waker: None,
+            has_fences: false,
         }));
         // Capacity for all inputs, so that nothing is allocated later.
         self.heads.reserve(self.inputs.len() - self.heads.len());
@@ -201,6 +204,11 @@ impl<M: 'static> InputSet<M> {
             || self.states().any(|state| state.input.needs_pass())
     }
 
+    /// Whether it is certain that no input has anything, and that no pass can find anything for one.
+    pub(super) fn are_quiet(&mut self) -> bool {
+        self.heads.is_empty() && self.states_mut().all(|state| state.input.is_quiet())
+    }
+
     /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
     pub(super) fn has_unblocked_lane(&mut self) -> bool {
         self.states_mut().fold(false, |any, state| any | state.input.has_unblocked_lane())
@@ -279,15 +287,24 @@ impl<M: 'static> InputSet<M> {
         self.states_mut().map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }
 
+    /// Asks all that can wake an input for fences. True if a heavy barrier has to follow.
+    pub(super) fn request_fences(&mut self, caller: Caller) -> bool {
+        let mut is_new = false;
+        for state in self.states_mut() {
+            is_new |= !std::mem::replace(&mut state.has_fences, true)
+                | state.input.request_fences(caller);
+        }
+        is_new
+    }
+
     /// Makes sure that every input wakes `parker`, before the merge parks there.
     pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) {
         shard.notify_drain();
         for state in self.states_mut() {
             state.input.request_wakeups();
-            if !std::mem::replace(&mut state.wakes_merge, true) {
-                let (inbox, parker) = (state.input.inbox().clone(), parker.clone());
-                shard.submit_change(Change::SetParker { inbox, parker });
-            }
+            let is_new = state.waker.is_none();
+            let waker = state.waker.get_or_insert_with(|| parker.waker());
+            Shard::forward_wake_ups(state.input.inbox().parker(), waker, is_new);
         }
     }
 }

@@ -151,6 +151,10 @@ impl<M: 'static> Reader for MergeReader<M> {
         self.inputs.need_pass()
     }
 
+    fn is_quiet(&mut self) -> bool {
+        self.inputs.are_quiet()
+    }
+
     fn has_unblocked_lane(&mut self) -> bool {
         self.inputs.has_unblocked_lane()
     }
@@ -160,11 +164,14 @@ impl<M: 'static> Reader for MergeReader<M> {
     }
 
     fn kind_of_plain_wait(&self, _: Caller) -> WaitFor {
-        WaitFor::EAGER
+        WaitFor::Message { polls: 0, is_single: false, fenced: true }
     }
 
-    fn announce(&mut self, _: WaitFor, _: Caller, parker: &Arc<Parker>) {
+    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>) {
         let Some(shard) = &self.shard else { return };
+        if kind.is_fenced() {
+            parker.request_fences(self.inputs.request_fences(caller));
+        }
         self.inputs.request_wakeups(shard, parker);
         self.inputs.dependencies().for_each(|it| it.announce(parker));
     }

@@ -3,21 +3,27 @@
 //! A [`RunReader`] keeps the read ends of the lanes that have had a run. It fetches a lane from the [`Endpoint`]'s
 //! table at the lane's first run, and drops it after the last.
 //!
-//! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run.
+//! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
+//! a lane with new messages without a pass. [`wake_ups`] prepares the lanes for a park.
 
+mod key_set;
+mod news;
 mod next_run;
 mod run_seqs;
+mod wake_ups;
 
 use std::collections::VecDeque;
 
-use super::endpoint::{Endpoint, IncomingLane};
+use super::endpoint::{Endpoint, IncomingLane, Watch};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shard};
+use crate::engine::driver::Shard;
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, NoticeKeys, PendingNotice,
-    Run,
+    Run, SenderFences, may_sender_wait,
 };
-use crate::sync::{Arc, Local, Mechanism, PARKS_BEFORE_FENCES};
+use crate::engine::wait::{Parker, RungKeys};
+use crate::sync::{Arc, Local, Mechanism};
+use key_set::KeySet;
 use run_seqs::RunSeqs;
 
 /// A run up to this length says that messages come one by one, so the receiver spins for the next.
@@ -64,11 +70,17 @@ pub(super) struct RunReader<T> {
     overflow: VecDeque<Run>,
     /// The notice that comes next, and its sequence number.
     notice: Option<(u64, Arc<PendingNotice>)>,
-    /// Keys of the lanes that have had a run since the receiver last parked. A pass may have cleared their wake-up
-    /// flags.
-    lanes_to_rearm: Vec<u32>,
-    /// By key, whether `lanes_to_rearm` has it.
-    needs_rearm: Vec<bool>,
+    /// The lanes without a bell that have had a run since the receiver last parked. A pass may have cleared their
+    /// wake-up flags.
+    lanes_to_rearm: KeySet,
+    /// The lanes with a bell whose senders do not ring. The receiver reads their tails.
+    streaming: KeySet,
+    /// How many tails of streaming lanes were read in vain, beyond the first few of each look.
+    vain_reads: usize,
+    rung: RungKeys,
+    /// The parker of the inbox, with the doorbell.
+    parker: Arc<Parker>,
+    watch: Watch,
 }
 
 /// A lane and its current run. The consumer knows how much of the run is left.
@@ -82,6 +94,7 @@ struct CurrentLane<T> {
 impl<T: Send + 'static> RunReader<T> {
     pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
         let inbox = InboxReader::new(endpoint.inbox.clone());
+        let parker = endpoint.inbox.parker().clone();
         Self {
             shard,
             endpoint,
@@ -98,8 +111,12 @@ impl<T: Send + 'static> RunReader<T> {
             handed_out: 0,
             overflow: VecDeque::new(),
             notice: None,
-            lanes_to_rearm: Vec::new(),
-            needs_rearm: Vec::new(),
+            lanes_to_rearm: KeySet::default(),
+            streaming: KeySet::default(),
+            vain_reads: 0,
+            rung: RungKeys::default(),
+            parker,
+            watch: Watch::default(),
         }
     }
 
@@ -126,6 +143,15 @@ impl<T: Send + 'static> RunReader<T> {
     pub(super) fn take_moved(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
         lane.pop_moved(|| Seq::new(seqs.next_after_gap()))
+    }
+
+    /// [Takes](Self::take_moved) the next message, and runs no user code. If there is a `parker` afterwards, the caller
+    /// has to wake a sender that is parked there.
+    #[inline]
+    pub(super) fn take_under_lock(&mut self, parker: &mut Option<Arc<Parker>>) -> Option<(Seq, T)> {
+        let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
+        let note_parker = |it: &Arc<Parker>| *parker = may_sender_wait(it).then(|| it.clone());
+        lane.pop_moved_and(|| Seq::new(seqs.next_after_gap()), note_parker)
     }
 
     /// Whether the current run has a message left. If so, the caller has to [lend](Self::lend) it at once.
@@ -172,49 +198,6 @@ impl<T: Send + 'static> RunReader<T> {
         match seqs.is_contiguous() {
             true => lane.0.pop_chunk(max, || Seq::new(seqs.next_adjacent()), lost, f),
             false => lane.0.pop_chunk(max, || Seq::new(seqs.next()), lost, f),
-        }
-    }
-
-    /// Sets the wake-up flag of each lane that has had a run since the receiver last parked.
-    pub(super) fn request_wakeups(&mut self) {
-        for key in self.lanes_to_rearm.drain(..) {
-            self.needs_rearm[key as usize] = false;
-            let current = self.current.as_ref().filter(|current| current.key == key);
-            let lane = current.map(|current| &current.lane);
-            if let Some(lane) = lane.or(self.other_lanes[key as usize].as_ref()) {
-                lane.state().set_needs_pass();
-            }
-        }
-        self.inbox.count_park();
-    }
-
-    /// Asks the senders of these lanes, and those who check whether the receiver is parked, to pass fences. Then the
-    /// receiver needs no heavy barrier for each message.
-    pub(super) fn request_fences(&mut self, caller: Caller) {
-        let Self { lanes_to_rearm, current, other_lanes, .. } = self;
-        let mut is_new = false;
-        for &key in &*lanes_to_rearm {
-            let current = current.as_mut().filter(|current| current.key == key);
-            let lane = current.map(|current| &mut current.lane);
-            if let Some(lane) = lane.or(other_lanes[key as usize].as_mut()) {
-                is_new |= match caller {
-                    Caller::Thread => lane.request_fences_if_frequent(),
-                    Caller::Task => lane.request_fences(),
-                };
-            }
-        }
-        self.inbox.inbox().parker().request_fences(is_new);
-    }
-
-    /// Whether the receiver has parked before, so that its thread may ask for fences.
-    pub(super) fn has_parked(&self) -> bool {
-        self.inbox.park_count() >= PARKS_BEFORE_FENCES && Mechanism::ThreadFences.is_on()
-    }
-
-    /// [Requests wake-ups](Self::request_wakeups) if a lane has had a run since the last time.
-    pub(super) fn request_due_wakeups(&mut self) {
-        if !self.lanes_to_rearm.is_empty() {
-            self.request_wakeups();
         }
     }
 
@@ -312,15 +295,20 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     fn set_run(&mut self, len: u64, last: bool, first_seq: u64, mask: u64) {
         let Some(current) = &mut self.current else { return };
-        current.lane.end_unused_fences();
         current.lane.grant(len);
+        // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
+        if current.lane.fences.are_unused(current.lane.granted())
+            && !self.parker.has_waiter_unfenced()
+        {
+            current.lane.with_fences(SenderFences::end);
+        }
         current.last = last;
         current.seqs = RunSeqs::new(first_seq, mask);
         // Sequence numbers between those of the run belong to other targets of the same outbox.
         let is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
             && Mechanism::Coalescing.is_on();
         self.pace = u32::from(is_bursty) * if mask == 0 { 1 } else { OUTBOX_PACE };
-        let is_plain = !last && current.lane.allows_fast_path();
+        let is_plain = !last && current.lane.fences.has_bell;
         self.is_one_by_one = is_plain && !is_bursty;
         self.fast_path_tail = match is_plain {
             true if self.is_one_by_one => current.lane.granted() + 1,
@@ -329,30 +317,43 @@ impl<T: Send + 'static> RunReader<T> {
             }
             _ => NEVER,
         };
-        if !std::mem::replace(&mut self.needs_rearm[current.key as usize], true) {
-            self.lanes_to_rearm.push(current.key);
+        if !current.lane.fences.has_bell {
+            self.lanes_to_rearm.insert(current.key);
+        } else if !current.lane.fences.are_on() {
+            self.streaming.insert(current.key);
         }
     }
 
     /// Makes a lane the current one.
+    #[inline]
     fn switch_lane(&mut self, key: u32) {
-        let index = key as usize;
-        if self.other_lanes.len() <= index {
-            self.other_lanes.resize_with(index + 1, || None);
-            self.needs_rearm.resize(index + 1, false);
-        }
-        let known = self.other_lanes[index].take();
+        let known = self.other_lanes.get_mut(key as usize).and_then(Option::take);
         self.other_lane_count -= usize::from(known.is_some());
-        let lane = known.unwrap_or_else(|| {
-            let IncomingLane { lane, cursor } = self.endpoint.lane(key);
-            Consumer::new(Lane::of(lane), cursor)
-        });
-        let seqs = RunSeqs::default();
-        let next = CurrentLane { key, last: false, lane, seqs };
+        let lane = known.unwrap_or_else(|| self.fetch_lane(key));
+        let next = CurrentLane { key, last: false, lane, seqs: RunSeqs::default() };
         if let Some(current) = self.current.replace(next) {
             self.other_lanes[current.key as usize] = Some(current.lane);
             self.other_lane_count += 1;
         }
+    }
+
+    /// Makes the read end of a lane, at its first run.
+    #[cold]
+    fn fetch_lane(&mut self, key: u32) -> Consumer<T> {
+        if self.other_lanes.len() <= key as usize {
+            self.other_lanes.resize_with(key as usize + 1, || None);
+        }
+        let IncomingLane { lane, cursor } = self.endpoint.lane(key);
+        let mut lane = Consumer::new(Lane::of(lane), cursor);
+        let set = if lane.fences.has_bell { &mut self.streaming } else { &mut self.lanes_to_rearm };
+        set.reserve(key);
+
+        // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
+        let is_only = self.current.is_none() && self.other_lane_count == 0;
+        if is_only && lane.fences.has_bell && self.inbox.park_count() == 0 {
+            lane.with_fences(SenderFences::end);
+        }
+        lane
     }
 
     /// Whether the current lane has so many messages without a sequence number that the fast path is worthwhile.
@@ -360,13 +361,6 @@ impl<T: Send + 'static> RunReader<T> {
     pub(super) fn is_fast_path_worthwhile(&self) -> bool {
         let lane = self.current.as_ref().filter(|_| self.fast_path_tail != NEVER);
         lane.is_some_and(|current| current.lane.state().published().0 >= self.fast_path_tail)
-    }
-
-    /// Whether the current lane has no further message, and is the only one that can have one without a wake-up.
-    pub(super) fn is_lane_consumed(&self) -> bool {
-        let is_consumed =
-            |current: &CurrentLane<T>| current.lane.state().published().0 <= current.lane.granted();
-        self.has_one_lane_to_rearm() && self.current.as_ref().is_some_and(is_consumed)
     }
 
     /// Whether the receiver may assign the current lane's sequence numbers itself.
@@ -379,24 +373,6 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     pub(super) fn is_one_by_one(&self) -> bool {
         self.is_one_by_one
-    }
-
-    /// Whether all lanes but one have their wake-up flag set.
-    #[inline]
-    pub(super) fn has_one_lane_to_rearm(&self) -> bool {
-        self.lanes_to_rearm.len() == 1
-    }
-
-    /// Whether all lanes but the current one have their wake-up flag set, and the current lane's sender passes fences.
-    /// The current run is consumed.
-    #[inline]
-    pub(super) fn are_others_armed(&mut self) -> bool {
-        let is_one = self.has_one_lane_to_rearm();
-        let Some(CurrentLane { key, lane, .. }) = &mut self.current else { return false };
-        // A message that was lent and forgotten.
-        lane.release_slots();
-        lane.renew_fences();
-        lane.has_fences() & is_one && self.lanes_to_rearm[0] == *key
     }
 
     /// Whether something was handed out beyond the current run. Certain only if the caller holds the shard, or has
@@ -418,9 +394,10 @@ impl<T: Send + 'static> RunReader<T> {
             return false;
         }
         lane.prefetch();
+        self.inbox.prefetch();
         let (found, deferred) = self.shard.assign_own_lane(state, inbox, has_next);
         // After the light barrier of the claim.
-        let (has_notice, has_waiter) = (inbox.notices.has_any(), state.parker().has_seq_waiter());
+        let (has_notice, has_waiter) = (inbox.notices.has_any(), lane.sender().has_seq_waiter());
         match (found, &mut self.current) {
             // The notice may have got a lower number just now.
             (Some((len, first_seq)), Some(it)) if has_notice => {
@@ -433,9 +410,7 @@ impl<T: Send + 'static> RunReader<T> {
                 });
             }
             // Nothing but the run changes.
-            (Some((1, seq)), Some(it))
-                if self.is_one_by_one && self.needs_rearm[it.key as usize] =>
-            {
+            (Some((1, seq)), Some(it)) if self.is_one_by_one => {
                 it.lane.grant(1);
                 (it.seqs.passed, self.fast_path_tail) = (seq - 1, self.fast_path_tail + 1);
             }
@@ -443,7 +418,7 @@ impl<T: Send + 'static> RunReader<T> {
             (None, _) => {}
         }
         if has_waiter && let Some(current) = &self.current {
-            current.lane.state().parker().wake_rarely();
+            current.lane.sender().wake_rarely();
         }
         self.shard.run_deferred(deferred);
         found.is_some()

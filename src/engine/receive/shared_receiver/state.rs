@@ -119,6 +119,20 @@ impl<T: Send + 'static> QueueState<T> {
         Some(message)
     }
 
+    /// Takes a message of the receiver's current run for a new call, unless an earlier call waits. If there is a
+    /// `parker` afterwards, the caller has to wake a sender that is parked there, when it has released the lock.
+    #[inline]
+    pub(super) fn take_at_hand(&mut self, parker: &mut Option<Arc<Parker>>) -> Option<(Seq, T)> {
+        let events = &mut self.receiver.as_mut()?.events;
+        if !self.calls.is_empty() || events.dependencies.is_some() {
+            return None;
+        }
+        let message = events.runs.take_under_lock(parker)?;
+        events.last_seq = message.0;
+        self.endpoint.pass_on();
+        Some(message)
+    }
+
     /// Gives a call a message, or the panic of its `clone`.
     pub(super) fn hand_out(&mut self, to: &WaitingCall<T>, message: std::thread::Result<(Seq, T)>) {
         if to.kind == CallKind::Task && message.is_ok() {

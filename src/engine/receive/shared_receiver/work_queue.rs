@@ -4,6 +4,8 @@
 //!   receiver ──serve──▶ returned: messages of calls that gave up ──▶ calls, in their order
 //! ```
 //!
+//! A call takes a message of the current run under the queue's lock. For everything else a thread has to serve.
+//!
 //! **Serving.** One thread at a time *serves*: it takes the receiver out of the queue's state, and hands messages to
 //! the calls that wait, the oldest first. A call that finds the receiver there serves itself. If a thread serves
 //! already, a call or a wake-up only asks it to look again. A thread that has served for long lets the thread of a new
@@ -73,8 +75,10 @@ impl<T: Send + 'static> WorkQueue<T> {
         kind: CallKind,
     ) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
         let is_try = kind == CallKind::Try;
-        let mut state = self.state.lock();
-        if let Some(message) = state.take_returned() {
+        let (mut state, mut sender) = (self.state.lock(), None);
+        if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
+            drop(state);
+            sender.inspect(|parker| parker.wake_if_parked());
             return Ok(Ok(message));
         }
         if state.calls.is_empty()

@@ -231,20 +231,26 @@ impl Outbox {
         entry.and_then(|entry| entry.routes(group.id)).ok_or(Reason::UnknownTarget)
     }
 
-    /// Selects the first candidate, if the members are known and its lane is known to have a free slot. A pool
-    /// takes the long way.
+    /// Selects a member without waiting, if the members are known. That is the first candidate, if its lane is known to
+    /// have a free slot; with `looks`, the first one whose lane has one now. A pool takes the long way.
     #[inline(always)]
     pub(super) fn select_at_once<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
         selection: Selection,
+        looks: bool,
     ) -> Option<TargetWriter<'_, T>> {
         let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
         let routes = groups.get_mut(group.index)?.routes::<T>(group.id)?;
         if routes.generation != Some(routes.group.state.generation()) || routes.members.is_empty() {
             return None;
         }
-        let first = routes.candidates(selection).start;
+        if looks && log_tail == log_limit {
+            // The long way selects after the wait for the log.
+            return None;
+        }
+        let candidates = routes.candidates(selection);
+        let first = if looks { routes.find_free(candidates, targets)? } else { candidates.start };
         let MemberRoute { target, is_pool: false, .. } = routes.members[first] else { return None };
         let lane = find_lane(targets, target).filter(|lane| lane.producer.free_slots() > 0)?;
         routes.end_turn(first, selection);

@@ -14,18 +14,20 @@
 //! *Panics.* A message counts as read before any user code runs (`clone`, a closure, a destructor). So no message is
 //! read twice if that code panics.
 
+mod fences;
+
+pub(crate) use fences::SenderFences;
+
 use std::marker::PhantomData;
 use std::ops::Deref;
 
 use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
+use super::stall::wake_sender;
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
 use crate::engine::clock::Seq;
-use crate::sync::{Arc, Local};
-
-/// A sender passes fences for this many messages after its receiver has parked. They cost about as much as the heavy
-/// barrier that the receiver needs at its next park without them.
-const FENCED_MESSAGES: u64 = 1024;
+use crate::engine::wait::Parker;
+use crate::sync::{Arc, Local, prefetch};
 
 /// The read end of a lane.
 pub(crate) struct Consumer<T> {
@@ -34,83 +36,64 @@ pub(crate) struct Consumer<T> {
     head: u64,
     /// Positions below were named by a run, and may be read.
     granted: u64,
+    /// Positions below may be moved out: `granted`, or 0 for a subscriber. That spares each message a test.
+    movable: u64,
     /// The published head may be behind `head`: a batch is under way, or a message is lent.
     owes_slots: bool,
     /// In the lane of a broadcaster: this subscriber's cursor.
     cursor: Option<Arc<SubscriberCursor>>,
     /// Messages that were granted, and that the subscriber must not read since it was removed.
     missed: u64,
-    /// The sender passes a fence after each publication, at least until this position is granted. 0 if it does not.
-    fences_until: u64,
-    /// The value of `granted` when the receiver last parked as a thread.
-    parked_at: u64,
+    /// Where the sender waits. The lane's state has it, too, but in a cache line that a message does not need.
+    sender: Arc<Parker>,
+    pub(crate) fences: SenderFences,
 }
 
 impl<T> Consumer<T> {
     /// Makes the read end. The receiver makes at most one for a lane, or for a cursor of it.
     pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
+        let (sender, fences) =
+            (lane.state.parker().clone(), SenderFences::new(&lane.state, cursor.is_some(), head));
         let lane = LaneRef::new(lane);
         Self {
             lane,
             head,
             granted: head,
+            movable: 0,
             owes_slots: false,
             cursor,
             missed: 0,
-            fences_until: 0,
-            parked_at: head,
+            sender,
+            fences,
         }
     }
 
+    #[inline]
     pub(crate) fn state(&self) -> &LaneState {
         self.lane.state()
     }
 
-    /// Asks the sender for a fence after each publication. True if that is new: then a heavy barrier has to follow,
-    /// also if another subscriber has asked before.
-    pub(crate) fn request_fences(&mut self) -> bool {
-        let is_new = !self.has_fences();
-        if is_new {
-            self.state().request_fences();
-        }
-        // Other subscribers may rely on the flag, so a subscriber never clears it.
-        self.fences_until =
-            if self.cursor.is_some() { u64::MAX } else { self.granted + FENCED_MESSAGES };
-        is_new
-    }
-
-    /// [Requests fences](Self::request_fences) for a thread, if they would have lasted from its last park to this one,
-    /// and can be ended. True if a heavy barrier has to follow.
-    pub(crate) fn request_fences_if_frequent(&mut self) -> bool {
-        let is_frequent =
-            self.granted <= std::mem::replace(&mut self.parked_at, self.granted) + FENCED_MESSAGES;
-        let asks = self.has_fences() || is_frequent && self.cursor.is_none();
-        !asks || self.request_fences()
-    }
-
-    /// Whether the sender passes fences for this consumer.
+    /// Returns where the sender waits.
     #[inline]
-    pub(crate) fn has_fences(&self) -> bool {
-        self.fences_until != 0
+    pub(crate) fn sender(&self) -> &Parker {
+        &self.sender
     }
 
-    /// Notes that the receiver parks, and relies on the fences that it has.
+    /// Whether the lane has ended, or has a message that no run has named.
     #[inline]
-    pub(crate) fn renew_fences(&mut self) {
-        if self.has_fences() {
-            self.fences_until = self.fences_until.max(self.granted + FENCED_MESSAGES);
-        }
+    pub(crate) fn has_news(&self) -> bool {
+        // The mark of the end makes the word higher than each position.
+        self.state().tail_word() > self.granted
     }
 
-    /// Spares the sender its fences if the receiver has not parked for many messages.
+    /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
     #[inline]
-    pub(crate) fn end_unused_fences(&mut self) {
-        if (1..self.granted).contains(&self.fences_until) {
-            std::hint::cold_path();
-            self.fences_until = 0;
-            self.state().end_fences();
-        }
+    pub(crate) fn with_fences<R>(
+        &mut self,
+        change: fn(&mut SenderFences, &LaneState, u64) -> R,
+    ) -> R {
+        change(&mut self.fences, self.lane.state(), self.granted)
     }
 
     /// Allows `len` more messages to be read. The caller has read a run that names them (I2).
@@ -120,6 +103,7 @@ impl<T> Consumer<T> {
             self.lane.find_slots();
         }
         self.granted += len;
+        self.movable = if self.cursor.is_none() { self.granted } else { 0 };
         debug_assert!(
             self.cursor.is_some() || self.granted - self.head <= self.lane.capacity as u64,
             "a run beyond what the lane can hold"
@@ -137,10 +121,12 @@ impl<T> Consumer<T> {
         self.head != self.granted
     }
 
-    /// Has the processor fetch the next message.
+    /// Has the processor fetch the next message, and the words that go with it.
     #[inline]
     pub(crate) fn prefetch(&self) {
         self.lane.prefetch(self.granted);
+        self.state().prefetch();
+        prefetch(Arc::as_ptr(&self.sender));
     }
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
@@ -159,24 +145,34 @@ impl<T> Consumer<T> {
             return None;
         }
         let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
-        self.lane.state().wake_sender();
+        wake_sender(&self.sender);
         Some(message)
     }
 
     /// [Pops](Self::pop) a message, unless it has to be cloned.
     #[inline(always)]
     pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
+        self.pop_moved_and(next_seq, |parker| wake_sender(parker))
+    }
+
+    /// The same, but `wake_sender` has to see to it that a parked sender is woken.
+    #[inline(always)]
+    pub(crate) fn pop_moved_and(
+        &mut self,
+        next_seq: impl FnOnce() -> Seq,
+        wake_sender: impl FnOnce(&Arc<Parker>),
+    ) -> Option<(Seq, T)> {
         let head = self.head;
-        if head == self.granted || self.cursor.is_some() {
+        if head >= self.movable {
             return None;
         }
-        // SAFETY: head < granted, so the slot was published (I2) and not read yet (I1). There is one consumer, borrowed
-        // mutably. The next line counts the message as read, and nothing in between can panic.
+        // SAFETY: head < granted, so the slot was published (I2) and not read yet (I1). The lane has one consumer,
+        // borrowed mutably. The next line counts the message as read, and nothing in between can panic.
         let value = unsafe { read_slot(self.lane.slot(head)) };
         self.head = head + 1;
-        let (seq, state) = (next_seq(), self.lane.state());
-        state.publish_head(head + 1);
-        state.wake_sender();
+        let seq = next_seq();
+        self.lane.state().publish_head(head + 1);
+        wake_sender(&self.sender);
         Some((seq, value))
     }
 
@@ -305,13 +301,6 @@ impl<T> Consumer<T> {
             f(unsafe { borrow_slot(slot) });
         }
         slots.len()
-    }
-
-    /// Whether the receiver may assign sequence numbers to this lane's messages by itself. It may not if the lane
-    /// belongs to an outbox, whose log has the order, or to a broadcaster, whose messages have other receivers, too.
-    #[inline]
-    pub(crate) fn allows_fast_path(&self) -> bool {
-        self.lane.target_log.is_none() && self.cursor.is_none()
     }
 
     /// Frees the slots of the messages that were read.

@@ -7,8 +7,10 @@
 //! ```
 //!
 //! A pass polls the *active* lanes. An *idle* lane costs it nothing. The sender of an idle lane finds the flag
-//! `NEEDS_PASS` after it has published a message. It sets the lane's bit here, from the leaf up, and requests a pass.
-//! That pass takes the bits, from the root down, and polls those lanes again.
+//! `NEEDS_PASS` after it has published a message. It sets the lane's bit here, from the leaf up, and requests a pass, or
+//! leaves that to the receiver. The pass takes the bits, from the root down, and polls those lanes again.
+//!
+//! The [doorbell](super::doorbell) of a receiver with many lanes has such a set, too.
 //!
 //! # Orderings
 //!
@@ -75,7 +77,7 @@ impl ReadySet {
         self.groups.get().map_or(&[], <[Group; WIDTH]>::as_slice)
     }
 
-    /// Adds a lane that has published a message. The caller requests a pass afterwards.
+    /// Adds a lane that has published a message. The caller tells the reader of the set afterwards.
     #[cold]
     pub fn set_ready(&self, lane: usize) {
         let group = lane / (WIDTH * WIDTH);

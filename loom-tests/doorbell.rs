@@ -1,0 +1,155 @@
+//! Senders that ring their receiver's doorbell, and leave the pass to it.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+
+use futures_core::Stream;
+use loom::thread;
+use mainspring::parts::{idle_at_once, is_armed, pass_each_shard, passes_fences};
+use mainspring::{Engine, Receiver, Sender, Seq};
+
+use crate::harness::{models, must_reach, reach};
+use crate::promises::engine;
+use crate::tasks::{ThreadWaker, block_on, poll};
+
+models! {
+    a_poll_finds_a_lane_that_has_rung, 3, 5;
+    a_poll_finds_a_lane_with_a_high_key, 3, 5;
+    a_poll_finds_a_message_from_before_the_rings, 2, 50;
+    a_poll_finds_a_lane_that_has_ended, 2, 200;
+    a_poll_finds_what_the_clock_covers, 2, 50;
+    a_poll_finds_what_the_length_counts, 3, 10;
+    rings_last_while_a_stream_is_parked, 3, 500;
+    a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
+    a_waiter_learns_of_a_lane_that_lists_itself, 2, 80;
+}
+
+/// A receiver that knows all its lanes. The first one streams, the others ring. The last message was of the first.
+fn known_lanes<const N: usize>(engine: &Engine) -> ([Sender<u64>; N], Receiver<u64>) {
+    let mut rx = engine.receiver();
+    let mut senders = std::array::from_fn(|_| engine.sender(&rx.address()).unwrap());
+    for at in (0..N).chain([0]) {
+        senders[at].send(0).unwrap();
+        assert_eq!(rx.try_recv().unwrap().1, 0);
+    }
+    assert!(rx.try_recv().is_err());
+    assert!(!passes_fences(&senders[0]) && senders[1..].iter().all(passes_fences));
+    (senders, rx)
+}
+
+/// One poll meets the send, and may take its bit. The next poll comes after the send.
+fn polls_twice(mut tx: Sender<u64>, mut rx: Receiver<u64>) {
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    let early = rx.try_recv();
+    let _tx = sender.join().unwrap();
+    assert_eq!(early.or_else(|_| rx.try_recv()).unwrap().1, 1);
+}
+
+fn a_poll_finds_a_lane_that_has_rung() {
+    let ([_first, tx], rx) = known_lanes(&engine(2, 2));
+    polls_twice(tx, rx);
+}
+
+/// In a model, only two lanes have their bits in the first word.
+fn a_poll_finds_a_lane_with_a_high_key() {
+    let ([_first, _second, tx], rx) = known_lanes(&engine(2, 2));
+    polls_twice(tx, rx);
+}
+
+/// The receiver asks for rings while the sender sends, gives up its wait, and turns to another lane.
+fn a_poll_finds_a_message_from_before_the_rings() {
+    let ([mut tx, mut other], mut rx) = known_lanes(&engine(2, 2));
+    other.send(0).unwrap();
+    assert_eq!(rx.try_recv().unwrap().1, 0);
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    let is_received = poll(&mut rx.recv_async(), &ThreadWaker::new()).is_ready();
+    let _tx = sender.join().unwrap();
+    assert_eq!(rx.try_recv().is_ok(), !is_received);
+}
+
+fn a_poll_finds_a_lane_that_has_ended() {
+    let ([first, last], mut rx) = known_lanes(&engine(2, 2));
+    drop(first);
+    let sender = thread::spawn(move || drop(last));
+    rx.try_recv().unwrap_err();
+    sender.join().unwrap();
+    assert!(!rx.try_recv().unwrap_err().is_empty());
+}
+
+/// Another thread's pass can number the message before its sender has rung.
+fn a_poll_finds_what_the_clock_covers() {
+    must_reach(&["covered"]);
+    let engine = engine(2, 2);
+    let ([_first, mut tx], mut rx) = known_lanes(&engine);
+    let (clock, before) = (engine.clock(), engine.clock().now());
+    let receiver = thread::spawn(move || {
+        if clock.now() > before {
+            reach("covered");
+            assert_eq!(rx.try_recv().unwrap().1, 1);
+        }
+        rx
+    });
+    let passer = thread::spawn(move || pass_each_shard(&engine));
+    tx.send(1).unwrap();
+    passer.join().unwrap();
+    let _rx = receiver.join().unwrap();
+}
+
+/// The receiver counts a message whose sender has not rung yet.
+fn a_poll_finds_what_the_length_counts() {
+    let ([_first, mut tx], mut rx) = known_lanes(&engine(2, 2));
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    if !rx.is_empty() {
+        assert_eq!(rx.try_recv().unwrap().1, 1);
+    }
+    drop(sender.join().unwrap());
+}
+
+/// After a long burst, rings last for one run. A `try_recv` takes that run before the sender has read its flags.
+fn rings_last_while_a_stream_is_parked() {
+    const BURST: u64 = 1_100;
+    let (mut tx, mut rx) = engine(2048, 4).channel();
+    tx.send_batch(0..BURST).unwrap();
+    assert_eq!(rx.try_recv_batch(usize::MAX, |_, _| ()), Ok(BURST as usize));
+    let waker = ThreadWaker::new();
+    let poll_next =
+        |rx: &mut Receiver<u64>| poll(&mut poll_fn(|cx| Pin::new(&mut *rx).poll_next(cx)), &waker);
+    assert!(poll_next(&mut rx).is_pending());
+
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    rx.try_recv().ok();
+    let ((), mut tx) = sender.join().unwrap();
+    tx.send(2).unwrap();
+    assert!(poll_next(&mut rx).is_ready());
+}
+
+/// An engine in which neither passes nor sweeps read the lane of a channel that was used.
+fn silent_channel() -> (Engine, Sender<u64>, Receiver<u64>) {
+    let engine = idle_at_once(Engine::builder().capacity(2).inbox(2)).build().unwrap();
+    let (mut tx, mut rx) = engine.channel();
+    tx.send(0).unwrap();
+    assert_eq!(rx.try_recv().unwrap().1, 0);
+    for _ in 0..3 {
+        pass_each_shard(&engine);
+        engine.pass();
+    }
+    assert!(is_armed(&tx) && !passes_fences(&tx));
+    (engine, tx, rx)
+}
+
+/// The receiver's pass can come between the message and the lane's bit in the ready set.
+fn a_task_wakes_for_an_idle_lane_that_does_not_ring() {
+    must_reach(&["slept"]);
+    let (_engine, mut tx, mut rx) = silent_channel();
+    let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
+    tx.send(1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// The receiver does not read, and the sender runs a pass only if it sees the waiter.
+fn a_waiter_learns_of_a_lane_that_lists_itself() {
+    let (engine, mut tx, _rx) = silent_channel();
+    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    assert_eq!(engine.clock().wait_for(Seq::new(2)), Ok(Seq::new(2)));
+    drop(sender.join().unwrap());
+}

@@ -1,0 +1,84 @@
+//! A receiver's list of its lanes without a bell, by which it finds out without a lock whether one has news.
+//!
+//! These are the lanes of broadcasters and outboxes, and all lanes if the drive is not the default one. A lane has
+//! *news* if it has a message that the receiver has not read, or has ended. The watch reads the tails themselves. So it
+//! finds each message that was sent before, whatever passes and sweeps are doing meanwhile. It writes nothing that
+//! another thread reads.
+//!
+//! A look costs a load for each lane. With more than [`WATCHED_MAX`] lanes, the receiver leaves the looks to passes,
+//! which skip idle lanes.
+
+use super::Endpoint;
+use crate::engine::lane::{LaneState, SubscriberCursor};
+use crate::sync::Arc;
+
+/// To read more tails than these costs about as much as a pass.
+const WATCHED_MAX: usize = 64;
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(in crate::engine::receive) struct Watch {
+    /// The generation of the table when it was copied.
+    generation: u64,
+    lanes: Vec<WatchedLane>,
+    /// The table has too many lanes, or a pass can find something that no lane shows.
+    needs_pass: bool,
+}
+
+struct WatchedLane {
+    state: Arc<LaneState>,
+    /// The lane had no news when this was its [`tail_word`](LaneState::tail_word).
+    quiet_at: u64,
+    cursor: Option<Arc<SubscriberCursor>>,
+}
+
+impl Watch {
+    /// Whether it is certain that a pass would find nothing for the receiver, but in lanes with a bell.
+    #[inline]
+    pub(in crate::engine::receive) fn is_quiet(&mut self, endpoint: &Endpoint) -> bool {
+        if self.generation != endpoint.generation() {
+            self.copy(endpoint);
+        }
+        !self.needs_pass && !self.lanes.iter_mut().any(WatchedLane::has_news)
+    }
+
+    /// Whether the watch [is quiet](Self::is_quiet) because it has no lanes.
+    #[inline]
+    pub(in crate::engine::receive) fn is_empty(&self, endpoint: &Endpoint) -> bool {
+        self.generation == endpoint.generation() && !self.needs_pass && self.lanes.is_empty()
+    }
+
+    #[cold]
+    fn copy(&mut self, endpoint: &Endpoint) {
+        // Outside the lock: a lane may be the last owner of a waker.
+        self.lanes.clear();
+        let table = endpoint.state.lock();
+        self.generation = endpoint.generation();
+        let has_any = table.lanes_without_bell > 0;
+        self.needs_pass =
+            endpoint.has_other_news(&table) || has_any && table.lanes.len() > WATCHED_MAX;
+        if has_any && !self.needs_pass {
+            let without_bell = table.lanes.iter().filter(|(_, incoming)| !incoming.has_bell());
+            self.lanes.extend(without_bell.map(|(_, incoming)| WatchedLane {
+                state: incoming.lane.state().clone(),
+                quiet_at: 0,
+                cursor: incoming.cursor.clone(),
+            }));
+        }
+    }
+}
+
+impl WatchedLane {
+    #[inline]
+    fn has_news(&mut self) -> bool {
+        let tail = self.state.tail_word();
+        if tail == self.quiet_at {
+            return false;
+        }
+        let has_news = self.state.has_news(self.cursor.as_deref());
+        if !has_news {
+            self.quiet_at = tail;
+        }
+        has_news
+    }
+}

@@ -1,0 +1,181 @@
+//! How a receiver finds a lane with new messages, without a lock and without a pass.
+//!
+//! A lane has *news* if it has ended, or has a message that no run has named. The receiver learns of that in one of
+//! three ways:
+//!
+//! | the lane | its sender | the receiver |
+//! |---|---|---|
+//! | has a bell | rings after each message | reads the doorbell, and then that lane's tail |
+//! | has a bell, and *streams* | does not ring | reads the tail in each look |
+//! | has no bell | – | reads the tail in each look: `endpoint/watch.rs` |
+//!
+//! So a silent lane with a bell costs a look nothing. A lane streams when it has had many messages since the receiver
+//! last parked, or is the only one (`lane/consumer/fences.rs`). It rings again after the next park, or when the
+//! receiver has read many tails in vain.
+
+use super::RunReader;
+use crate::engine::driver::reach_publishers;
+use crate::engine::lane::Consumer;
+
+/// To read the tails of this many streaming lanes costs less than their rings would.
+const FREE_READS: usize = 8;
+
+/// To read this many tails costs about as much as the heavy barrier after which the senders ring.
+const VAIN_READS_MAX: usize = 4096;
+
+impl<T: Send + 'static> RunReader<T> {
+    /// Whether it is certain that a pass would find nothing for the receiver.
+    pub(in crate::engine::receive) fn is_quiet(&mut self) -> bool {
+        // The inbox last: see `board/floor.rs`.
+        self.watch.is_quiet(&self.endpoint)
+            && self.find_news().is_none()
+            && self.shard.has_handed_out_all()
+            && !self.has_pending()
+    }
+
+    /// Whether it is certain, after a few loads, that no lane has rung or streams with news.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn is_plainly_quiet(&self) -> bool {
+        let has_news = self.current.as_ref().is_some_and(|current| current.lane.has_news());
+        !has_news
+            && !self.has_other_bits()
+            && !self.do_others_stream()
+            && self.watch.is_empty(&self.endpoint)
+    }
+
+    /// Whether another lane than the current one may have rung. A new lane does not count: its first message comes
+    /// with a pass.
+    #[inline]
+    pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
+        self.other_lane_count > 0 && self.has_other_bits()
+    }
+
+    /// Whether only the current lane can have a message whose sender has not requested a pass.
+    #[inline]
+    pub(in crate::engine::receive) fn is_current_alone(&self) -> bool {
+        self.are_others_heard() && !self.has_other_rung()
+    }
+
+    /// Whether the sender of each other lane rings, or requests a pass, after its next message.
+    #[inline]
+    pub(in crate::engine::receive) fn are_others_heard(&self) -> bool {
+        let is_current = |&key: &u32| key == self.current_key();
+        self.other_lane_count == 0
+            || !self.do_others_stream() && self.lanes_to_rearm.keys().iter().all(is_current)
+    }
+
+    /// Whether the current lane [is alone](Self::is_current_alone), and has no further message.
+    pub(in crate::engine::receive) fn is_lane_consumed(&self) -> bool {
+        self.is_current_alone() && self.current.as_ref().is_some_and(|it| !it.lane.has_news())
+    }
+
+    /// Makes a lane with a bell the current one, if there is one that has news and has had a run. The current run is
+    /// consumed. After true, the caller has to number the lane's messages, or to [ring](Self::ring_again) for it.
+    #[inline]
+    pub(in crate::engine::receive) fn turn_to_news(&mut self) -> bool {
+        let Some(key) = self.find_news() else { return false };
+        if !self.known_lane(key).is_some_and(|lane| lane.fences.has_bell) {
+            return false;
+        }
+        if self.rung.first() == Some(key) {
+            self.rung.remove_first();
+        }
+        if key != self.current_key() {
+            self.release_slots();
+            self.consumed_up_to = self.consumed_up_to();
+            self.switch_lane(key);
+            self.set_run(0, false, self.consumed_up_to + 1, 0);
+        }
+        true
+    }
+
+    /// Sets the bit of the current lane again, whose news the receiver has left to a pass.
+    #[cold]
+    pub(in crate::engine::receive) fn ring_again(&self) {
+        self.current.as_ref().inspect(|current| current.lane.state().ring());
+    }
+
+    /// Returns the key of a lane that has news. None if no lane with a bell has.
+    #[inline]
+    fn find_news(&mut self) -> Option<u32> {
+        if self.vain_reads > VAIN_READS_MAX {
+            self.end_streams();
+        }
+        if let found @ Some(_) = self.find_rung() {
+            return found;
+        }
+        // Only when all earlier bits have had their turn.
+        if self.parker.doorbell.has_rung(self.current_key()) {
+            // No load passes the locked instruction.
+            self.shard.prefetch();
+            self.inbox.prefetch();
+            self.parker.doorbell.take(&mut self.rung);
+            if let found @ Some(_) = self.find_rung() {
+                return found;
+            }
+        }
+        if let Some(current) = &self.current
+            && current.lane.fences.has_bell
+            && current.lane.has_news()
+        {
+            return Some(current.key);
+        }
+        if self.do_others_stream() { self.find_streaming() } else { None }
+    }
+
+    /// Forgets the bits of lanes without news, up to the first that has some.
+    #[inline]
+    fn find_rung(&mut self) -> Option<u32> {
+        loop {
+            let key = self.rung.first()?;
+            if self.known_lane(key).map_or_else(|| self.endpoint.has_news(key), Consumer::has_news)
+            {
+                return Some(key);
+            }
+            self.rung.remove_first();
+        }
+    }
+
+    fn find_streaming(&mut self) -> Option<u32> {
+        let keys = self.streaming.keys();
+        let found =
+            keys.iter().position(|&key| self.known_lane(key).is_some_and(Consumer::has_news));
+        self.vain_reads += found.unwrap_or(keys.len()).saturating_sub(FREE_READS);
+        found.map(|at| keys[at])
+    }
+
+    /// Has all senders ring again, as before a park.
+    #[cold]
+    fn end_streams(&mut self) {
+        self.request_rings();
+        reach_publishers();
+    }
+
+    #[inline(always)]
+    fn has_other_bits(&self) -> bool {
+        !self.rung.is_empty() | self.parker.doorbell.has_rung(self.current_key())
+    }
+
+    #[inline(always)]
+    fn do_others_stream(&self) -> bool {
+        // The current lane is in the set if it streams. So the keys themselves need not be read.
+        let streams = |lane: &Consumer<T>| lane.fences.has_bell & !lane.fences.are_on();
+        self.streaming.keys().len()
+            > usize::from(self.current.as_ref().is_some_and(|it| streams(&it.lane)))
+    }
+
+    /// The key of the current lane, or one that no lane has.
+    #[inline]
+    fn current_key(&self) -> u32 {
+        self.current.as_ref().map_or(u32::MAX, |current| current.key)
+    }
+
+    /// The lane with this key, if it has had a run.
+    #[inline]
+    fn known_lane(&self, key: u32) -> Option<&Consumer<T>> {
+        match &self.current {
+            Some(current) if current.key == key => Some(&current.lane),
+            _ => self.other_lanes.get(key as usize)?.as_ref(),
+        }
+    }
+}

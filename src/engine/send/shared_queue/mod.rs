@@ -1,0 +1,321 @@
+//! The queue in front of a lane that several threads share.
+//!
+//! ```text
+//!   calls ──▶ queue: values in the order of the calls ──flush──▶ lane
+//! ```
+//!
+//! A call writes its value into the lane if no other value waits and the lane has a free slot. Otherwise the value goes
+//! into the queue, and the call waits for the outcome.
+//!
+//! **Flushing.** While values are queued, the lane's parker has a waker that flushes the queue. So the thread that
+//! frees a slot, or that assigns the awaited sequence number, flushes at once. It does not matter when the thread of
+//! the call runs again, or whether its future is ever polled again.
+//!
+//! **Outcomes.** Each queued call has a *place*, which counts these calls. At any moment, under the queue's lock, a
+//! value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
+//!
+//! **User code** runs after the lock was released: wakers, destructors, and passes, which wake others. It can call the
+//! queue again. Then the flush that is running repeats, so flushes never nest. A destructor's panic ends there: the
+//! value belongs to another call, and this one still has to learn what has become of its own.
+//!
+//! **Sequence numbers.** A lane tells the sequence number of its last message only. So if a call waits for the number
+//! of its value, the values behind it stay in the queue until the number is assigned.
+
+mod state;
+
+pub(super) use state::Outcome;
+
+use std::task::{Wake, Waker};
+
+use super::sender::Sender;
+use crate::engine::driver::{Shard, WaitFor};
+use crate::engine::error::{SendError, TrySendError};
+use crate::engine::lane::{LaneState, WAKE_FLAGS};
+use crate::engine::receive::Address;
+use crate::engine::wait::Parker;
+use crate::sync::atomic::AtomicU64;
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, drop_catching, resume_panic};
+use state::{Effects, QueueState};
+
+/// The lane of a shared sender and its queue. See the module's documentation.
+pub(super) struct SharedQueue<T: Send + 'static> {
+    address: Address<T>,
+    pub(super) lane: Arc<LaneState>,
+    pub(super) capacity: u64,
+    state: Mutex<QueueState<T>>,
+    /// A copy of [`QueueState::served`] as of the last flush, so that a call need not lock to look.
+    served: AtomicU64,
+}
+
+type Locked<'a, T> = Guard<'a, QueueState<T>>;
+
+/// What [`SharedQueue::submit`] did with a value.
+pub(super) enum Submitted<T> {
+    Sent,
+    Refused(SendError<T>),
+    Queued(Place),
+}
+
+/// The place of a call in the queue.
+pub(super) struct Place {
+    number: u64,
+    /// Where the call waits.
+    pub(super) parker: Arc<Parker>,
+    pub(super) needs_seq: bool,
+    /// The lane had no free slot for the value.
+    pub(super) is_lane_full: bool,
+}
+
+impl<T: Send + 'static> SharedQueue<T> {
+    pub(super) fn new(sender: Sender<T>) -> Arc<Self> {
+        let (address, lane) = (sender.address(), sender.writer.producer.lane().state().clone());
+        // A forgotten future can have left its waker, which is dropped here, where no lock is held.
+        Shard::remove_waker(lane.parker());
+        let capacity = sender.capacity() as u64;
+        let state = Mutex::new(QueueState::new(sender));
+        Arc::new(Self { address, lane, capacity, state, served: AtomicU64::new(0) })
+    }
+
+    #[inline]
+    pub(super) fn shard(&self) -> &Arc<Shard> {
+        &self.address.shard
+    }
+
+    pub(super) fn address(&self) -> &Address<T> {
+        &self.address
+    }
+
+    /// Whether a call waits for a sequence number, and all others wait for that call.
+    pub(super) fn awaits_seq(&self) -> bool {
+        self.state.lock().waits_for() == Some(WaitFor::OwnSeq)
+    }
+
+    /// Calls `read` with the sender of the lane.
+    pub(super) fn with_sender<R>(&self, read: impl FnOnce(&Sender<T>) -> R) -> R {
+        let state = self.state.lock();
+        read(state.sender.as_ref().expect("a handle keeps the lane open"))
+    }
+
+    /// Sends a value, or puts it into the queue.
+    #[inline(always)]
+    pub(super) fn submit(self: &Arc<Self>, value: T, needs_seq: bool) -> Submitted<T> {
+        let mut state = self.state.lock();
+        match if !needs_seq && state.is_idle() { state.publish(value) } else { Err(value) } {
+            Ok(flags) => {
+                self.finish_send(state, flags).map_or_else(Submitted::Refused, |()| Submitted::Sent)
+            }
+            Err(value) => self.enqueue(state, value, needs_seq),
+        }
+    }
+
+    #[inline(never)]
+    fn enqueue(
+        self: &Arc<Self>,
+        mut state: Locked<'_, T>,
+        value: T,
+        needs_seq: bool,
+    ) -> Submitted<T> {
+        if state.detect_close() {
+            // At once, and not by a flush: the caller may be a destructor, run by the leaving receiver or by the thread
+            // that flushes. It must not wait for either.
+            return Submitted::Refused(state.send_error(value));
+        }
+        let (is_first, is_lane_full) = (state.is_idle(), state.is_lane_full());
+        let parker = Arc::<Parker>::default();
+        let number = state.enqueue(value, needs_seq, parker.clone());
+        // The flush for an earlier call goes on with this one.
+        if is_first {
+            self.flush(state);
+        }
+        Submitted::Queued(Place { number, parker, needs_seq, is_lane_full })
+    }
+
+    /// Sends a value if the lane has a free slot and no other value waits.
+    #[inline]
+    pub(super) fn try_send(&self, value: T) -> Result<(), TrySendError<T>> {
+        let mut state = self.state.lock();
+        match if state.is_idle() { state.publish(value) } else { Err(value) } {
+            Ok(flags) => self.finish_send(state, flags).map_err(TrySendError::from),
+            Err(value) if state.detect_close() => Err(state.send_error(value).into()),
+            Err(value) => Err(TrySendError::Full(value)),
+        }
+    }
+
+    /// Releases the lock after a publication, and acts on its flags.
+    #[inline(always)]
+    fn finish_send(&self, state: Locked<'_, T>, flags: u32) -> Result<(), SendError<T>> {
+        if flags & !WAKE_FLAGS != 0 {
+            return self.finish_send_to_closed_lane(state, flags);
+        }
+        drop(state);
+        self.shard().notify_published(&self.lane, flags);
+        Ok(())
+    }
+
+    #[cold]
+    fn finish_send_to_closed_lane(
+        &self,
+        mut state: Locked<'_, T>,
+        flags: u32,
+    ) -> Result<(), SendError<T>> {
+        let mut unread = Vec::new();
+        let refused = state.take_back(flags, &mut unread);
+        drop(state);
+        self.shard().notify_published(&self.lane, flags);
+        drop_all_catching(unread);
+        refused.map_or(Ok(()), Err)
+    }
+
+    /// Moves queued values into the lane until it is full. Then the lane's parker wakes the queue for the next flush.
+    fn flush<'a>(self: &'a Arc<Self>, mut state: Locked<'a, T>) {
+        if state.is_flushing {
+            state.flush_again = true;
+            return;
+        }
+        let mut has_requested_pass = false;
+        loop {
+            let mut effects = Effects::new();
+            let (has_moved, parked_for) = self.move_and_park(&mut state, &mut effects);
+            // The last pass may have missed what was published since then.
+            has_requested_pass &= !has_moved;
+            let requests_pass = !has_requested_pass
+                && parked_for.is_some_and(|kind| !self.shard().task_skips_passes(kind));
+            if !has_moved && !requests_pass {
+                return;
+            }
+
+            state.is_flushing = true;
+            state.flush_again = parked_for.is_none() && !state.is_idle();
+            self.run_effects(state, effects);
+            if requests_pass {
+                has_requested_pass = true;
+                self.shard().request_pass();
+            }
+
+            state = self.state.lock();
+            state.is_flushing = false;
+            if !state.flush_again {
+                return;
+            }
+        }
+    }
+
+    /// Moves values into the lane, and parks the queue if calls still wait. Returns whether anything has changed, and
+    /// what the queue is parked for. It does not park for a number before the caller has tried a pass.
+    fn move_and_park(
+        self: &Arc<Self>,
+        state: &mut QueueState<T>,
+        effects: &mut Effects<T>,
+    ) -> (bool, Option<WaitFor>) {
+        let parker = self.lane.parker();
+        let mut has_moved = state.move_to_lane(effects);
+        while let Some(kind) = state.waits_for().filter(|_| !effects.run_pass) {
+            if kind != WaitFor::OwnSeq {
+                self.lane.note_sender_parks(self.lane.published().0);
+            }
+            // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
+            self.shard().park_waker(parker, &Waker::from(self.clone()), kind);
+            if !state.move_to_lane(effects) {
+                return (has_moved, Some(kind));
+            }
+            has_moved = true;
+        }
+        if parker.has_waiter_unfenced() {
+            // The waker would keep the queue alive.
+            Shard::remove_waker(parker);
+        }
+        (has_moved, None)
+    }
+
+    /// Lets the calls see their outcomes, releases the lock, and runs the effects of a flush.
+    fn run_effects(&self, state: Locked<'_, T>, effects: Effects<T>) {
+        let Effects { finished, unread, wake_flags, run_pass } = effects;
+        if wake_flags != 0 {
+            // Before a call can return: the receiver has to find its message from then on.
+            self.shard().set_bits(&self.lane, wake_flags);
+        }
+        // Relaxed: see `has_outcome`.
+        self.served.store(state.served(), Relaxed);
+        drop(state);
+
+        for parker in finished {
+            parker.wake();
+        }
+        if wake_flags != 0 {
+            self.shard().wake_after_bits(&self.lane, wake_flags);
+        }
+        if run_pass {
+            self.shard().try_pass_for(WaitFor::OwnSeq);
+        }
+        drop_all_catching(unread);
+    }
+
+    /// Whether a call has its outcome.
+    #[inline]
+    pub(super) fn has_outcome(&self, place: &Place) -> bool {
+        // Relaxed: the outcome itself is taken under the lock. A call that has registered at its parker sees the store
+        // of a flush that has found the parker empty, since that flush has written to it (`wait/waker_cell.rs`).
+        let is_served = self.served.load(Relaxed) >= place.number;
+        is_served && !(place.needs_seq && self.state.lock().awaits_seq(place.number))
+    }
+
+    /// Cancels a call. Returns its value if that was not sent.
+    pub(super) fn cancel(&self, place: &Place) -> Option<T> {
+        self.state.lock().cancel(place.number)
+    }
+
+    /// Takes the value of a call out of the queue, if it is there.
+    pub(super) fn dequeue(&self, place: &Place) -> Option<T> {
+        self.state.lock().dequeue(place.number)
+    }
+
+    /// Returns the outcome of a call whose wait has ended, and whose value has left the queue unless the engine is
+    /// closed.
+    pub(super) fn final_outcome(&self, place: &Place) -> Outcome<T> {
+        let mut state = self.state.lock();
+        if state.served() < place.number
+            && let Some(value) = state.dequeue(place.number)
+        {
+            return Err(state.send_error(value));
+        }
+        if !state.awaits_seq(place.number) {
+            return state.take_outcome(place.number);
+        }
+        // In a closed engine, it is decided at once.
+        let mut effects = Effects::new();
+        state.move_to_lane(&mut effects);
+        let outcome = state.take_outcome(place.number);
+        self.run_effects(state, effects);
+        outcome
+    }
+
+    /// Ends the lane, after the last handle was dropped. Only forgotten calls have left values in the queue.
+    pub(super) fn close(&self) {
+        let mut state = self.state.lock();
+        let (sender, (values, outcomes)) = (state.sender.take(), state.forget_calls());
+        drop(state);
+        Shard::remove_waker(self.lane.parker());
+        drop(sender);
+        drop_all_catching(outcomes);
+        let mut panic = None;
+        for value in values {
+            drop_catching(value, &mut panic);
+        }
+        resume_panic(panic);
+    }
+}
+
+/// Drops values of other calls. Only the panic hook hears of a destructor that panics.
+fn drop_all_catching<V>(values: Vec<V>) {
+    values.into_iter().for_each(|value| drop_catching(value, &mut None));
+}
+
+impl<T: Send + 'static> Wake for SharedQueue<T> {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.flush(self.state.lock());
+    }
+}

@@ -1,0 +1,123 @@
+//! A receiver's doorbell: which of its lanes have new messages.
+//!
+//! ```text
+//!   sender                         receiver
+//!     publishes the lane's tail      takes all bits
+//!     sets the lane's bit            reads the tails of these lanes
+//! ```
+//!
+//! Only the receiver takes bits, and it forgets one only after it has read the lane's tail. So it finds each message
+//! that was sent before, whatever passes and sweeps do meanwhile. A bit is a hint: the receiver may have the message
+//! already, or the key may belong to a later lane.
+//!
+//! The first lanes have their bits in one word. The last bit of that word stands for all other lanes, whose own bits
+//! are in a [`ReadySet`].
+
+use once_cell::race::OnceBox;
+
+use super::ready_set::ReadySet;
+use crate::sync::atomic::AtomicU64;
+use crate::sync::{DOORBELL_KEYS, Ordering::Relaxed};
+
+/// The bit that stands for all keys from [`DOORBELL_KEYS`] on.
+const HIGH_KEYS: u64 = 1 << DOORBELL_KEYS;
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(crate) struct Doorbell {
+    word: AtomicU64,
+    high_keys: OnceBox<ReadySet>,
+}
+
+/// The keys that a receiver has taken from its doorbell, and has yet to look at.
+#[derive(Default)]
+pub(crate) struct RungKeys {
+    low: u64,
+    high: Vec<u32>,
+}
+
+impl Doorbell {
+    /// Allocates the bit of a key. False if the key is too high to have one.
+    pub(crate) fn reserve(&self, key: u32) -> bool {
+        key < DOORBELL_KEYS || self.high_keys.get_or_init(Box::default).reserve(key as usize)
+    }
+
+    /// Sets the bit of a key that was reserved. The last step is a read-modify-write.
+    #[inline]
+    pub(crate) fn ring(&self, key: u32) {
+        if key >= DOORBELL_KEYS {
+            self.high_keys.get().inspect(|keys| keys.set_ready(key as usize));
+        }
+        // Release: pairs with `take`, whose caller then sees the tail, and the bit of a high key.
+        self.word.fetch_or(1 << key.min(DOORBELL_KEYS), ord!("doorbell.ring", Release));
+    }
+
+    /// Whether a bit is set. The bit of the lane `known` may be ignored, since the caller reads that lane's tail.
+    #[inline]
+    pub(crate) fn has_rung(&self, known: u32) -> bool {
+        let ignored = if known < DOORBELL_KEYS { 1 << known } else { 0 };
+        // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a fence.
+        self.word.load(Relaxed) & !ignored != 0
+    }
+
+    /// Moves all bits to `keys`.
+    #[inline]
+    pub(crate) fn take(&self, keys: &mut RungKeys) {
+        // Acquire: pairs with `ring`.
+        let word = self.word.swap(0, ord!("doorbell.take", Acquire));
+        keys.low |= word & !HIGH_KEYS;
+        if word & HIGH_KEYS != 0 {
+            self.take_high_keys(&mut keys.high);
+        }
+    }
+
+    fn take_high_keys(&self, keys: &mut Vec<u32>) {
+        self.high_keys.get().inspect(|set| set.drain(|key| keys.push(key as u32)));
+    }
+}
+
+impl RungKeys {
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        (self.low == 0) & self.high.is_empty()
+    }
+
+    /// Returns the key whose turn it is.
+    #[inline]
+    pub(crate) fn first(&self) -> Option<u32> {
+        if self.low != 0 { Some(self.low.trailing_zeros()) } else { self.high.last().copied() }
+    }
+
+    /// Removes the [first](Self::first) key.
+    #[inline]
+    pub(crate) fn remove_first(&mut self) {
+        if self.low != 0 {
+            self.low &= self.low - 1;
+        } else {
+            self.high.pop();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_key_that_has_rung_is_taken_once() {
+        let (bell, mut rung) = (Doorbell::default(), RungKeys::default());
+        let keys = [0, DOORBELL_KEYS - 1, DOORBELL_KEYS, DOORBELL_KEYS + 1, 100_000];
+        for key in keys.into_iter().chain(keys) {
+            assert!(bell.reserve(key));
+            bell.ring(key);
+        }
+        bell.take(&mut rung);
+        assert!(!bell.has_rung(u32::MAX));
+
+        let next = || rung.first().inspect(|_| rung.remove_first());
+        let mut taken: Vec<_> = std::iter::from_fn(next).collect();
+        taken.sort_unstable();
+        assert_eq!(taken, keys);
+        assert!(!bell.reserve(u32::MAX));
+    }
+}

@@ -1,0 +1,171 @@
+//! Senders that ring their receiver's doorbell: a silent lane costs nothing, and a send does no work for others.
+
+use std::task::{Poll, Waker};
+
+use mainspring::{Engine, Merge, Receiver, Sender, Seq, TryRecvError, parts};
+
+use crate::support::executors::{counter, poll_once, poll_until_asleep};
+
+fn small_engine() -> Engine {
+    Engine::builder().capacity(4).inbox(4).build().unwrap()
+}
+
+fn pass_on(tx: &mut Sender<u64>, rx: &mut Receiver<u64>, value: u64) {
+    tx.send(value).unwrap();
+    assert_eq!(rx.try_recv().map(|(_, value)| value), Ok(value));
+}
+
+/// Makes senders that have each sent a message.
+fn used_senders(engine: &Engine, rx: &mut Receiver<u64>, count: usize) -> Vec<Sender<u64>> {
+    let mut senders: Vec<_> = (0..count).map(|_| engine.sender(&rx.address()).unwrap()).collect();
+    senders.iter_mut().for_each(|tx| pass_on(tx, rx, 0));
+    senders
+}
+
+#[cfg(debug_assertions)]
+mod reads {
+    use super::*;
+
+    const MESSAGES: u64 = 20_000;
+
+    /// Returns how many tails are read for a message and the empty poll after it, once the engine has settled.
+    fn reads_per_message(tx: &mut Sender<u64>, rx: &mut Receiver<u64>) -> f64 {
+        let mut reads = 0;
+        for _ in 0..3 {
+            let before = parts::lane_reads();
+            for value in 0..MESSAGES {
+                pass_on(tx, rx, value);
+                assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+            }
+            reads = parts::lane_reads() - before;
+        }
+        reads as f64 / MESSAGES as f64
+    }
+
+    #[track_caller]
+    fn assert_same_reads(with: impl Fn(usize) -> f64) {
+        let (few, many) = (with(10), with(10_000));
+        assert!(few >= 1.0 && many < few + 0.25, "{few} reads with 10, and {many} with 10,000");
+    }
+
+    #[test]
+    fn silent_channels_cost_a_message_no_reads() {
+        for has_waiter in [false, true] {
+            assert_same_reads(|count| {
+                let engine = small_engine();
+                let mut channels: Vec<_> = (0..=count).map(|_| engine.channel()).collect();
+                channels.iter_mut().for_each(|(tx, rx)| pass_on(tx, rx, 0));
+                let clock = engine.clock();
+                let mut waiting = Box::pin(clock.wait_for_async(Seq::new(u64::MAX / 2)));
+                if has_waiter {
+                    poll_until_asleep(&mut waiting, Waker::noop());
+                }
+                let (tx, rx) = &mut channels[0];
+                reads_per_message(tx, rx)
+            });
+        }
+    }
+
+    #[test]
+    fn silent_lanes_cost_a_message_no_reads() {
+        assert_same_reads(|count| {
+            let engine = small_engine();
+            let mut rx = engine.receiver();
+            let mut senders = used_senders(&engine, &mut rx, count + 1);
+            reads_per_message(&mut senders[count], &mut rx)
+        });
+    }
+}
+
+#[test]
+fn a_poll_finds_each_of_many_lanes_without_a_pass() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders = used_senders(&engine, &mut rx, 200);
+    let passes = parts::passes(&engine).unwrap();
+    for value in 0..2_000 {
+        pass_on(&mut senders[value as usize * 7 % 200], &mut rx, value);
+        assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+    }
+    let passes = parts::passes(&engine).unwrap() - passes;
+    assert!(passes < 2_000 / 20, "{passes} passes");
+}
+
+#[test]
+fn lanes_that_have_streamed_ring_again_for_a_receiver_that_only_polls() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders = used_senders(&engine, &mut rx, 12);
+    for value in 0..2_000 {
+        senders.iter_mut().for_each(|tx| tx.send(value).unwrap());
+        assert_eq!(rx.try_recv_batch(12, |_, _| ()), Ok(12));
+    }
+    assert!(!senders.iter().any(parts::passes_fences));
+
+    assert!((0..2_000).all(|_| rx.try_recv() == Err(TryRecvError::Empty)));
+    assert!(senders.iter().all(parts::passes_fences));
+    senders.iter_mut().for_each(|tx| pass_on(tx, &mut rx, 1));
+}
+
+#[test]
+fn a_busy_lane_does_not_delay_a_lane_that_has_rung() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let [mut busy, mut rare] = used_senders(&engine, &mut rx, 2).try_into().unwrap();
+    for _ in 0..100 {
+        pass_on(&mut busy, &mut rx, 0);
+        rare.send(1).unwrap();
+        let is_rare = |_: &u32| busy.send(0).is_ok() && rx.recv().unwrap().1 == 1;
+        assert!((0..2).find(is_rare).is_some());
+        while rx.try_recv().is_ok() {}
+    }
+}
+
+#[test]
+fn a_batch_has_the_messages_of_all_lanes_that_have_rung() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders = used_senders(&engine, &mut rx, 4);
+    for _ in 0..300 {
+        pass_on(&mut senders[0], &mut rx, 0);
+        senders[1..].iter_mut().for_each(|tx| tx.send(1).unwrap());
+        assert_eq!(rx.recv_batch(100, |_, _| ()), Ok(3));
+    }
+}
+
+#[test]
+fn a_send_wakes_its_receiver_and_runs_no_pass() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders = used_senders(&engine, &mut rx, 100);
+    let (waker, wakes) = counter();
+    for value in 0..1_000 {
+        let mut receiving = rx.recv_async();
+        poll_until_asleep(&mut receiving, &waker);
+        let before = (parts::passes(&engine), wakes.count());
+        senders[value % 100].send(value as u64).unwrap();
+        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert!(
+            matches!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((_, it))) if it == value as u64)
+        );
+    }
+}
+
+#[test]
+fn a_send_wakes_a_merge_and_runs_no_pass() {
+    let engine = small_engine();
+    let mut receivers = [engine.receiver(), engine.receiver()];
+    let mut senders = receivers.each_mut().map(|rx| used_senders(&engine, rx, 1).remove(0));
+    let mut merge = Merge::new(receivers).unwrap();
+    let (waker, wakes) = counter();
+    for value in 0..10 {
+        let mut receiving = merge.recv_async();
+        poll_until_asleep(&mut receiving, &waker);
+        let before = (parts::passes(&engine), wakes.count());
+        senders[value % 2].send(value as u64).unwrap();
+        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert!(
+            matches!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((_, it))) if it == value as u64)
+        );
+    }
+}
