@@ -56,7 +56,7 @@ mod reads {
                 let mut channels: Vec<_> = (0..=count).map(|_| engine.channel()).collect();
                 channels.iter_mut().for_each(|(tx, rx)| pass_on(tx, rx, 0));
                 let clock = engine.clock();
-                let mut waiting = Box::pin(clock.wait_for_async(Seq::new(u64::MAX / 2)));
+                let mut waiting = Box::pin(clock.reached(Seq::new(u64::MAX / 2)));
                 if has_waiter {
                     poll_until_asleep(&mut waiting, Waker::noop());
                 }

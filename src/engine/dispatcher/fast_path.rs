@@ -8,7 +8,7 @@
 //! reads from the lane how far the fast path has come.
 //!
 //! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that
-//! wait for a free entry, and lanes with a wake-up flag. The receiver runs a full pass now and then
+//! wait for a free entry, and busy lanes with the flag `NEEDS_PASS`. The receiver runs a full pass now and then
 //! (`receive/fast_path.rs`), so none of these waits for long.
 
 use super::Dispatcher;
@@ -29,7 +29,7 @@ impl Dispatcher {
         // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
         if ended
             || tail <= assigned
-            || lane.refuses_fast_path()
+            || lane.refuses_fast_path(tail - assigned)
             || self.board.marks.has_pending()
             || self.board.reservations.is_open()
             || self.destinations.has_full() && self.is_blocked(lane)

@@ -92,8 +92,8 @@ impl Shard {
         others_run_passes && !self.live().board.topology.is_pass_due()
     }
 
-    /// Whether the shard still runs, [has handed out all](Self::has_handed_out_all), and no change of its topology waits
-    /// for a pass.
+    /// Whether the shard still runs, [has handed out all](Self::has_handed_out_all), and no change of its topology
+    /// waits for a pass.
     #[inline(always)]
     pub(crate) fn is_settled(&self) -> bool {
         // A shard that was absorbed takes the long way, which keeps this free of calls.
@@ -102,8 +102,8 @@ impl Shard {
             && self.board.has_handed_out_all()
     }
 
-    /// Whether each message that the caller has seen the clock cover is in its inbox, or the receiver reads the tails of
-    /// all its lanes. A message can get its number before its sender has rung.
+    /// Whether each message that the caller has seen the clock cover is in its inbox, or the receiver reads the tails
+    /// of all its lanes. A message can get its number before its sender has rung.
     pub(crate) fn has_handed_out_all(&self) -> bool {
         !self.is_sharded() || self.live().board.has_handed_out_all()
     }

@@ -11,7 +11,6 @@
 //! a few messages asks for fences (`wait/parker.rs`). Then the receiver passes a fence each time that it frees slots,
 //! and the sender needs no further heavy barrier. The sender ends the fences when it has not parked for a while.
 
-use super::state::LaneState;
 use crate::engine::wait::Parker;
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::{AtomicU64, AtomicUsize};
@@ -67,30 +66,22 @@ impl LastPark {
         let last = self.0.load(Relaxed);
         last > 0 && tail <= last + FENCED_SLOTS
     }
-}
 
-impl LaneState {
     /// The sender is about to park for free slots. It asks for fences if it has parked a short while ago.
-    pub(crate) fn note_sender_parks(&self, tail: u64) {
-        if self.last_park.is_recent(tail) {
-            self.parker.request_fences(false);
+    pub(super) fn note(&self, parker: &Parker, tail: u64) {
+        if self.is_recent(tail) {
+            parker.request_fences(false);
         }
         // Relaxed: see `is_recent`.
-        self.last_park.0.store(tail, Relaxed);
+        self.0.store(tail, Relaxed);
     }
 
     /// Spares the receiver its fences if the sender has not parked for many messages.
     #[inline]
-    pub(super) fn end_unused_receiver_fences(&self, tail: u64) {
-        if !self.last_park.is_recent(tail) {
-            self.parker.end_fences();
+    pub(super) fn end_unused_fences(&self, parker: &Parker, tail: u64) {
+        if !self.is_recent(tail) {
+            parker.end_fences();
         }
-    }
-
-    /// Wakes a sender that waits for free slots, after a head has moved.
-    #[inline]
-    pub(crate) fn wake_sender(&self) {
-        wake_sender(&self.parker);
     }
 }
 

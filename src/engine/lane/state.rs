@@ -20,7 +20,7 @@ use super::flags::{
     CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
-use super::stall::{LastPark, StallCount};
+use super::stall::{LastPark, StallCount, wake_sender};
 use super::subscriber::SubscriberCursor;
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
@@ -218,6 +218,11 @@ impl LaneState {
         self.head.load(ord!("lane.head.read", Acquire))
     }
 
+    /// Notes that the sender is about to park for free slots: see [`stall`](super::stall).
+    pub(crate) fn note_sender_parks(&self, tail: u64) {
+        self.last_park.note(&self.parker, tail);
+    }
+
     /// Asks the receiver not to drop the last message if it leaves before that has its sequence number.
     pub(crate) fn keep_last(&self) {
         // Relaxed: the publication that follows passes it to the drain that finds the message.
@@ -297,11 +302,15 @@ impl LaneState {
         self.sender.flags.load(Relaxed) & NEEDS_PASS != 0
     }
 
-    /// Whether the lane's next messages need a pass, and not the fast path. The caller holds the shard.
+    /// Whether `len` new messages need a pass, and not the fast path. The caller holds the shard.
+    ///
+    /// Only a pass clears `NEEDS_PASS`. For a single message of a lane that rings, the flag costs less than the pass.
     #[inline]
-    pub(crate) fn refuses_fast_path(&self) -> bool {
+    pub(crate) fn refuses_fast_path(&self, len: u64) -> bool {
         // Relaxed: see `needs_pass`. Only the holder of the shard revokes.
-        self.sender.flags.load(Relaxed) & (NEEDS_PASS | REVOKED) != 0
+        let flags = self.sender.flags.load(Relaxed);
+        flags & (NEEDS_PASS | REVOKED) != 0
+            && (len > 1 || flags & (NEEDS_RING | REVOKED) != NEEDS_RING)
     }
 
     /// Publishes that the messages before `position` have their sequence numbers, the last of them `last_seq`.
@@ -432,6 +441,12 @@ impl LaneState {
     pub(crate) fn publish_head(&self, head: u64) {
         // Release: pairs with `head`: the messages were moved out before the sender writes to their slots.
         self.head.store(head, ord!("lane.head.publish", Release));
+    }
+
+    /// Wakes a sender that waits for free slots, after a head has moved.
+    #[inline]
+    pub(crate) fn wake_sender(&self) {
+        wake_sender(&self.parker);
     }
 
     /// Returns how many messages have sequence numbers, for a caller that has synchronised with the last pass.

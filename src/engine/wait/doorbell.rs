@@ -56,7 +56,8 @@ impl Doorbell {
     #[inline]
     pub(crate) fn has_rung(&self, known: u32) -> bool {
         let ignored = if known < DOORBELL_KEYS { 1 << known } else { 0 };
-        // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a fence.
+        // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a
+        // fence.
         self.word.load(Relaxed) & !ignored != 0
     }
 

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A pass polls the *active* lanes. An *idle* lane costs it nothing. The sender of an idle lane finds the flag
-//! `NEEDS_PASS` after it has published a message. It sets the lane's bit here, from the leaf up, and requests a pass, or
-//! leaves that to the receiver. The pass takes the bits, from the root down, and polls those lanes again.
+//! `NEEDS_PASS` after it has published a message. It sets the lane's bit here, from the leaf up, and requests a pass,
+//! or leaves that to the receiver. The pass takes the bits, from the root down, and polls those lanes again.
 //!
 //! The [doorbell](super::doorbell) of a receiver with many lanes has such a set, too.
 //!

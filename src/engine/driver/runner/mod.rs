@@ -55,6 +55,11 @@ pub(crate) trait Condition {
         self.look()
     }
 
+    /// Replaces [`look`](Self::look) when a thread was woken. It may do what its waker has left to it.
+    fn look_after_wake_up(&mut self) -> bool {
+        self.look()
+    }
+
     /// The parker that the publishers know. Without one, the runner makes a parker when it needs one.
     fn parker(&self) -> Option<&Arc<Parker>> {
         None

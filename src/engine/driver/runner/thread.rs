@@ -131,12 +131,15 @@ impl Shard {
             if let Some(result) = self.park_at(&parker, condition, kind, wake_at) {
                 break result;
             }
+            if condition.look_after_wake_up() {
+                break Ok(());
+            }
             if matches!(kind, WaitFor::Message { .. }) && self.is_sharded() {
                 // A sender that rings leaves the pass to its receiver.
                 self.try_pass();
-            }
-            if condition.look() {
-                break Ok(());
+                if condition.look() {
+                    break Ok(());
+                }
             }
             if deadline.is_some_and(Deadline::has_passed) {
                 break Err(Unfinished::Timeout);

@@ -11,6 +11,8 @@
 //! A single receiver moves each message out of its slot. A subscriber clones it, and marks its cursor as reading
 //! meanwhile ([`subscriber`](super::subscriber)). Either can borrow the message in its slot instead.
 //!
+//! [`fences`] says for how long the sender rings, or passes fences, for this receiver.
+//!
 //! *Panics.* A message counts as read before any user code runs (`clone`, a closure, a destructor). So no message is
 //! read twice if that code panics.
 

@@ -208,6 +208,14 @@ impl<R: Reader> Condition for Found<'_, R> {
         self.look() || may_spin && self.reader.spins_after(nth) && self.reader.spin() && self.look()
     }
 
+    /// The caches of a thread that has slept are cold, and the fast path needs far fewer lines than a pass.
+    fn look_after_wake_up(&mut self) -> bool {
+        if matches!(self.kind, WaitFor::Message { .. }) {
+            self.reader.find_ready();
+        }
+        self.look()
+    }
+
     fn parker(&self) -> Option<&Arc<Parker>> {
         Some(self.parker)
     }

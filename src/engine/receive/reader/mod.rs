@@ -4,7 +4,7 @@
 //! table at the lane's first run, and drops it after the last.
 //!
 //! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
-//! a lane with new messages without a pass. [`wake_ups`] prepares the lanes for a park.
+//! a lane with new messages without a pass. [`wake_ups`] prepares the lanes for a park. Both use a [`key_set`].
 
 mod key_set;
 mod news;
