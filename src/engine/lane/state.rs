@@ -21,7 +21,6 @@ use super::flags::{
 };
 use super::keys::Keys;
 use super::stall::{LastPark, StallCount, wake_sender};
-use super::subscriber::SubscriberCursor;
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
@@ -390,13 +389,10 @@ impl LaneState {
         self.sender.tail.load(Relaxed)
     }
 
-    /// Whether the lane has ended, or has a message that its receiver has yet to read; of a lane with several readers,
-    /// the subscriber with this cursor.
+    /// Whether the lane has ended, or has a message from `head` on. Without a head, no message counts.
     #[inline]
-    pub(crate) fn has_news(&self, cursor: Option<&SubscriberCursor>) -> bool {
+    pub(super) fn has_news_from(&self, head: Option<u64>) -> bool {
         let tail = self.tail_word();
-        // Relaxed: the caller has written the head.
-        let head = cursor.map_or_else(|| Some(self.head.load(Relaxed)), |it| it.needed_from());
         tail & ENDED != 0 || head.is_some_and(|head| head < tail)
     }
 

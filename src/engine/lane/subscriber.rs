@@ -296,3 +296,14 @@ impl Subscribers {
         }
     }
 }
+
+impl LaneState {
+    /// Whether the lane has ended, or has a message that its receiver has yet to read; of a lane with several readers,
+    /// the subscriber with this cursor.
+    #[inline]
+    pub(crate) fn has_news(&self, cursor: Option<&SubscriberCursor>) -> bool {
+        // Relaxed: the caller has written the head.
+        let own_head = || Some(self.head.load(Relaxed));
+        self.has_news_from(cursor.map_or_else(own_head, SubscriberCursor::needed_from))
+    }
+}
