@@ -7,10 +7,10 @@ mod backpressure;
 mod behind;
 mod closing;
 mod counters;
-#[cfg(feature = "tracing")]
 mod doorbell;
 mod drops;
 mod errors;
+#[cfg(feature = "tracing")]
 mod events;
 mod fairness;
 mod follower;
