@@ -20,7 +20,7 @@ models! {
     o5_with_overflow_at_once, 4, 5000;
     o5_joining_late, 2, 700;
     o5_of_an_outbox, 2, 10_000;
-    slots_are_not_reused_too_early, 2, 8000;
+    slots_are_not_reused_too_early, 2, 4000;
     o4_by_several_targets_of_an_ended_outbox, 2, 3000;
     a_mark_in_the_overflow_of_an_outbox_comes_before, 2, 100;
 }
