@@ -196,7 +196,7 @@ impl<T: Send + 'static> EventReader<T> {
         }
         let has_assigned = self.runs.assign_own_lane();
         if has_assigned {
-            // Also in a wait, which a batch otherwise takes for a look at all lanes.
+            // This overrides a wait, which otherwise counts as a look at all lanes.
             self.has_looked = are_others_heard && !self.runs.has_other_rung();
         }
         has_assigned

@@ -37,8 +37,8 @@ impl Shard {
         pass_barrier(parker, kind);
     }
 
-    /// Has `parker` pass its wake-ups on to `waker`, for a waiter that has registered elsewhere, and announces itself
-    /// now. A waker that is not new may still be there from the last time.
+    /// Has `parker` pass its next wake-up on to `waker`. The waiter has registered at another parker, and calls this as
+    /// part of its announcement. A waker that is not new may still be there from the last time.
     pub(crate) fn forward_wake_ups(parker: &Parker, waker: &Waker, is_new: bool) {
         // A thread that is taking the waker out has yet to wake the waiter.
         if is_new || !parker.has_waiter_unfenced() {

@@ -9,7 +9,7 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 //!
-//! [`report`] has what the endpoint says about the receiver. [`watch`] is the receiver's copy of the table.
+//! [`report`] has what the endpoint says about the receiver. [`watch`] is its list of the lanes without a bell.
 
 mod report;
 mod watch;
