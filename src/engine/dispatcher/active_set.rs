@@ -88,6 +88,13 @@ impl ActiveSet {
         id >= ALWAYS_ACTIVE.min(self.limits.active_min)
     }
 
+    /// Allocates the memory that the bits of so many sources need.
+    pub(super) fn reserve(&mut self, sources: usize) {
+        if self.may_idle(sources - 1) {
+            self.ready.reserve(sources);
+        }
+    }
+
     /// Adds a source that has joined, with its wake-up flag set.
     pub(super) fn join(&mut self, id: usize, source: &mut SourceState, pass: u64) {
         self.list.push(id);

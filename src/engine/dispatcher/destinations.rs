@@ -31,6 +31,7 @@ impl Destinations {
         let id = entry.key();
         inbox.set_destination(super::to_id(id), joined_at);
         entry.insert(Destination::new(id, inbox));
+        self.receivers_to_wake.reserve(self.slab.len());
     }
 
     pub(super) fn get_mut(&mut self, id: usize) -> Option<&mut Destination> {

@@ -88,6 +88,9 @@ impl Sources {
         source.state().set_id(super::to_id(id));
         self.branching += usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         entry.insert(source);
+        // Now, and not in the first pass that happens to find a writer parked. A turn and the pass's end may both add it.
+        self.writers_to_wake.reserve(2 * self.slab.len());
+        self.active.reserve(self.slab.len());
         id
     }
 
