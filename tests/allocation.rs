@@ -218,7 +218,8 @@ fn question_and_answer(with_clock: bool) -> [(usize, usize); 2] {
             back.send(question).unwrap();
         };
         (0..200).for_each(&mut round);
-        asked_by(|| (0..rounds).for_each(&mut round))
+        // The ends stay: to take one out can allocate, on the other thread and within its last round.
+        (asked_by(|| (0..rounds).for_each(&mut round)), inn, back)
     });
     let mut round = |nth: u64, warm_up: bool| {
         if warm_up || nth.is_multiple_of(16) {
@@ -235,7 +236,7 @@ fn question_and_answer(with_clock: bool) -> [(usize, usize); 2] {
     let kicks = parts::pass_requests(&engine);
     let asked = asked_by(|| (0..rounds).for_each(|nth| round(nth, false)));
     assert!(parts::pass_requests(&engine) > kicks, "no thread has ever parked");
-    [asked, answering.join().unwrap()]
+    [asked, answering.join().unwrap().0]
 }
 
 /// Goal: waiting for a free slot allocates nothing. Method: two threads, a lane of one slot and an inbox of one entry,

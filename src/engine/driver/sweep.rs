@@ -86,6 +86,9 @@ struct Listed {
 /// The sources that have a message without a number, and their shards.
 type Due = SmallVec<[(Origin, Weak<Shard>); 8]>;
 
+/// The sources that a sweep has taken from the list. A busy thread does not allocate for them.
+type Forgotten = SmallVec<[Listed; BUSY_STEP]>;
+
 /// What a sweep does when it has released the list. Wakers and callbacks run user code, and a lane or a shard may be
 /// the last owner of a waker.
 type FollowUps = SmallVec<[(Arc<Shard>, Reserved); 8]>;
@@ -263,7 +266,7 @@ impl List {
     }
 
     /// Reads the lanes. Returns the sources that need numbers, and those that the list has no more.
-    fn check(&mut self, part: Range<usize>, occasion: Occasion) -> (Due, Vec<Listed>) {
+    fn check(&mut self, part: Range<usize>, occasion: Occasion) -> (Due, Forgotten) {
         let mut due = Due::new();
         self.next = part.start;
         for at in part.clone() {
