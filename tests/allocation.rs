@@ -256,7 +256,7 @@ fn blocked_senders_allocate_nothing() {
             }
         };
         (0..200).for_each(&mut round);
-        asked_by(|| (0..rounds).for_each(&mut round))
+        (asked_by(|| (0..rounds).for_each(&mut round)), rx)
     });
     let mut round = |nth| {
         tx.send(nth).unwrap();
@@ -266,7 +266,7 @@ fn blocked_senders_allocate_nothing() {
     };
     (0..200).for_each(&mut round);
     assert_eq!(asked_by(|| (0..rounds).for_each(&mut round)), (0, 0), "sending");
-    assert_eq!(receiving.join().unwrap(), (0, 0), "receiving");
+    assert_eq!(receiving.join().unwrap().0, (0, 0), "receiving");
 }
 
 /// Goal: an unused lane costs little. Method: lanes of four mebibytes; the first message requests all of the bytes, and
