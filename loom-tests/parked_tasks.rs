@@ -2,7 +2,7 @@
 
 use loom::thread;
 use mainspring::parts::receiver_passes_fences;
-use mainspring::{Engine, Merge, Receiver, Sender};
+use mainspring::{Engine, Merge, Progress, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach};
 use crate::promises::engine;
@@ -23,6 +23,8 @@ models! {
     a_merge_on_fences_wakes_for_a_message, 3, 50;
     a_sender_on_fences_wakes_for_a_free_slot, 3, 100;
     a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 100;
+    a_waiter_on_fences_wakes_for_a_progress, 3, 10;
+    a_waiter_meets_the_end_of_the_fences_of_a_progress, 3, 10;
 }
 
 /// A receiver of two lanes that has parked before, and has told their senders to pass fences. So it passes a fence
@@ -134,8 +136,39 @@ fn a_shared_sender_on_fences_wakes_for_a_free_slot() {
     let _tx = sender.join().unwrap();
 }
 
-/// The receiver has parked so often that it relies on fences as a thread, too. Its
-/// last run was of a lane that has ended, so it does not spin: that would let the sender finish first.
+/// A receiver that has taken the first of three messages, and passes a fence for the next progress that it publishes.
+fn is_watched(engine: &Engine) -> (Sender<u64>, Receiver<u64>, Progress) {
+    let (mut tx, mut rx) = engine.channel();
+    let progress = rx.progress();
+    tx.send_batch([1, 2, 3]).unwrap();
+    tx.stamped().unwrap();
+    rx.recv().unwrap();
+    assert!(poll(&mut progress.reached(Seq::new(1)), &ThreadWaker::new()).is_pending());
+    (tx, rx, progress)
+}
+
+/// The receiver takes `seq` further messages while a thread waits until it has handled as many.
+fn handle_beside_waiter(seq: u64) {
+    must_reach(&["slept"]);
+    let (_tx, mut rx, progress) = is_watched(&engine(4, 2));
+    let waiter = thread::spawn(move || block_on(progress.reached(Seq::new(seq))).unwrap());
+    for _ in 0..seq {
+        rx.recv().unwrap();
+    }
+    waiter.join().unwrap();
+}
+
+fn a_waiter_on_fences_wakes_for_a_progress() {
+    handle_beside_waiter(1);
+}
+
+/// The first publication finds no waiter and ends the fences. The waiter needs the second.
+fn a_waiter_meets_the_end_of_the_fences_of_a_progress() {
+    handle_beside_waiter(2);
+}
+
+/// A receiver that has parked often. Its last run was of a lane that has ended, so it does not spin: that would let the
+/// sender finish first.
 fn parks_often(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (tx, mut other, mut rx) = may_nap(engine);
     other.send(0).unwrap();

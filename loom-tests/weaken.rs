@@ -27,11 +27,11 @@ const SURVIVORS: &[(&str, &str)] = &[
         "hidden by the light barrier before it; the thread sanitizer sees it",
     ),
     (
-        "group.tell.light=AcqRel",
+        "group.tell.fence=AcqRel",
         "the pass of the parking thread reads the list on which the change was put before",
     ),
     (
-        "group.tell.light=none",
+        "group.tell.fence=none",
         "as with AcqRel; it is there for a thread that has taken that list before",
     ),
     (
@@ -101,10 +101,10 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
     ("wait.nap.fence=AcqRel", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
     ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
-    ("wait.fence=AcqRel", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
-    ("wait.fence=none", "close.receiver.light=none", "a_thread_on_fences_wakes_for_a_message"),
-    ("park.fence=AcqRel", "pass.light=none", "a_parked_task_wakes_for_an_outbox"),
-    ("park.fence=none", "pass.light=none", "a_parked_task_wakes_for_an_outbox"),
+    ("lane.head.fence=AcqRel", "lane.head.light=none", SENDER_WAKES),
+    ("lane.head.fence=none", "lane.head.light=none", SENDER_WAKES),
+    ("progress.fence=AcqRel", "progress.light=none", PROGRESS_WAKES),
+    ("progress.fence=none", "progress.light=none", PROGRESS_WAKES),
     ("lane.attention.fence=AcqRel", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("lane.attention.fence=none", "lane.attention.light=none", SUBSCRIBER_WAKES),
     ("doorbell.ring=Relaxed", "lane.attention.light=none", "a_poll_finds_a_lane_that_has_rung"),
@@ -112,6 +112,8 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("pins.pending=Relaxed", "pins.take.heavy=none", "a_read_point_is_no_lower_than_what_was_read"),
 ];
 
+const SENDER_WAKES: &str = "a_sender_on_fences_wakes_for_a_free_slot";
+const PROGRESS_WAKES: &str = "a_waiter_on_fences_wakes_for_a_progress";
 const SUBSCRIBER_WAKES: &str = "a_subscriber_on_fences_wakes_for_a_message";
 
 /// The executions of the first attempt, of the second, and so on.

@@ -24,8 +24,6 @@ use crate::{format, progress};
 pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("membarrier",    &[case("one-to-one"), case("same-thread"), case("ping-pong").per("trip p50"),
                         #[cfg(target_os = "linux")] case("bystander").per("lost")]),
-    ("thread-fences", &[case("ping-pong-parked").per("way p50"),
-                        #[cfg(target_os = "linux")] case("bystander").per("lost")]),
     ("lingering",     &[case("latency-under-load").setting(AT_RATE[0]).per("latency p50")]),
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),

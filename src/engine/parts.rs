@@ -4,7 +4,7 @@ pub use super::board::{Floor, ReadPoints, ReadPointsView};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
-pub use crate::sync::{at_each_site, barrier_form, lane_reads, sites};
+pub use crate::sync::{at_each_site, barrier_form, heavy_barriers, lane_reads, sites};
 
 use super::dispatcher::ActivityLimits;
 use super::handle::{Builder, Engine};
@@ -33,6 +33,11 @@ pub fn passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().needs_fence()
 }
 
+/// Returns whether a broadcaster passes a fence for each message.
+pub fn broadcaster_passes_fences<T: Send + 'static>(sender: &crate::Broadcaster<T>) -> bool {
+    sender.writer.producer.state().needs_fence()
+}
+
 /// Returns whether the sweeper or the passes of its shard have stopped reading a sender's lane.
 pub fn is_armed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
     sender.writer.producer.state().needs_pass()
@@ -40,7 +45,7 @@ pub fn is_armed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
 
 /// Returns whether the receiver passes a fence for each slot of this sender that it frees.
 pub fn receiver_passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
-    sender.writer.producer.state().parker().has_fences()
+    sender.writer.producer.state().has_receiver_fences()
 }
 
 /// Returns how many passes there have been, or none while one is running.

@@ -50,3 +50,16 @@ pub(crate) fn count_read() {
 pub fn lane_reads() -> u64 {
     READS.get()
 }
+
+thread_local!(static HEAVY_BARRIERS: Cell<u64> = const { Cell::new(0) });
+
+/// Counts that the calling thread passes a heavy barrier.
+#[cfg_attr(loom, expect(dead_code, reason = "a model has only fences"))]
+pub(super) fn count_heavy_barrier() {
+    HEAVY_BARRIERS.set(HEAVY_BARRIERS.get() + 1);
+}
+
+/// Returns how many heavy barriers the calling thread has passed.
+pub fn heavy_barriers() -> u64 {
+    HEAVY_BARRIERS.get()
+}

@@ -16,8 +16,6 @@ pub(crate) enum Mechanism {
     DirectWake,
     /// A receiver's thread polls a while longer before it parks.
     Lingering,
-    /// A receiver's thread asks its senders for fences, so that it parks without a heavy barrier.
-    ThreadFences,
     /// An outbox gets one run for each target of 64 messages.
     OutboxWindow,
     /// Passes do not poll lanes that were silent for long.
@@ -37,7 +35,6 @@ impl Mechanism {
             "coalescing" => Self::Coalescing,
             "direct-wake" => Self::DirectWake,
             "lingering" => Self::Lingering,
-            "thread-fences" => Self::ThreadFences,
             "outbox-window" => Self::OutboxWindow,
             "idle-lanes" => Self::IdleLanes,
             _ => return None,

@@ -4,6 +4,7 @@
 #![cfg(not(loom))]
 
 mod backpressure;
+mod barriers;
 mod behind;
 mod closing;
 mod counters;

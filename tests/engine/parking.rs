@@ -84,7 +84,27 @@ fn a_task_that_parks_after_a_stream_is_woken() {
     }
 }
 
-/// A thread asks no broadcaster for fences, so it has to pass the heavy barrier each time.
+#[test]
+fn a_broadcaster_passes_fences_until_its_last_member_has_stopped_parking() {
+    let group = Engine::new().group::<u64>();
+    let (mut members, mut tx) = ([group.subscribe(), group.subscribe()], group.broadcaster());
+    let mut broadcast = |members: &mut [Receiver<u64>], parkers: usize, count: u64| {
+        for value in 0..count {
+            tx.send(value).unwrap();
+            members.iter_mut().for_each(|member| assert_eq!(member.recv().unwrap().1, value));
+            members[..parkers].iter_mut().for_each(park_briefly);
+        }
+        parts::broadcaster_passes_fences(&tx)
+    };
+    assert!(broadcast(&mut members, 2, 3), "both park");
+    assert!(broadcast(&mut members, 1, STREAM / 4), "one still parks");
+    assert!(!broadcast(&mut members, 0, STREAM), "none parks");
+    assert!(broadcast(&mut members, 1, 3), "one parks again");
+    let [parker, mut other] = members;
+    drop(parker);
+    assert!(!broadcast(std::slice::from_mut(&mut other), 0, 1), "that one has left");
+}
+
 #[test]
 fn a_member_that_parks_often_wakes_for_each_broadcast() {
     to_the_end(|| {

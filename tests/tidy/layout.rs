@@ -68,11 +68,10 @@ fn every_file_is_declared_as_a_module() {
 /// The parker defines the parking steps, and only the runner takes them.
 #[test]
 fn only_the_runner_parks() {
-    const STEPS: [&str; 6] = [
+    const STEPS: [&str; 5] = [
         ".register_thread(",
         ".register_waker(",
         ".unregister(",
-        ".confirm_fences(",
         "parker.park(",
         "stalls.increment(",
     ];

@@ -47,7 +47,7 @@ use crossbeam_utils::CachePadded;
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
 use crate::engine::wait::{ReadySet, SeqWaiters};
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Count, Ordering::Relaxed};
+use crate::sync::{Arc, Count, Ordering::Relaxed, WATCHED_SEQS};
 use callbacks::CallbackQueue;
 use mark_queue::PendingMarks;
 use reservations::{Reservations, Spares};
@@ -82,6 +82,8 @@ pub(crate) struct Global {
     pub(crate) callbacks: CachePadded<CallbackQueue>,
     /// Threads and tasks that wait until the clock reaches a number, or moves at all.
     pub(crate) clock_waiters: CachePadded<SeqWaiters>,
+    /// The clock counts as watched below this number. A hint.
+    watched_until: CachePadded<Count>,
     /// Sequence numbers for which slots keep old versions.
     pub(crate) read_points: ReadPoints,
     pub(crate) spare_reservations: CachePadded<Spares>,
@@ -176,10 +178,25 @@ impl Global {
             once_flags: Arc::default(),
             callbacks: CachePadded::default(),
             clock_waiters: CachePadded::default(),
+            watched_until: CachePadded::default(),
             read_points: ReadPoints::default(),
             spare_reservations: CachePadded::default(),
             is_closing: AtomicBool::new(false),
         }
+    }
+
+    /// Notes that a waiter is about to park until the clock moves. Returns the list to which it adds itself.
+    pub(crate) fn watch_clock(&self) -> &SeqWaiters {
+        if WATCHED_SEQS > 0 {
+            self.watched_until.raise(self.clock.now().saturating_add(WATCHED_SEQS));
+        }
+        &self.clock_waiters
+    }
+
+    /// Whether the clock has a waiter, or had one a few numbers before `seq`. That one is likely to park again.
+    #[inline]
+    pub(crate) fn is_clock_watched(&self, seq: u64) -> bool {
+        self.clock_waiters.has_waiters() || seq < self.watched_until.get()
     }
 
     /// Claims the next number for a mark, unless the mark was withdrawn or the engine is closed.

@@ -3,10 +3,10 @@
 //! ```text
 //!            has a message               silent for some passes
 //!   ┌─────────────────────── ACTIVE ──────────────────────┐
-//!   │                          ▲                          ▼ sets the wake-up flag
+//!   │                          ▲                          ▼
 //!   │ bit set, has a message   │ has a message        CANDIDATE ◀── joins, with its flag set
 //!   └───────── IDLE ◀──────────┴──────────────────────────┘
-//!                   still silent after a heavy barrier
+//!                   still silent after the wake-up flag and a heavy barrier
 //! ```
 //!
 //! Every pass polls the active sources and the candidates. An idle source costs a pass nothing. Its writer finds the
@@ -19,6 +19,9 @@
 //! the index that the dispatcher gave the lane), sets the bit, and sees to a pass. One barrier serves all candidates
 //! of the moment. So the dispatcher waits until there are many, or until some passes have gone by, and polls them
 //! meanwhile.
+//!
+//! The flags are set only just before that barrier. So a flag that is set has a barrier and a poll behind it, or will
+//! have at once, and a waiter for the clock that finds it set needs no heavy barrier of its own.
 //!
 //! **The flag stays set** while a source is idle, also if its bit was set and a pass finds no message. The pass that
 //! assigns numbers to its messages clears the flag.
@@ -63,8 +66,6 @@ pub(super) struct ActiveSet {
     candidates: usize,
     /// The pass in which the first of them did.
     first_candidate_pass: u64,
-    /// Whether a barrier has passed since the last poll. Then the next poll can make all candidates idle.
-    has_passed_barrier: bool,
     /// The sources whose bit in the ready set was set.
     ready: Vec<usize>,
 }
@@ -78,7 +79,6 @@ impl ActiveSet {
             is_stale: false,
             candidates: 0,
             first_candidate_pass: 0,
-            has_passed_barrier: false,
             ready: Vec::new(),
         }
     }
@@ -99,7 +99,6 @@ impl ActiveSet {
     pub(super) fn join(&mut self, id: usize, source: &mut SourceState, pass: u64) {
         self.list.push(id);
         // Its writer may not have seen its index yet. So the source needs a barrier that is still to come.
-        self.has_passed_barrier = false;
         if source.can_idle {
             self.make_candidate(source, pass);
         }
@@ -146,7 +145,7 @@ impl ActiveSet {
         work: &mut Vec<usize>,
         pass: u64,
     ) {
-        let has_passed_barrier = self.pass_due_barrier(pass);
+        let has_passed_barrier = self.pass_due_barrier(sources, pass);
         for id in self.ready.drain(..) {
             // The bit may be older than the source that has this index now.
             if let Some(source) = sources.get_mut(id)
@@ -179,7 +178,6 @@ impl ActiveSet {
                 && pass - source.active_pass > self.limits.silent_passes
                 && source.can_idle
             {
-                source.state().set_needs_pass();
                 self.make_candidate(source, pass);
             }
         }
@@ -187,53 +185,41 @@ impl ActiveSet {
         self.list.extend_from_slice(&work[..activated]);
     }
 
-    /// Passes the barrier between setting flags and the next poll, if it is due. True if there was one.
+    /// Sets the flags of the candidates and passes the barrier, if that is due. True if it was.
     #[inline]
-    fn pass_due_barrier(&mut self, pass: u64) -> bool {
-        let has_passed = std::mem::take(&mut self.has_passed_barrier);
-        if self.candidates == 0 {
-            return has_passed;
-        }
-        let is_due = self.candidates >= self.limits.candidates_max
-            || pass - self.first_candidate_pass >= self.limits.probation_passes;
-        if is_due && !has_passed {
+    fn pass_due_barrier(&mut self, sources: &Slab<SourceState>, pass: u64) -> bool {
+        let is_due = self.candidates > 0
+            && (self.candidates >= self.limits.candidates_max
+                || pass - self.first_candidate_pass >= self.limits.probation_passes);
+        if is_due {
+            for source in self.list.iter().map(|&id| &sources[id]) {
+                if source.phase == Phase::Candidate {
+                    source.state().set_needs_pass();
+                }
+            }
             // Pairs with the light barrier of each writer: this poll finds what it has published, or it has seen the
             // flag.
             heavy!("pass.cold.heavy");
-        }
-        if is_due || has_passed {
             self.candidates = 0;
         }
-        is_due || has_passed
+        is_due
     }
 
-    /// Sets the wake-up flag of every source in the list, and makes all of them candidates.
+    /// Sets the wake-up flag of every source in the list.
     ///
     /// A thread or task is parked until the clock moves, and the pass has not moved it. Receivers may be busy and run
     /// no passes. So the next message of each source has to request one.
     ///
-    /// Returns true if a flag was not set before, or was set without a barrier. Then a message may have been published
-    /// before its writer could see the flag, and another pass has to look. `others`: flags of sources outside of the
-    /// list were set, too.
-    pub(super) fn set_flags(
-        &mut self,
-        sources: &mut Slab<SourceState>,
-        pass: u64,
-        others: bool,
-    ) -> bool {
-        // The flag of a candidate has no barrier behind it yet.
-        let mut needs_barrier = others || self.candidates > 0;
-        for at in 0..self.list.len() {
-            let source = &mut sources[self.list[at]];
-            needs_barrier |= source.state().set_needs_pass();
-            if source.phase == Phase::Active && source.can_idle {
-                self.make_candidate(source, pass);
-            }
+    /// Returns true if a flag was not set before. Then a message may have been published before its writer could see
+    /// the flag, and another pass has to look. `others`: flags of sources outside of the list were set, too.
+    pub(super) fn set_flags(&self, sources: &Slab<SourceState>, others: bool) -> bool {
+        let mut needs_barrier = others;
+        for &id in &self.list {
+            needs_barrier |= sources[id].state().set_needs_pass();
         }
         if needs_barrier {
             // Pairs with the light barrier of each writer, as in `pass_due_barrier`.
             heavy!("pass.watch.heavy");
-            self.has_passed_barrier = true;
         }
         needs_barrier
     }

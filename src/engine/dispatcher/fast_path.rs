@@ -13,19 +13,20 @@
 
 use super::Dispatcher;
 use super::source::Phase;
-use crate::engine::board::Global;
 use crate::engine::lane::{Inbox, LaneState};
 
 impl Dispatcher {
     /// Assigns sequence numbers to the messages of a lane. To be called by the lane's receiver, when it has read
-    /// everything in its inbox. Returns how many, and the first. None if a pass is needed.
+    /// everything in its inbox. Stops at the position `end`. Returns how many, and the first. None if a pass is needed.
     #[inline(always)]
     pub(crate) fn assign_own_lane(
         &mut self,
         lane: &LaneState,
         inbox: &Inbox,
+        end: u64,
     ) -> Option<(u64, u64)> {
         let ((tail, ended), assigned) = (lane.published(), lane.assigned_relaxed());
+        let tail = tail.min(end);
         // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
         if ended
             || tail <= assigned
@@ -49,11 +50,5 @@ impl Dispatcher {
     fn is_blocked(&self, lane: &LaneState) -> bool {
         let source = lane.id().and_then(|id| self.sources.get(id as usize));
         source.is_none_or(|source| source.phase != Phase::Active)
-    }
-
-    /// Returns what the shards share, from the cache line of the shard's lock.
-    #[inline]
-    pub(crate) fn global(&self) -> &Global {
-        &self.global
     }
 }

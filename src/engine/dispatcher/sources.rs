@@ -88,7 +88,7 @@ impl Sources {
         source.state().set_id(super::to_id(id));
         self.branching += usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         entry.insert(source);
-        // Now, and not in the first pass that happens to find a writer parked. A turn and the pass's end may both add it.
+        // Now, and not in the first pass that finds a writer parked. Its turn and the pass's end may both add it.
         self.writers_to_wake.reserve(2 * self.slab.len());
         self.active.reserve(self.slab.len());
         id
@@ -114,7 +114,8 @@ impl Sources {
             let source = &mut self.slab[id];
             if !matches!(source.phase, Phase::Blocked { .. }) {
                 source.phase = Phase::Active;
-                source.state().set_needs_pass();
+                // A flag needs a barrier in the next pass, as a new member does.
+                self.members_joined |= source.state().set_needs_pass();
                 self.active.join(id, source, self.passes);
             }
         }
@@ -235,8 +236,8 @@ impl Sources {
 
     /// Sets the wake-up flag of each source that passes poll. True if another pass has to follow, because a message may
     /// have come before its lane's flag was set. `others`: flags of other sources were set, too.
-    pub(super) fn set_flags(&mut self, others: bool) -> bool {
-        self.active.set_flags(&mut self.slab, self.passes, others)
+    pub(super) fn set_flags(&self, others: bool) -> bool {
+        self.active.set_flags(&self.slab, others)
     }
 
     // What the pass leaves.

@@ -21,13 +21,15 @@ pub(crate) struct Deferred {
 }
 
 impl Shard {
-    /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and `has_run` finds no run in
-    /// the inbox. Returns how many, and the first. The caller wakes the sender if that waits for a number.
+    /// Assigns numbers to the messages of a lane before `end`, for its receiver, if the shard is free and `has_run`
+    /// finds no run in the inbox. Returns how many, and the first. Then the call has passed a fence, and the caller
+    /// wakes the sender if that waits for a number.
     #[inline(always)]
     pub(crate) fn assign_own_lane(
         &self,
         lane: &LaneState,
         inbox: &Inbox,
+        end: u64,
         has_run: impl FnOnce() -> bool,
     ) -> (Option<(u64, u64)>, Deferred) {
         let shard = self.live();
@@ -37,12 +39,13 @@ impl Shard {
         let mut held = Locked { shard, dispatcher };
         let run = held.poison_on_panic(
             #[inline(always)]
-            |dispatcher| if has_run() { None } else { dispatcher.assign_own_lane(lane, inbox) },
+            |dispatcher| {
+                if has_run() { None } else { dispatcher.assign_own_lane(lane, inbox, end) }
+            },
         );
-        let global = held.dispatcher.global();
-        let mut deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
-        deferred.needs_pass = held.dispatcher.release();
-        (run, deferred)
+        let needs_pass = held.dispatcher.release();
+        let deferred = if run.is_some() { find_waiters(&self.global) } else { Deferred::default() };
+        (run, Deferred { needs_pass, ..deferred })
     }
 
     /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard.
@@ -70,7 +73,7 @@ impl Shard {
         (seq, self.finish_claim(seq))
     }
 
-    /// Follows the claim of a mark or a state. If there is a number, the call passes a light barrier.
+    /// Follows the claim of a mark or a state. If there is a number, the call passes a fence.
     #[inline(always)]
     pub(crate) fn finish_claim(&self, seq: Option<Seq>) -> Deferred {
         let Some(seq) = seq else { return Deferred::default() };
@@ -100,9 +103,10 @@ impl Shard {
     }
 }
 
+/// The last write on which a waiter depends was a read-modify-write: the claim, or the release of the shard.
 #[inline(always)]
 fn find_waiters(global: &Global) -> Deferred {
-    // Pairs with the heavy barrier before a thread parks: it sees the clock, or this sees that it waits.
-    light!("short.light");
+    // Pairs with the barrier before a thread parks: it sees the clock, or this sees that it waits.
+    fence_after_write!("claim.fence");
     Deferred { needs_pass: false, wakes_clock_waiters: global.clock_waiters.has_waiters() }
 }

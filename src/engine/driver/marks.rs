@@ -38,9 +38,10 @@ impl Condition for MarkDone<'_> {
         self.outcome.is_some()
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         let index = if self.kind == WaitFor::Answer { ANSWER_WAITER } else { TICKET_WAITER };
         self.mark.register_waiter(index, parker);
+        false
     }
 }
 

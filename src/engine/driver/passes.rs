@@ -69,8 +69,8 @@ impl Shard {
                 self.pass_or_request();
             }
             Drive::Thread(_) => {
-                // Pairs with the heavy barriers of the dispatcher thread, before it parks and when it ends.
-                light!("drive.kick.light");
+                // Pairs with the fences of the dispatcher thread, before it parks and when it ends.
+                fence!("drive.kick.fence", SeqCst);
                 if self.engine.thread.has_ended() {
                     self.pass_or_request();
                 } else {

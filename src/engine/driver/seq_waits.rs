@@ -122,4 +122,9 @@ impl Condition for LastSeq<'_> {
     fn parker(&self) -> Option<&Arc<Parker>> {
         Some(self.lane.parker())
     }
+
+    fn announce(&mut self, _: &Arc<Parker>) -> bool {
+        self.lane.announce_seq_wait();
+        false
+    }
 }

@@ -15,12 +15,12 @@
 //! **A busy thread reads only a few sources**, and the next such sweep goes on behind them. So a message costs the same
 //! however many channels the engine has. A *round* has read the whole list. Each other sweep is a whole round.
 //!
-//! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier, and
-//! then reads the tails. A pass that clears a flag later sees the waiter: see `dispatcher/active_set.rs`. A thread that
-//! lists a source passes a fence, and sweeps if there is a waiter.
+//! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier if one
+//! was clear, and then reads the tails. A pass that clears a flag later sees the waiter: see
+//! `dispatcher/active_set.rs`. A thread that lists a source passes a fence, and sweeps if there is a waiter.
 //!
 //! **No source is forgotten with a clear flag.** The sweeper notes that the source is not listed, sets the flag, passes
-//! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a light barrier, and lists
+//! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a fence, and lists
 //! the source if it is not. One of them sees what the other has written.
 
 use std::ops::Range;
@@ -124,7 +124,7 @@ impl Shard {
 
     /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write.
     fn has_waiter_after_listing(&self) -> bool {
-        // Pairs with the heavy barrier of a waiter: its sweep finds the sources, or this thread finds the waiter.
+        // Pairs with the barrier of a waiter: its sweep finds the sources, or this thread finds the waiter.
         fence_after_write!("sweep.list.fence");
         self.global.clock_waiters.has_waiters()
     }

@@ -34,7 +34,7 @@ pub(super) struct DispatcherThread {
 }
 
 impl DispatcherThread {
-    /// Whether other threads have to run the passes. Meaningful after a light barrier.
+    /// Whether other threads have to run the passes. Meaningful after a fence.
     pub(super) fn has_ended(&self) -> bool {
         // Relaxed: the barrier orders it.
         self.has_ended.load(Relaxed)
@@ -76,9 +76,9 @@ impl Shard {
     pub(crate) fn stop_thread(&self) {
         // Relaxed: the barrier orders it.
         self.engine.thread.must_stop.store(true, Relaxed);
-        // Pairs with the heavy barrier of the dispatcher thread before it parks: that thread sees the flag, or this one
-        // sees its parker registered.
-        light!("drive.stop.light");
+        // Pairs with the fence of the dispatcher thread before it parks: that thread sees the flag, or this one sees
+        // its parker registered.
+        fence!("drive.stop.fence", SeqCst);
         self.engine.thread.wake();
     }
 }
@@ -131,9 +131,9 @@ impl Drop for EndGuard<'_> {
     fn drop(&mut self) {
         // Relaxed: the barrier orders it.
         self.0.engine.thread.has_ended.store(true, Relaxed);
-        // Pairs with the light barrier of a thread that requests a pass: that thread sees the flag, or the pass below
-        // sees what it has published.
-        heavy!("drive.gone.heavy");
+        // Pairs with the fence of a thread that requests a pass: that thread sees the flag, or the pass below sees what
+        // it has published.
+        fence!("drive.gone.fence", SeqCst);
         self.0.pass_or_request();
     }
 }

@@ -227,8 +227,9 @@ impl<R> Condition for Replied<'_, R> {
         self.found.is_some()
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.oneshot.register_asker(parker.waker());
+        false
     }
 }
 
@@ -244,8 +245,9 @@ impl<R> Condition for Abandoned<'_, R> {
         self.0.has_no_answer()
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.0.register_replier(parker.waker());
+        false
     }
 }
 

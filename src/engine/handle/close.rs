@@ -260,8 +260,10 @@ impl Condition for Drained<'_> {
         self.shard.is_poisoned() || drain_end(self.shard, self.deadline).is_some()
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.id = Some(self.shard.engine.drain_waiters.add(parker, 0));
+        // Receivers pass only a light barrier.
+        true
     }
 
     fn withdraw(&mut self) {

@@ -63,7 +63,7 @@ impl LaneState {
     /// never did, in the lane of a broadcaster.
     pub(super) fn set_head_as_sender(&self, tail: u64) {
         // Relaxed: the last owner of the slots reads it, after both ends are gone.
-        self.head.store(tail, Relaxed);
+        self.receiver.head.store(tail, Relaxed);
     }
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────
@@ -108,7 +108,7 @@ impl LaneState {
     /// Ends the drain, which has dropped the messages before `head`. False if more have come, which it must drop, too.
     pub(super) fn finish_drain(&self, head: u64) -> bool {
         // Release: pairs with `head`: a sender that sees the free slots may write to them before it reads the flags.
-        self.head.store(head, ord!("lane.drain.head", Release));
+        self.receiver.head.store(head, ord!("lane.drain.head", Release));
         // Relaxed: the CAS decides.
         let mut seen = self.sender.flags.load(Relaxed);
         loop {

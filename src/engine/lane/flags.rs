@@ -29,8 +29,8 @@
 //! lane streams, and then reads the tail itself. For all other lanes, a receiver that parks sets `NEEDS_PASS`.
 //!
 //! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
-//! receiver that parks once for each message needs no other. The receiver clears the flag when it has read many
-//! messages without parking. The flag of a broadcaster's lane is never cleared, so only tasks set it there.
+//! receiver that parks once for each message needs no other. It is a count, because each subscriber of a broadcaster
+//! asks for itself. A receiver takes its request back when it has read many messages without parking, or leaves.
 
 /// A pass has to follow the next message.
 pub(crate) const NEEDS_PASS: u32 = 1;
@@ -51,14 +51,16 @@ pub(crate) const CLOSED: u32 = 1 << 7;
 /// It is being decided whether the last publication counts. With `CLOSING`, by a caller that closes the engine and
 /// checks whether all messages were received. Without it, by a pass that revokes the sender.
 pub(crate) const SUSPENDED: u32 = 1 << 8;
-/// The sender has to pass a fence after each publication, in place of the heavy barrier of a receiver that parks.
-pub(super) const NEEDS_FENCE: u32 = 1 << 9;
 /// The sender was ended from outside, at a position.
 pub(crate) const REVOKED: u32 = 1 << 10;
 /// What lies beyond the end of a revoked sender is the sender's, also if the receiver leaves.
 pub(super) const TAKEN_BACK: u32 = 1 << 11;
 /// The sender has to ring the receiver's doorbell after each publication.
 pub(crate) const NEEDS_RING: u32 = 1 << 12;
+/// One receiver has asked the sender to pass a fence after each publication.
+pub(super) const FENCE_REQUEST: u32 = 1 << 16;
+/// The bits that count these requests.
+pub(super) const NEEDS_FENCE: u32 = !(FENCE_REQUEST - 1);
 
 /// The flags after which the sender tells the receiver or the dispatcher of its message. That can run user code.
 pub(crate) const WAKE_FLAGS: u32 = NEEDS_PASS | NEEDS_RING;

@@ -3,20 +3,30 @@
 //! ```text
 //!   sender                              receiver
 //!     registers at the lane's parker      publishes its head
-//!     heavy barrier, or a fence           light barrier, or a fence
+//!     announces that beside the head      light barrier
+//!     heavy barrier, or a fence           an announcement? → a fence, if it asks for one
 //!     reads the head once more            is the sender registered? → wakes it
 //! ```
 //!
-//! A sender that parks seldom passes the heavy barrier, and costs its receiver nothing. A sender that parks again after
-//! a few messages asks for fences (`wait/parker.rs`). Then the receiver passes a fence each time that it frees slots,
-//! and the sender needs no further heavy barrier. The sender ends the fences when it has not parked for a while.
+//! A sender that parks seldom passes the heavy barrier. A sender that parks again after a few messages asks for fences
+//! (`wait/parker.rs`). Then the receiver passes a fence each time that it frees slots, and the sender needs no further
+//! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
+//! reads nothing but the cache line of its own head.
 
+use super::state::LaneState;
 use crate::engine::wait::Parker;
-use crate::sync::Ordering::Relaxed;
-use crate::sync::atomic::{AtomicU64, AtomicUsize};
+use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
+use crate::sync::{Arc, Ordering::Relaxed};
 
 /// The fences for this many messages cost about as much as one heavy barrier.
-const FENCED_SLOTS: u64 = 256;
+pub(super) const FENCED_MESSAGES: u64 = 256;
+
+/// In `for_slots`: the sender has not parked for many messages.
+const NOT_PARKING: u8 = 0;
+/// In `for_slots`: the sender may be parked, and has passed a heavy barrier.
+const SELDOM: u8 = 1;
+/// In `for_slots`: the sender may be parked, and relies on a fence.
+const OFTEN: u8 = 2;
 
 /// How often a lane had to wait. Only slow paths write it, and only reports read it.
 #[derive(Default)]
@@ -55,49 +65,105 @@ impl StallCount {
     }
 }
 
-/// The lane's tail when its sender last parked for free slots, or 0. Only the sender uses it.
+/// What the sender of a lane may be parked for. Only the sender writes it.
 #[derive(Default)]
-pub(super) struct LastPark(AtomicU64);
+pub(super) struct SenderWaits {
+    for_slots: AtomicU8,
+    /// Whether the sender has ever parked for a sequence number.
+    for_seq: AtomicBool,
+    /// The lane's tail when the sender last parked for free slots, or 0.
+    parked_at: AtomicU64,
+}
 
-impl LastPark {
+impl SenderWaits {
     #[inline]
-    fn is_recent(&self, tail: u64) -> bool {
-        // Relaxed: a hint.
-        let last = self.0.load(Relaxed);
-        last > 0 && tail <= last + FENCED_SLOTS
+    fn for_slots(&self) -> u8 {
+        // Relaxed: the sender reads its own store, and for the receiver the barriers order it.
+        self.for_slots.load(Relaxed)
     }
 
-    /// The sender is about to park for free slots. It asks for fences if it has parked a short while ago.
-    pub(super) fn note(&self, parker: &Parker, tail: u64) {
-        if self.is_recent(tail) {
-            parker.request_fences(false);
-        }
-        // Relaxed: see `is_recent`.
-        self.0.store(tail, Relaxed);
-    }
-
-    /// Spares the receiver its fences if the sender has not parked for many messages.
     #[inline]
-    pub(super) fn end_unused_fences(&self, parker: &Parker, tail: u64) {
-        if !self.is_recent(tail) {
-            parker.end_fences();
-        }
+    fn has_parked_lately(&self, tail: u64) -> bool {
+        // Relaxed: only the sender uses it.
+        let parked_at = self.parked_at.load(Relaxed);
+        parked_at > 0 && tail <= parked_at + FENCED_MESSAGES
     }
 }
 
-/// Wakes the sender that waits for free slots at a lane's parker, after a head has moved.
-#[inline]
-pub(super) fn wake_sender(parker: &Parker) {
-    if may_sender_wait(parker) {
-        parker.wake_if_parked();
+impl LaneState {
+    /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
+    pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
+        let waits = &self.receiver.sender_waits;
+        let is_heavy = waits.for_slots() != OFTEN || !waits.has_parked_lately(tail);
+        // Relaxed, both: see their readers.
+        waits.for_slots.store(if waits.has_parked_lately(tail) { OFTEN } else { SELDOM }, Relaxed);
+        waits.parked_at.store(tail, Relaxed);
+        is_heavy
     }
-}
 
-/// The first step of [`wake_sender`], which runs no waker. True if the caller has to call
-/// [`wake_if_parked`](Parker::wake_if_parked).
-#[inline]
-pub(crate) fn may_sender_wait(parker: &Parker) -> bool {
-    // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we see its waiter.
-    light!("lane.head.light");
-    parker.may_have_waiter()
+    /// Takes the announcement back if the sender has not parked for many messages.
+    #[inline]
+    pub(super) fn withdraw_slot_wait(&self, tail: u64) {
+        let waits = &self.receiver.sender_waits;
+        if waits.for_slots() != NOT_PARKING && !waits.has_parked_lately(tail) {
+            // Relaxed: a receiver that sees the old value looks once too often.
+            waits.for_slots.store(NOT_PARKING, Relaxed);
+        }
+    }
+
+    /// Whether the receiver passes a fence when it frees slots.
+    pub(crate) fn has_receiver_fences(&self) -> bool {
+        self.receiver.sender_waits.for_slots() == OFTEN
+    }
+
+    /// Asks to be woken whenever messages of this lane get their numbers. A fence has to follow.
+    pub(crate) fn announce_seq_wait(&self) {
+        // Relaxed: the fence orders it.
+        self.receiver.sender_waits.for_seq.store(true, Relaxed);
+    }
+
+    /// Whether the sender may wait for a sequence number. Meaningful after a fence.
+    #[inline]
+    pub(crate) fn has_seq_waiter(&self) -> bool {
+        // Relaxed: the fences of both sides order it.
+        self.receiver.sender_waits.for_seq.load(Relaxed) && self.parker.has_waiter()
+    }
+
+    /// Wakes a sender that waits for free slots, after a head has moved.
+    #[inline]
+    pub(crate) fn wake_sender(&self) {
+        if self.may_sender_wait() {
+            self.wake_parked_sender();
+        }
+    }
+
+    /// Returns the parker at which the caller has to wake the sender, after a head has moved. Runs no waker.
+    #[inline]
+    pub(crate) fn sender_to_wake(&self) -> Option<Arc<Parker>> {
+        (self.may_sender_wait() && self.is_sender_parked()).then(|| self.parker.clone())
+    }
+
+    #[inline]
+    fn may_sender_wait(&self) -> bool {
+        // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we its announcement.
+        light!("lane.head.light");
+        self.receiver.sender_waits.for_slots() != NOT_PARKING
+    }
+
+    #[inline]
+    fn is_sender_parked(&self) -> bool {
+        if self.has_receiver_fences() {
+            // Pairs with the fence of a sender that is about to park: it sees the head, or we see its waiter.
+            fence!("lane.head.fence", SeqCst);
+        }
+        self.parker.has_waiter()
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn wake_parked_sender(&self) {
+        if self.is_sender_parked() {
+            self.parker.wake();
+        }
+    }
 }

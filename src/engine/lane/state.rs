@@ -1,10 +1,10 @@
 //! The indices and flags of a lane. They do not depend on the type of the messages, so the dispatcher can use them.
 //!
 //! ```text
-//!   cache line     words                       written                        usually read by
-//!   sender         tail | ENDED, flags         per publication                the dispatcher
-//!   head           head                        per message, by the receiver   -
-//!   assigned       assigned, last_seq          per run, by the dispatcher     -
+//!   cache line     words                       written
+//!   sender         tail | ENDED, flags         per publication
+//!   receiver       head                        per message, by the receiver
+//!                  assigned, last_seq          per run, by the dispatcher: most often on the receiver's thread
 //! ```
 //!
 //! [`ring`](super::ring) has the slots. Positions count the messages since the lane began, and never wrap (63 bits).
@@ -14,13 +14,12 @@
 
 use std::sync::OnceLock;
 
-use crossbeam_utils::CachePadded;
-
 use super::flags::{
-    CLOSING, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
+    CLOSING, FENCE_REQUEST, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED,
+    RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
-use super::stall::{LastPark, StallCount, wake_sender};
+use super::stall::{SenderWaits, StallCount};
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
@@ -38,11 +37,11 @@ const UNKNOWN: u32 = u32::MAX;
 /// In `id`: the dispatcher has forgotten this lane.
 const RELEASED: u32 = u32::MAX - 1;
 
-/// See the module's documentation.
+/// See the module's documentation. A line of seldom used fields lies between the two busy ones, because processors
+/// fetch lines in pairs. To align them to pairs would leave half of a cache's sets unused.
+#[repr(C)]
 pub(crate) struct LaneState {
-    pub(super) sender: CachePadded<SenderLine>,
-    pub(super) head: CachePadded<AtomicU64>,
-    assigned: CachePadded<AssignedLine>,
+    pub(super) sender: SenderLine,
     /// Where the sender waits for free slots or for a sequence number.
     pub(super) parker: Arc<Parker>,
     /// The dispatcher's index for this lane. Written by the dispatcher.
@@ -54,7 +53,7 @@ pub(crate) struct LaneState {
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
     pub(crate) stalls: StallCount,
-    pub(super) last_park: LastPark,
+    pub(super) receiver: ReceiverLine,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
@@ -64,6 +63,7 @@ pub(crate) struct LaneState {
 }
 
 /// The words that a sender writes and reads for each message.
+#[repr(align(64))]
 pub(super) struct SenderLine {
     /// How many messages were published since the lane began, and `ENDED`. Written by the sender.
     tail: AtomicU64,
@@ -75,12 +75,17 @@ pub(super) struct SenderLine {
     bell: OnceLock<(Arc<Parker>, u32)>,
 }
 
-/// Written by the dispatcher, read by a sender that waits for a sequence number.
-struct AssignedLine {
-    /// How many messages have their sequence numbers.
-    count: AtomicU64,
+/// The words that a receiver writes and reads for each message.
+#[derive(Default)]
+#[repr(align(64))]
+pub(super) struct ReceiverLine {
+    /// How many messages were read.
+    pub(super) head: AtomicU64,
+    /// How many messages have their sequence numbers. Written by the dispatcher.
+    assigned: AtomicU64,
     /// The sequence number of the last of them.
     last_seq: AtomicU64,
+    pub(super) sender_waits: SenderWaits,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.
@@ -102,24 +107,19 @@ impl LaneState {
     /// Makes the state of an empty lane. It has `NEEDS_PASS`: the receiver can be parked, and does not know the lane.
     pub(crate) fn new(parker: Arc<Parker>) -> Self {
         Self {
-            sender: CachePadded::new(SenderLine {
+            sender: SenderLine {
                 tail: AtomicU64::new(0),
                 flags: AtomicU32::new(NEEDS_PASS),
                 advanced_to: AtomicU64::new(0),
                 bell: OnceLock::new(),
-            }),
-            head: CachePadded::new(AtomicU64::new(0)),
-            assigned: CachePadded::new(AssignedLine {
-                count: AtomicU64::new(0),
-                last_seq: AtomicU64::new(0),
-            }),
+            },
             parker,
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
             reserved: AtomicU64::new(0),
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
-            last_park: LastPark::default(),
+            receiver: ReceiverLine::default(),
             receiver_label: LabelCell::default(),
             tally: OnceLock::new(),
             keys: OnceLock::new(),
@@ -188,12 +188,12 @@ impl LaneState {
     }
 
     /// Wakes the receiver if it is parked. The caller has [rung](Self::ring).
-    #[inline]
+    #[inline(always)]
     pub(crate) fn wake_receiver(&self) {
         let Some((receiver, _)) = self.sender.bell.get() else { return };
         // Pairs with the fence of a receiver that parks: it sees our tail and our bit, or we see its waiter.
         fence_after_write!("doorbell.fence");
-        if receiver.has_waiter_unfenced() {
+        if receiver.has_waiter() {
             receiver.wake();
         }
     }
@@ -214,12 +214,7 @@ impl LaneState {
     #[inline]
     pub(crate) fn head(&self) -> u64 {
         // Acquire: pairs with `publish_head`: the receiver has finished with the slots that the sender writes next.
-        self.head.load(ord!("lane.head.read", Acquire))
-    }
-
-    /// Notes that the sender is about to park for free slots: see [`stall`](super::stall).
-    pub(crate) fn note_sender_parks(&self, tail: u64) {
-        self.last_park.note(&self.parker, tail);
+        self.receiver.head.load(ord!("lane.head.read", Acquire))
     }
 
     /// Asks the receiver not to drop the last message if it leaves before that has its sequence number.
@@ -238,16 +233,16 @@ impl LaneState {
     /// Returns how many messages have their sequence numbers.
     pub(crate) fn assigned(&self) -> u64 {
         // Acquire: pairs with `set_assigned`: subscribers that the dispatcher had heard of before are in the list.
-        self.assigned.count.load(ord!("lane.stamped.reclaim", Acquire))
+        self.receiver.assigned.load(ord!("lane.stamped.reclaim", Acquire))
     }
 
     /// Returns the sequence number of the last message before `tail`, if it has one.
     pub(crate) fn seq_of_last(&self, tail: u64) -> Option<u64> {
         // Acquire: pairs with `set_assigned`: `last_seq` belongs to this message or a later one. There is no later one,
         // since the only sender waits here.
-        let assigned = self.assigned.count.load(ord!("lane.stamped.read", Acquire));
+        let assigned = self.receiver.assigned.load(ord!("lane.stamped.read", Acquire));
         // Relaxed: see above.
-        (assigned >= tail).then(|| self.assigned.last_seq.load(Relaxed))
+        (assigned >= tail).then(|| self.receiver.last_seq.load(Relaxed))
     }
 
     /// Whether the receiver has left, or no pass runs any more. Does not decide what becomes of messages.
@@ -316,9 +311,9 @@ impl LaneState {
     #[inline]
     pub(crate) fn set_assigned(&self, position: u64, last_seq: u64) {
         // Relaxed: the next store releases it.
-        self.assigned.last_seq.store(last_seq, Relaxed);
+        self.receiver.last_seq.store(last_seq, Relaxed);
         // Release: pairs with `seq_of_last` and `assigned`.
-        self.assigned.count.store(position, ord!("lane.stamped.publish", Release));
+        self.receiver.assigned.store(position, ord!("lane.stamped.publish", Release));
     }
 
     /// Sets the dispatcher's index for this lane.
@@ -406,17 +401,21 @@ impl LaneState {
     }
 
     /// Asks the sender to pass a fence after each publication: by a ring, if it has a bell. A heavy barrier has to
-    /// follow.
-    pub(crate) fn request_fences(&self) {
-        let flag = if self.has_bell() { NEEDS_RING } else { NEEDS_FENCE };
-        // Relaxed: the barrier orders it before the checks that follow.
-        self.sender.flags.fetch_or(flag, Relaxed);
+    /// follow. False if too many subscribers have asked.
+    pub(super) fn request_fences(&self) -> bool {
+        let has_bell = self.has_bell();
+        let add =
+            |it: u32| if has_bell { Some(it | NEEDS_RING) } else { it.checked_add(FENCE_REQUEST) };
+        // Relaxed, both: the barrier orders it before the checks that follow.
+        self.sender.flags.fetch_update(Relaxed, Relaxed, add).is_ok()
     }
 
-    /// Revokes [`request_fences`](Self::request_fences). The caller is the lane's only reader.
-    pub(crate) fn end_fences(&self) {
+    /// Revokes the caller's [request](Self::request_fences).
+    pub(super) fn end_fences(&self) {
         // Relaxed: a sender that still sees the flag passes a fence too many.
-        self.sender.flags.fetch_and(!(NEEDS_FENCE | NEEDS_RING), Relaxed);
+        self.sender
+            .flags
+            .fetch_sub(if self.has_bell() { NEEDS_RING } else { FENCE_REQUEST }, Relaxed);
     }
 
     /// Whether the sender was asked for fences.
@@ -428,28 +427,21 @@ impl LaneState {
     /// Has the processor fetch the words that the fast path writes.
     #[inline(always)]
     pub(super) fn prefetch(&self) {
-        prefetch(&raw const self.assigned);
-        prefetch(&raw const self.head);
+        prefetch(&raw const self.receiver);
     }
 
     /// Frees the slots before `head`.
     #[inline]
     pub(crate) fn publish_head(&self, head: u64) {
         // Release: pairs with `head`: the messages were moved out before the sender writes to their slots.
-        self.head.store(head, ord!("lane.head.publish", Release));
-    }
-
-    /// Wakes a sender that waits for free slots, after a head has moved.
-    #[inline]
-    pub(crate) fn wake_sender(&self) {
-        wake_sender(&self.parker);
+        self.receiver.head.store(head, ord!("lane.head.publish", Release));
     }
 
     /// Returns how many messages have sequence numbers, for a caller that has synchronised with the last pass.
     #[inline]
     pub(crate) fn assigned_relaxed(&self) -> u64 {
         // Relaxed: the caller has synchronised.
-        self.assigned.count.load(Relaxed)
+        self.receiver.assigned.load(Relaxed)
     }
 
     /// Returns how many messages were published. For a receiver that leaves.
@@ -468,8 +460,8 @@ impl LaneState {
     /// Returns the counts as of some moment during the call.
     pub(crate) fn counts(&self) -> LaneCounts {
         // Relaxed, all: a report. From the last to the first, so no count is behind the next.
-        let received = self.head.load(Relaxed);
-        let assigned = self.assigned.count.load(Relaxed).max(self.reserved.load(Relaxed));
+        let received = self.receiver.head.load(Relaxed);
+        let assigned = self.receiver.assigned.load(Relaxed).max(self.reserved.load(Relaxed));
         let sent = self.sender.tail.load(Relaxed) & !ENDED;
         // A revoked sender takes back what lies beyond its end.
         let sent = self.revoked_at().map_or(sent, |end| sent.min(end));

@@ -303,7 +303,7 @@ impl LaneState {
     #[inline]
     pub(crate) fn has_news(&self, cursor: Option<&SubscriberCursor>) -> bool {
         // Relaxed: the caller has written the head.
-        let own_head = || Some(self.head.load(Relaxed));
+        let own_head = || Some(self.receiver.head.load(Relaxed));
         self.has_news_from(cursor.map_or_else(own_head, SubscriberCursor::needed_from))
     }
 }

@@ -12,7 +12,7 @@ use super::forms::{CallStep, Next, Reader, Waiter};
 use super::progress::{Dependencies, LastNotice};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shard, WaitFor};
+use crate::engine::driver::{Shard, WaitFor};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
@@ -64,6 +64,7 @@ impl<T: Send + 'static> EventReader<T> {
         self.last_seq
     }
 
+    #[inline(always)]
     pub(super) fn is_closed(&self) -> bool {
         self.runs.inbox().is_closed() | self.shard.is_poisoned() | self.last_notice.is_some()
     }
@@ -362,23 +363,21 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         self.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_behind())
     }
 
-    fn kind_of_plain_wait(&self, caller: Caller) -> WaitFor {
+    fn kind_of_plain_wait(&self) -> WaitFor {
         WaitFor::Message {
             polls: self.runs.pace,
             is_single: self.waits_for_single_messages(),
-            fenced: caller == Caller::Task || self.runs.has_parked(),
+            lingers: self.runs.has_parked(),
         }
     }
 
-    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>) {
-        if kind.is_fenced() {
-            self.runs.request_fences(caller);
-        }
-        self.runs.request_wakeups();
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        let is_heavy = self.runs.request_wakeups();
         self.shard.notify_drain();
         if let Some(dependencies) = &mut self.dependencies {
             dependencies.announce(parker);
         }
+        is_heavy
     }
 
     fn after_empty_look(&mut self, parker: &Parker) {

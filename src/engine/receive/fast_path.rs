@@ -48,6 +48,23 @@ impl<T: Send + 'static> EventReader<T> {
         self.take_plain()
     }
 
+    /// Takes the only new message of another lane, if that needs no pass.
+    #[inline(always)]
+    pub(super) fn take_from_other_lane(&mut self) -> Option<(Seq, T)> {
+        if self.runs.has_other_rung() { self.take_single() } else { None }
+    }
+
+    #[inline(never)]
+    fn take_single(&mut self) -> Option<(Seq, T)> {
+        let uses = self.fast_path_uses.filter(|_| self.dependencies.is_none())?.wrapping_add(1);
+        let message = self.runs.take_single()?;
+        (self.last_seq, self.fast_path_uses) = (message.0, Some(uses));
+        if uses.is_multiple_of(RARE_PASS_INTERVAL) {
+            self.shard.sweep_while_busy();
+        }
+        Some(message)
+    }
+
     /// Finds a message in the inbox, or in any lane that allows the fast path. False if that takes a pass.
     #[inline(never)]
     pub(super) fn find_in_any_lane(&mut self) -> bool {
@@ -96,10 +113,8 @@ impl<T: Send + 'static> EventReader<T> {
             if self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending()) {
                 return Poll::Pending;
             }
-            if Mechanism::DirectWake.is_on()
-                && self.runs.rely_on_flags()
-                && self.shard.park_without_pass(task_wait, parker, cx)
-            {
+            if Mechanism::DirectWake.is_on() && self.runs.rely_on_flags() {
+                self.shard.park_without_pass(task_wait, parker, cx);
                 if !self.has_pending() {
                     return Poll::Pending;
                 }

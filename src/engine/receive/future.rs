@@ -169,7 +169,12 @@ impl<T: Send + 'static> Receiver<T> {
     /// Apart from `poll_message`, which has to be small enough for the caller's loop.
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        self.waiter.poll_message(&mut self.events, cx)
+        let Self { waiter, events, .. } = self;
+        if let Some(message) = waiter.budget.spend_on(|| events.take_from_other_lane()) {
+            waiter.task_wait.finish();
+            return Poll::Ready(Ok(message));
+        }
+        waiter.poll_message(events, cx)
     }
 
     /// Ready when the next message can be lent, which the caller has to do at once.

@@ -63,7 +63,7 @@ use crate::sync::Arc;
 /// A call that sends can drop old messages. If the destructor of one panics, so does the call, and the value to be sent
 /// is dropped. The broadcaster remains usable.
 pub struct Broadcaster<T: Send + 'static> {
-    writer: Writer<T>,
+    pub(crate) writer: Writer<T>,
     group: Group<T>,
 }
 

@@ -162,8 +162,8 @@ impl<T> Condition for FreeSlots<'_, T> {
         Some(self.0.state().parker())
     }
 
-    fn announce(&mut self, _: &Arc<Parker>) {
-        self.0.state().note_sender_parks(self.0.tail());
+    fn announce(&mut self, _: &Arc<Parker>) -> bool {
+        self.0.state().announce_slot_wait(self.0.tail())
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {

@@ -374,8 +374,8 @@ impl GroupState {
 fn unlock_and_wake_outboxes(lists: Guard<'_, MemberLists>) {
     let parkers: SmallVec<[_; 4]> = lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
     drop(lists);
-    // Pairs with the heavy barrier of an outbox that waits: it sees the generation, or this sees it parked.
-    light!("group.tell.light");
+    // Pairs with the barrier of an outbox that waits: it sees the generation, or this sees it parked.
+    fence!("group.tell.fence", SeqCst);
     parkers.iter().for_each(|parker| parker.wake());
 }
 

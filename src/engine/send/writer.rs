@@ -317,6 +317,11 @@ impl Condition for SeqDecided<'_> {
     fn parker(&self) -> Option<&Arc<Parker>> {
         Some(self.lane.parker())
     }
+
+    fn announce(&mut self, _: &Arc<Parker>) -> bool {
+        self.lane.announce_seq_wait();
+        false
+    }
 }
 
 /// The lane of a writer, as the target of a batch.

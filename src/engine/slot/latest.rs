@@ -272,8 +272,9 @@ impl<F: FnMut() -> Option<Result<(), WaitError>>> Condition for Changed<'_, F> {
         self.found.is_some()
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         self.waiters.add(self.announced.get_or_insert_with(|| parker.clone()));
+        false
     }
 }
 

@@ -104,7 +104,7 @@ impl Default for SeqWaiters {
 }
 
 impl SeqWaiters {
-    /// Adds a waiter for `seq`; 0 stands for any advance, and the highest number for the end. To be followed by a heavy
+    /// Adds a waiter for `seq`; 0 stands for any advance, and the highest number for the end. To be followed by a
     /// barrier and a last check.
     pub(crate) fn add(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
         self.insert(
@@ -114,7 +114,7 @@ impl SeqWaiters {
     }
 
     /// Adds a receiver that waits for any advance, and for its messages. A thread that is suspended while it wakes the
-    /// receiver does not keep the senders from waking it. To be followed by a heavy barrier and a last check.
+    /// receiver does not keep the senders from waking it. To be followed by a barrier and a last check.
     pub(crate) fn add_receiver(&self, parker: &Arc<Parker>) -> WaiterId {
         self.insert(Alarm::with_copy(parker), 0)
     }
@@ -178,7 +178,7 @@ impl SeqWaiters {
         drop(gone);
     }
 
-    /// Whether there is a waiter for a number that will be reached. Meaningful after a light barrier.
+    /// Whether there is a waiter for a number that will be reached. Meaningful after a fence.
     #[inline]
     pub(crate) fn has_waiters(&self) -> bool {
         // Relaxed: the barriers of both sides order it.
@@ -253,7 +253,7 @@ impl SeqWaiters {
     fn update_least(&self, list: &mut List) -> u64 {
         list.prune();
         let least = list.order.peek().map_or(NONE, |Reverse((seq, ..))| *seq);
-        // Relaxed: the heavy barrier of a new waiter orders it before its last check.
+        // Relaxed: the barrier of a new waiter orders it before its last check.
         self.least.store(least, Relaxed);
         least
     }

@@ -7,7 +7,7 @@ use crate::sync::{CAPACITY_POLLS, CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
 /// The kind of thing that a thread or task waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WaitFor {
-    /// Messages; or for an outbox, a place for one in its log or at any member of a group.
+    /// Messages; or for an outbox, a free entry in its log.
     Message {
         /// How often a thread looks, with a pause before each, until it runs the first pass. If messages come in
         /// bursts, more of them gather meanwhile. A pass costs as much for few messages as for many, and takes the
@@ -15,11 +15,10 @@ pub(crate) enum WaitFor {
         polls: u32,
         /// The receiver waits for a single message, and polls its lanes itself.
         is_single: bool,
-        /// The waiter asks all publishers that matter for fences, and then need not pass a heavy barrier before it
-        /// parks. A thread also lingers before it parks.
-        fenced: bool,
+        /// A thread may go on polling for a while before it parks.
+        lingers: bool,
     },
-    /// Free slots in a lane. The sender may ask its receivers for fences.
+    /// Free slots in a lane, or in any of some lanes.
     FreeSlots {
         /// The lane has one receiver, which frees the slots without the help of the sender's passes.
         is_plain: bool,
@@ -53,16 +52,11 @@ pub(crate) enum WaitFor {
 
 impl WaitFor {
     /// Messages, or a place for one. The first pass runs at once.
-    pub(crate) const EAGER: Self = Self::Message { polls: 0, is_single: false, fenced: false };
-
-    /// Whether the waiter may rely on the fences of the publishers.
-    pub(crate) fn is_fenced(self) -> bool {
-        matches!(self, Self::Message { fenced: true, .. } | Self::FreeSlots { .. })
-    }
+    pub(crate) const EAGER: Self = Self::Message { polls: 0, is_single: false, lingers: false };
 
     /// Whether a thread may go on polling for a while before it parks.
     pub(super) fn lingers(self) -> bool {
-        matches!(self, Self::Message { fenced: true, .. })
+        matches!(self, Self::Message { lingers: true, .. })
     }
 
     /// How often a thread looks, with a pause before each, until it runs the first pass.

@@ -66,7 +66,11 @@ pub(crate) trait Condition {
     }
 
     /// Tells the publishers that the waiter is about to park at `parker`. Called before each park.
-    fn announce(&mut self, _parker: &Arc<Parker>) {}
+    ///
+    /// True if a heavy barrier has to follow, because a publisher may pass only a light one.
+    fn announce(&mut self, _parker: &Arc<Parker>) -> bool {
+        false
+    }
 
     /// Undoes [`announce`](Self::announce), when the wait has ended with or without a result.
     fn withdraw(&mut self) {}

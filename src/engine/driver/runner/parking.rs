@@ -19,8 +19,7 @@ impl Shard {
         clock_id: &mut Option<WaiterId>,
     ) -> Option<Result<(), Unfinished>> {
         self.register_for_clock(clock_id, parker, kind);
-        condition.announce(parker);
-        pass_barrier(parker, kind);
+        pass_barrier(kind, condition.announce(parker));
         let skips_pass = caller == Caller::Task && self.task_skips_passes(kind);
         if !(skips_pass || kind.is_locked() || kind.passes_in_look()) {
             self.request_pass();
@@ -30,19 +29,18 @@ impl Shard {
     }
 
     /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass,
-    /// if it needs one, and looks once more.
-    pub(crate) fn park_waker(&self, parker: &Arc<Parker>, waker: &Waker, kind: WaitFor) {
+    /// if it needs one, and looks once more. `is_heavy` is the result of its [announcement](Condition::announce).
+    pub(crate) fn park_waker(parker: &Parker, waker: Waker, kind: WaitFor, is_heavy: bool) {
         parker.register_waker(waker);
-        self.register_for_clock(&mut None, parker, kind);
-        pass_barrier(parker, kind);
+        pass_barrier(kind, is_heavy);
     }
 
     /// Has `parker` pass its next wake-up on to `waker`. The waiter has registered at another parker, and calls this as
     /// part of its announcement. A waker that is not new may still be there from the last time.
     pub(crate) fn forward_wake_ups(parker: &Parker, waker: &Waker, is_new: bool) {
         // A thread that is taking the waker out has yet to wake the waiter.
-        if is_new || !parker.has_waiter_unfenced() {
-            parker.register_waker(waker);
+        if is_new || !parker.has_waiter() {
+            parker.register_waker(waker.clone());
         }
     }
 
@@ -77,7 +75,6 @@ impl Shard {
     fn register_for_clock(&self, id: &mut Option<WaiterId>, parker: &Arc<Parker>, kind: WaitFor) {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
-        let clock_waiters = &self.global.clock_waiters;
         *id = match kind {
             WaitFor::Message { .. }
             | WaitFor::FreeSlots { .. }
@@ -85,19 +82,18 @@ impl Shard {
             | WaitFor::Mark
             | WaitFor::Outcome
             | WaitFor::Pass
+            | WaitFor::OwnSeq
             | WaitFor::Drain => None,
-            WaitFor::OwnSeq => {
-                parker.await_seqs();
-                None
+            WaitFor::Event | WaitFor::DependentEvent => {
+                Some(self.global.watch_clock().add_receiver(parker))
             }
-            WaitFor::Event | WaitFor::DependentEvent => Some(clock_waiters.add_receiver(parker)),
-            WaitFor::Work => Some(clock_waiters.add(parker, 0)),
+            WaitFor::Work => Some(self.global.watch_clock().add(parker, 0)),
             WaitFor::Seq(seq) if seq > self.keep_handed_out() => {
-                Some(clock_waiters.add(parker, seq))
+                Some(self.global.watch_clock().add(parker, seq))
             }
             // These wait for something else than the clock, but the engine may close.
             WaitFor::Seq(_) | WaitFor::Answer | WaitFor::SlotChange => {
-                Some(clock_waiters.add_for_close(parker))
+                Some(self.global.clock_waiters.add_for_close(parker))
             }
         };
     }
@@ -141,14 +137,12 @@ impl Shard {
 }
 
 /// Passes the barrier between the announcement of a waiter and its last look.
-fn pass_barrier(parker: &Parker, kind: WaitFor) {
-    // Asked only now: the announcement may have found new publishers, which have yet to learn of the fences.
-    if kind.is_fenced() && parker.has_fences() {
-        // Pairs with the fences of all publishers. An earlier heavy barrier has made sure that they pass them.
-        fence!("wait.fence", SeqCst);
-    } else if !kind.is_locked() {
+fn pass_barrier(kind: WaitFor, is_heavy: bool) {
+    if is_heavy {
         reach_publishers();
-        parker.confirm_fences();
+    } else if !kind.is_locked() {
+        // Pairs with the fences of all publishers.
+        fence!("wait.fence", SeqCst);
     }
 }
 

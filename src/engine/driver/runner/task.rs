@@ -1,11 +1,8 @@
 //! How a task waits.
 //!
 //! A task takes the same steps as a thread, spread over several polls. A [`TaskWait`] keeps how far
-//! the task has come. Instead of yielding its thread, the task asks its executor to be polled again, a few times,
+//! the task has come. Instead of yielding its thread, the task asks its executor once to be polled again,
 //! behind the executor's other tasks. After that it registers its waker.
-//!
-//! **Fences.** If a task can rely on the fences of its publishers (see `wait/parker.rs`), it passes a fence in place of
-//! the heavy barrier, and asks only once to be polled again.
 //!
 //! **Without a pass.** A receiver that waits for single messages can poll its lanes itself. It parks by
 //! [`park_without_pass`](Shard::park_without_pass), and its senders wake it without a pass. If all tasks run on one
@@ -66,29 +63,23 @@ impl Shard {
         self.poll_woken(condition, task_wait, cx)
     }
 
-    /// Parks a task that polls its lanes itself. No pass is needed. False if the task cannot rely on the fences of
-    /// its publishers yet.
+    /// Parks a task that polls its lanes itself. Each of their senders rings, or requests a pass.
     ///
-    /// After true, the caller looks once more, and [finishes](TaskWait::finish) the wait if it finds something.
-    #[must_use]
+    /// The caller then looks once more, and [finishes](TaskWait::finish) the wait if it finds something.
     #[inline(always)]
     pub(crate) fn park_without_pass(
         self: &Arc<Self>,
         task_wait: &mut TaskWait,
         parker: &Arc<Parker>,
         cx: &Context<'_>,
-    ) -> bool {
-        if !parker.has_fences() {
-            return false;
-        }
+    ) {
         task_wait.park_at(self, Some(parker));
-        parker.register_waker(cx.waker());
+        parker.register_waker(cx.waker().clone());
         self.notify_drain();
         // Pairs with the fences of all publishers: the task sees what they have published, or they see the waker. (A
         // publisher that finds the parker's word no longer EMPTY passes a barrier, too, as it takes a
         // read-modify-write.)
         fence_after_write!("wait.nap.fence");
-        true
     }
 
     /// Asks the executor to poll the task once more, before the task tries anything else. True if it has asked.
@@ -102,8 +93,7 @@ impl Shard {
         cx: &Context<'_>,
         has_news: impl FnOnce() -> bool,
     ) -> bool {
-        let yields =
-            !self.has_many_threads() && task_wait.stage < TASK_YIELDS.min(1) && !has_news();
+        let yields = !self.has_many_threads() && task_wait.stage < TASK_YIELDS && !has_news();
         if yields {
             task_wait.ask_again(cx);
         }
@@ -170,7 +160,7 @@ impl Shard {
         if look() || sweeps && self.sweep_for(kind) && look() {
             return Poll::Ready(Ok(()));
         }
-        if stage < self.yields_before_parking(condition, kind) && self.may_poll_again() {
+        if stage < self.yields_before_parking(kind) && self.may_poll_again() {
             task_wait.ask_again(cx);
             return Poll::Pending;
         }
@@ -180,18 +170,16 @@ impl Shard {
         if trace.is_none() {
             *trace = BackpressureTrace::begin(self, condition).map(Box::new);
         }
-        parker.register_waker(cx.waker());
+        parker.register_waker(cx.waker().clone());
         self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id)
             .map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// How often a task asks to be polled again. If parking is cheap, it is better than keeping an executor busy.
-    fn yields_before_parking(&self, condition: &dyn Condition, kind: WaitFor) -> u32 {
-        let has_fences = || condition.parker().is_some_and(|parker| parker.has_fences());
+    /// How often a task asks to be polled again.
+    fn yields_before_parking(&self, kind: WaitFor) -> u32 {
         match kind {
             WaitFor::Message { is_single: true, .. } if self.has_many_threads() => 0,
             kind if kind.is_locked() => 0,
-            kind if kind.is_fenced() && has_fences() => TASK_YIELDS.min(1),
             _ => TASK_YIELDS,
         }
     }
@@ -262,7 +250,7 @@ impl TaskWait {
             shard.unregister_from_clock(clock_id);
         }
         // A thread that has woken the task has taken the waker, too.
-        if parker.has_waiter_unfenced() {
+        if parker.has_waiter() {
             parker.unregister();
         }
         if trace::ENABLED

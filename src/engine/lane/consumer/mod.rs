@@ -24,12 +24,10 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 
 use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
-use super::stall::wake_sender;
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
 use crate::engine::clock::Seq;
-use crate::engine::wait::Parker;
-use crate::sync::{Arc, Local, prefetch};
+use crate::sync::{Arc, Local};
 
 /// The read end of a lane.
 pub(crate) struct Consumer<T> {
@@ -46,8 +44,6 @@ pub(crate) struct Consumer<T> {
     cursor: Option<Arc<SubscriberCursor>>,
     /// Messages that were granted, and that the subscriber must not read since it was removed.
     missed: u64,
-    /// Where the sender waits. The lane's state has it, too, but in a cache line that a message does not need.
-    sender: Arc<Parker>,
     pub(crate) fences: SenderFences,
 }
 
@@ -55,20 +51,9 @@ impl<T> Consumer<T> {
     /// Makes the read end. The receiver makes at most one for a lane, or for a cursor of it.
     pub(crate) fn new(lane: Arc<Lane<T>>, cursor: Option<Arc<SubscriberCursor>>) -> Self {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
-        let (sender, fences) =
-            (lane.state.parker().clone(), SenderFences::new(&lane.state, cursor.is_some(), head));
+        let fences = SenderFences::new(&lane.state, head);
         let lane = LaneRef::new(lane);
-        Self {
-            lane,
-            head,
-            granted: head,
-            movable: 0,
-            owes_slots: false,
-            cursor,
-            missed: 0,
-            sender,
-            fences,
-        }
+        Self { lane, head, granted: head, movable: 0, owes_slots: false, cursor, missed: 0, fences }
     }
 
     #[inline]
@@ -76,17 +61,17 @@ impl<T> Consumer<T> {
         self.lane.state()
     }
 
-    /// Returns where the sender waits.
-    #[inline]
-    pub(crate) fn sender(&self) -> &Parker {
-        &self.sender
-    }
-
     /// Whether the lane has ended, or has a message that no run has named.
     #[inline]
     pub(crate) fn has_news(&self) -> bool {
         // The mark of the end makes the word higher than each position.
         self.state().tail_word() > self.granted
+    }
+
+    /// Whether the lane has just one message that no run has named, and its sender goes on ringing after that.
+    #[inline]
+    pub(crate) fn has_single_message(&self) -> bool {
+        self.state().tail_word() == self.granted + 1 && self.fences.rings_after(self.granted + 1)
     }
 
     /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
@@ -128,7 +113,6 @@ impl<T> Consumer<T> {
     pub(crate) fn prefetch(&self) {
         self.lane.prefetch(self.granted);
         self.state().prefetch();
-        prefetch(Arc::as_ptr(&self.sender));
     }
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
@@ -147,14 +131,14 @@ impl<T> Consumer<T> {
             return None;
         }
         let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
-        wake_sender(&self.sender);
+        self.state().wake_sender();
         Some(message)
     }
 
     /// [Pops](Self::pop) a message, unless it has to be cloned.
     #[inline(always)]
     pub(crate) fn pop_moved(&mut self, next_seq: impl FnOnce() -> Seq) -> Option<(Seq, T)> {
-        self.pop_moved_and(next_seq, |parker| wake_sender(parker))
+        self.pop_moved_and(next_seq, LaneState::wake_sender)
     }
 
     /// The same, but `wake_sender` has to see to it that a parked sender is woken.
@@ -162,7 +146,7 @@ impl<T> Consumer<T> {
     pub(crate) fn pop_moved_and(
         &mut self,
         next_seq: impl FnOnce() -> Seq,
-        wake_sender: impl FnOnce(&Arc<Parker>),
+        wake_sender: impl FnOnce(&LaneState),
     ) -> Option<(Seq, T)> {
         let head = self.head;
         if head >= self.movable {
@@ -174,7 +158,7 @@ impl<T> Consumer<T> {
         self.head = head + 1;
         let seq = next_seq();
         self.lane.state().publish_head(head + 1);
-        wake_sender(&self.sender);
+        wake_sender(self.lane.state());
         Some((seq, value))
     }
 
@@ -328,6 +312,15 @@ impl<T> Consumer<T> {
         if let Some(cursor) = &self.cursor {
             cursor.finish_at(self.head);
             self.state().wake_sender();
+        }
+    }
+}
+
+impl<T> Drop for Consumer<T> {
+    /// The sender goes on with its other subscribers.
+    fn drop(&mut self) {
+        if self.cursor.is_some() {
+            self.with_fences(SenderFences::end);
         }
     }
 }

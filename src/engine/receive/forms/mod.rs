@@ -69,10 +69,10 @@ pub(super) trait Reader {
     fn is_behind(&self) -> bool;
 
     /// How the reader waits for a message that depends on nothing but its own lanes.
-    fn kind_of_plain_wait(&self, caller: Caller) -> WaitFor;
+    fn kind_of_plain_wait(&self) -> WaitFor;
 
-    /// Has the senders, and the receivers ahead, wake `parker`.
-    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>);
+    /// Has the senders, and the receivers ahead, wake `parker`. True if a heavy barrier has to follow.
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool;
 
     /// Follows a look of a wait that has found nothing.
     fn after_empty_look(&mut self, parker: &Parker);
@@ -160,12 +160,12 @@ impl Waiter {
 }
 
 /// How a reader has to wait for a message.
-fn kind_of_message_wait(reader: &impl Reader, shard: &Shard, caller: Caller) -> WaitFor {
+fn kind_of_message_wait(reader: &impl Reader, shard: &Shard) -> WaitFor {
     // In a follower, any idle forwarder can hold back a message, even one with another receiver.
     if reader.is_behind() || shard.is_follower() {
         kind_of_event_wait(reader)
     } else {
-        reader.kind_of_plain_wait(caller)
+        reader.kind_of_plain_wait()
     }
 }
 
@@ -220,8 +220,8 @@ impl<R: Reader> Condition for Found<'_, R> {
         Some(self.parker)
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) {
-        self.reader.announce(self.kind, self.caller, parker);
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        self.reader.announce(parker)
     }
 
     fn withdraw(&mut self) {

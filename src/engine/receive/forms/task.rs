@@ -166,7 +166,7 @@ impl Waiter {
         cx: &Context<'_>,
     ) -> Poll<Result<(), RecvError>> {
         let Some(shard) = &self.shard else { return Poll::Ready(Err(RecvError::Closed)) };
-        let kind = kind_of_message_wait(reader, shard, Caller::Task);
+        let kind = kind_of_message_wait(reader, shard);
         self.poll(reader, kind, cx, &mut R::find_message).map(Next::expect_message)
     }
 

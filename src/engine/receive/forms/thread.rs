@@ -173,7 +173,7 @@ impl Waiter {
             return Ok(next.expect_message()?);
         }
         let Some(shard) = &self.shard else { return Err(RecvTimeoutError::Closed) };
-        let kind = kind_of_message_wait(reader, shard, Caller::Thread);
+        let kind = kind_of_message_wait(reader, shard);
         Ok(self.wait(reader, kind, deadline, &mut R::find_message)?.expect_message()?)
     }
 

@@ -1,7 +1,6 @@
 //! A receiver as part of a merge, without the type of its messages.
 
 use crate::engine::clock::Seq;
-use crate::engine::driver::Caller;
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
 use crate::engine::receive::forms::Reader;
@@ -60,11 +59,8 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Up to where the receiver has received everything that `clock` covers. The clock was read before the call.
     fn received_up_to(&mut self, clock: u64) -> u64;
 
-    /// Asks all that can wake the receiver for fences. True if a heavy barrier has to follow for a lane.
-    fn request_fences(&mut self, caller: Caller) -> bool;
-
-    /// Sets the wake-up flags of the receiver's lanes, before the merge parks.
-    fn request_wakeups(&mut self);
+    /// Sets the wake-up flags of the receiver's lanes, before the merge parks. True if a heavy barrier has to follow.
+    fn request_wakeups(&mut self) -> bool;
 }
 
 /// Makes the message that tells of a receiver's end.
@@ -192,11 +188,7 @@ where
         self.receiver.events.received_up_to(clock)
     }
 
-    fn request_fences(&mut self, caller: Caller) -> bool {
-        self.receiver.events.runs.request_fences(caller)
-    }
-
-    fn request_wakeups(&mut self) {
-        self.receiver.events.runs.request_due_wakeups();
+    fn request_wakeups(&mut self) -> bool {
+        self.receiver.events.runs.request_due_wakeups()
     }
 }

@@ -26,7 +26,7 @@ use std::task::Waker;
 
 use super::input::MergeInput;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shard};
+use crate::engine::driver::Shard;
 use crate::engine::lane::Notice;
 use crate::engine::receive::progress::Dependencies;
 use crate::engine::wait::Parker;
@@ -49,8 +49,6 @@ struct InputState<M> {
     has_dependencies: bool,
     /// Wakes the merge. It waits at the input's parker while the merge is parked. None before the merge's first park.
     waker: Option<Waker>,
-    /// The merge has asked for the fences of this input's parker.
-    has_fences: bool,
 }
 
 impl<M> InputState<M> {
@@ -88,12 +86,7 @@ impl<M: 'static> InputSet<M> {
 
     pub(super) fn add(&mut self, mut input: Box<dyn MergeInput<M>>) {
         let has_dependencies = input.dependencies().is_some();
-        self.idle.push(self.inputs.insert(InputState {
-            input,
-            has_dependencies,
-            waker: None,
-            has_fences: false,
-        }));
+        self.idle.push(self.inputs.insert(InputState { input, has_dependencies, waker: None }));
         // Capacity for all inputs, so that nothing is allocated later.
         self.heads.reserve(self.inputs.len() - self.heads.len());
         self.idle.reserve(self.inputs.len() - self.idle.len());
@@ -287,24 +280,16 @@ impl<M: 'static> InputSet<M> {
         self.states_mut().map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
     }
 
-    /// Asks all that can wake an input for fences. True if a heavy barrier has to follow.
-    pub(super) fn request_fences(&mut self, caller: Caller) -> bool {
-        let mut is_new = false;
-        for state in self.states_mut() {
-            is_new |= !std::mem::replace(&mut state.has_fences, true)
-                | state.input.request_fences(caller);
-        }
-        is_new
-    }
-
-    /// Makes sure that every input wakes `parker`, before the merge parks there.
-    pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) {
+    /// Makes sure that every input wakes `parker`, before the merge parks there. True if a heavy barrier has to follow.
+    pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) -> bool {
         shard.notify_drain();
+        let mut is_heavy = false;
         for state in self.states_mut() {
-            state.input.request_wakeups();
+            is_heavy |= state.input.request_wakeups();
             let is_new = state.waker.is_none();
             let waker = state.waker.get_or_insert_with(|| parker.waker());
             Shard::forward_wake_ups(state.input.inbox().parker(), waker, is_new);
         }
+        is_heavy
     }
 }

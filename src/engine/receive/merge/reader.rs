@@ -163,17 +163,15 @@ impl<M: 'static> Reader for MergeReader<M> {
         self.inputs.is_behind()
     }
 
-    fn kind_of_plain_wait(&self, _: Caller) -> WaitFor {
-        WaitFor::Message { polls: 0, is_single: false, fenced: true }
+    fn kind_of_plain_wait(&self) -> WaitFor {
+        WaitFor::Message { polls: 0, is_single: false, lingers: true }
     }
 
-    fn announce(&mut self, kind: WaitFor, caller: Caller, parker: &Arc<Parker>) {
-        let Some(shard) = &self.shard else { return };
-        if kind.is_fenced() {
-            parker.request_fences(self.inputs.request_fences(caller));
-        }
-        self.inputs.request_wakeups(shard, parker);
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        let Some(shard) = &self.shard else { return false };
+        let is_heavy = self.inputs.request_wakeups(shard, parker);
         self.inputs.dependencies().for_each(|it| it.announce(parker));
+        is_heavy
     }
 
     fn after_empty_look(&mut self, parker: &Parker) {

@@ -1,12 +1,27 @@
 //! What a receiver publishes of its progress, for readers and for waiters.
+//!
+//! A receiver publishes its progress for each message, so it looks for waiters only while they ask for that:
+//!
+//! ```text
+//!   UNWATCHED ──a waiter──▶ REQUESTED ──its heavy barrier──▶ n … 1 ──no waiter for n publications──▶ UNWATCHED
+//! ```
+//!
+//! In each state but the first, the receiver passes a fence and then looks for waiters. A waiter that finds a count
+//! needs no heavy barrier. The receiver that ends the count looks for waiters once more, and wakes all of them.
 
 use crossbeam_utils::CachePadded;
 use once_cell::race::OnceBox;
 
+use crate::engine::driver::reach_publishers;
 use crate::engine::lane::Inbox;
-use crate::engine::wait::{ALL_REACHED, SeqWaiters};
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Ordering::Relaxed};
+use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
+use crate::sync::atomic::{AtomicU32, AtomicU64};
+use crate::sync::{Arc, FENCED_PROGRESS, Ordering::Relaxed};
+
+/// In `fences`: there is no waiter.
+const UNWATCHED: u32 = 0;
+/// In `fences`: a waiter has asked for fences, but the receiver may not know it yet.
+const REQUESTED: u32 = u32::MAX;
 
 /// What a receiver publishes of its progress. Made by the first call of
 /// [`Receiver::progress`](crate::Receiver::progress).
@@ -27,6 +42,8 @@ pub(crate) struct ProgressCell {
 struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
+    /// See the module's documentation. Only the receiver changes a count.
+    fences: AtomicU32,
     /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
     ended_early: OnceBox<Option<Box<str>>>,
     /// The clock when a group removed the receiver, a stage. Otherwise the highest number. Written by that thread.
@@ -39,6 +56,7 @@ impl ProgressCell {
             inbox,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
+                fences: AtomicU32::new(UNWATCHED),
                 ended_early: OnceBox::new(),
                 removed_at: AtomicU64::new(u64::MAX),
             }),
@@ -54,16 +72,53 @@ impl ProgressCell {
     pub(crate) fn publish(&self, seq: u64) {
         // Release: pairs with `handled`, whose caller sees what the receiver did with its messages.
         self.own.handled.store(seq, ord!("progress.handled.publish", Release));
-        // Pairs with the heavy barrier of a waiter: the waiter sees the new progress, or the receiver sees the waiter.
+        // Pairs with the heavy barrier of a waiter: the waiter sees the new progress, or the receiver its request.
         light!("progress.light");
-        // The end also concerns the waiters for nothing else. They add themselves under the list's lock before their
-        // last look.
-        if seq == u64::MAX || self.waiters.has_waiters() {
-            self.wake_waiters(seq);
+        // Relaxed: the barriers order it.
+        if seq == u64::MAX || self.own.fences.load(Relaxed) != UNWATCHED {
+            self.look_for_waiters(seq);
         }
     }
 
     #[cold]
+    fn look_for_waiters(&self, seq: u64) {
+        // Pairs with the fence of a waiter: the waiter sees the new progress, or the receiver sees the waiter.
+        fence!("progress.fence", SeqCst);
+        // The end also concerns the waiters for nothing else. They add themselves under the list's lock before their
+        // last look.
+        let has_waiters = seq == u64::MAX || self.waiters.has_waiters();
+        // Relaxed, here and below: the fences order it.
+        let count = self.own.fences.load(Relaxed);
+        if (1..REQUESTED).contains(&count) {
+            self.own.fences.store(if has_waiters { FENCED_PROGRESS } else { count - 1 }, Relaxed);
+        }
+        if has_waiters {
+            self.wake_waiters(seq);
+        } else if count == 1 {
+            // Pairs with the fence in `add_waiter`: the waiter sees that the count has ended, or is woken here.
+            fence!("progress.unwatch.fence", SeqCst);
+            if self.waiters.has_waiters() {
+                self.waiters.wake(ALL_REACHED);
+            }
+        }
+    }
+
+    /// Adds a waiter for `seq`, and sees to it that the receiver passes fences. A fence and a last look have to follow.
+    pub(super) fn add_waiter(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
+        let id = self.waiters.add(parker, seq);
+        // Pairs with the fence at the end of the count. The release of the list's lock was a read-modify-write.
+        fence_after_write!("progress.watch.fence");
+        // Relaxed, here and below: the barriers order it.
+        let before = self.own.fences.compare_exchange(UNWATCHED, REQUESTED, Relaxed, Relaxed);
+        if matches!(before, Ok(_) | Err(REQUESTED)) {
+            reach_publishers();
+        }
+        if before.is_ok() {
+            self.own.fences.store(FENCED_PROGRESS, Relaxed);
+        }
+        id
+    }
+
     fn wake_waiters(&self, seq: u64) {
         // With nothing left, the receiver is at the clock, wherever that is: all waiters have to look.
         self.waiters.wake(if seq >= self.inbox.last_seq() { seq.max(ALL_REACHED) } else { seq });

@@ -4,11 +4,13 @@
 //! table at the lane's first run, and drops it after the last.
 //!
 //! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
-//! a lane with new messages without a pass. [`wake_ups`] prepares the lanes for a park. Both use a [`key_set`].
+//! a lane with new messages without a pass, and [`own_runs`] numbers them. [`wake_ups`] prepares the lanes for a park.
+//! [`key_set`] is a set of lanes.
 
 mod key_set;
 mod news;
 mod next_run;
+mod own_runs;
 mod run_seqs;
 mod wake_ups;
 
@@ -19,7 +21,7 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, NoticeKeys, PendingNotice,
-    Run, SenderFences, may_sender_wait,
+    Run, SenderFences,
 };
 use crate::engine::wait::{Parker, RungKeys};
 use crate::sync::{Arc, Local, Mechanism};
@@ -78,6 +80,8 @@ pub(super) struct RunReader<T> {
     /// How many tails of streaming lanes were read in vain, beyond the first few of each look.
     vain_reads: usize,
     rung: RungKeys,
+    /// The receiver has parked since it last took a [single message](Self::take_single).
+    was_parked: bool,
     /// The parker of the inbox, with the doorbell.
     parker: Arc<Parker>,
     watch: Watch,
@@ -115,6 +119,7 @@ impl<T: Send + 'static> RunReader<T> {
             streaming: KeySet::default(),
             vain_reads: 0,
             rung: RungKeys::default(),
+            was_parked: false,
             parker,
             watch: Watch::default(),
         }
@@ -150,7 +155,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     pub(super) fn take_under_lock(&mut self, parker: &mut Option<Arc<Parker>>) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        let note_parker = |it: &Arc<Parker>| *parker = may_sender_wait(it).then(|| it.clone());
+        let note_parker = |lane: &LaneState| *parker = lane.sender_to_wake();
         lane.pop_moved_and(|| Seq::new(seqs.next_after_gap()), note_parker)
     }
 
@@ -297,9 +302,7 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(current) = &mut self.current else { return };
         current.lane.grant(len);
         // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
-        if current.lane.fences.are_unused(current.lane.granted())
-            && !self.parker.has_waiter_unfenced()
-        {
+        if current.lane.fences.are_unused(current.lane.granted()) && !self.parker.has_waiter() {
             current.lane.with_fences(SenderFences::end);
         }
         current.last = last;
@@ -377,51 +380,9 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Whether something was handed out beyond the current run. Certain only if the caller holds the shard, or has
     /// passed a barrier that pairs with the passes'.
-    #[inline]
+    #[inline(always)]
     pub(super) fn has_pending(&self) -> bool {
         !self.overflow.is_empty() | self.notice.is_some() | self.inbox.watch_next()()
-    }
-
-    /// Locks the shard, and assigns the sequence numbers of the current lane, whose run is consumed. False if that
-    /// needs a pass.
-    #[inline(always)]
-    pub(super) fn assign_own_lane(&mut self) -> bool {
-        let Some(CurrentLane { lane, .. }) = &self.current else { return false };
-        debug_assert!(!lane.has_more(), "what is at hand comes first");
-        // No load passes the locked instruction. So all that can be is looked up before it.
-        let (state, inbox, has_next) = (lane.state(), &**self.inbox(), self.inbox.watch_next());
-        if !self.overflow.is_empty() || self.notice.is_some() {
-            return false;
-        }
-        lane.prefetch();
-        self.inbox.prefetch();
-        let (found, deferred) = self.shard.assign_own_lane(state, inbox, has_next);
-        // After the light barrier of the claim.
-        let (has_notice, has_waiter) = (inbox.notices.has_any(), lane.sender().has_seq_waiter());
-        match (found, &mut self.current) {
-            // The notice may have got a lower number just now.
-            (Some((len, first_seq)), Some(it)) if has_notice => {
-                self.overflow.push_back(Run {
-                    key: it.key,
-                    len: len as u32,
-                    first_seq,
-                    mask: 0,
-                    last: false,
-                });
-            }
-            // Nothing but the run changes.
-            (Some((1, seq)), Some(it)) if self.is_one_by_one => {
-                it.lane.grant(1);
-                (it.seqs.passed, self.fast_path_tail) = (seq - 1, self.fast_path_tail + 1);
-            }
-            (Some((len, first_seq)), _) => self.set_run(len, false, first_seq, 0),
-            (None, _) => {}
-        }
-        if has_waiter && let Some(current) = &self.current {
-            current.lane.sender().wake_rarely();
-        }
-        self.shard.run_deferred(deferred);
-        found.is_some()
     }
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or

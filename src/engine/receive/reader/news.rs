@@ -95,6 +95,19 @@ impl<T: Send + 'static> RunReader<T> {
         self.current.as_ref().inspect(|current| current.lane.state().ring());
     }
 
+    /// Returns the key whose turn it is among the lanes that have rung. It may have no news.
+    #[inline(always)]
+    pub(super) fn next_rung(&mut self) -> Option<u32> {
+        // Only when all earlier bits have had their turn.
+        if self.rung.is_empty() && self.parker.doorbell.has_rung(self.current_key()) {
+            // No load passes the locked instruction.
+            self.shard.prefetch();
+            self.inbox.prefetch();
+            self.parker.doorbell.take(&mut self.rung);
+        }
+        self.rung.first()
+    }
+
     /// Returns the key of a lane that has news. None if no lane with a bell has.
     #[inline]
     fn find_news(&mut self) -> Option<u32> {
@@ -104,15 +117,8 @@ impl<T: Send + 'static> RunReader<T> {
         if let found @ Some(_) = self.find_rung() {
             return found;
         }
-        // Only when all earlier bits have had their turn.
-        if self.parker.doorbell.has_rung(self.current_key()) {
-            // No load passes the locked instruction.
-            self.shard.prefetch();
-            self.inbox.prefetch();
-            self.parker.doorbell.take(&mut self.rung);
-            if let found @ Some(_) = self.find_rung() {
-                return found;
-            }
+        if let found @ Some(_) = self.next_rung().and_then(|_| self.find_rung()) {
+            return found;
         }
         if let Some(current) = &self.current
             && current.lane.fences.has_bell
@@ -172,7 +178,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// The lane with this key, if it has had a run.
     #[inline]
-    fn known_lane(&self, key: u32) -> Option<&Consumer<T>> {
+    pub(super) fn known_lane(&self, key: u32) -> Option<&Consumer<T>> {
         match &self.current {
             Some(current) if current.key == key => Some(&current.lane),
             _ => self.other_lanes.get(key as usize)?.as_ref(),

@@ -2,21 +2,23 @@
 //! after their next message.
 
 use super::{CurrentLane, RunReader};
-use crate::engine::driver::Caller;
 use crate::engine::lane::{Consumer, SenderFences};
-use crate::sync::{Mechanism, PARKS_BEFORE_FENCES};
 
 impl<T: Send + 'static> RunReader<T> {
-    /// Sets the wake-up flag of each lane that may lack it. A barrier has to follow.
-    pub(in crate::engine::receive) fn request_wakeups(&mut self) {
+    /// Sets the wake-up flag of each lane that may lack it, and asks for fences where that is worthwhile. True if a
+    /// heavy barrier has to follow, and not just a fence.
+    pub(in crate::engine::receive) fn request_wakeups(&mut self) -> bool {
         self.renew_fences();
+        let mut is_heavy = !self.streaming.keys().is_empty();
         self.request_rings();
         while let Some(key) = self.lanes_to_rearm.pop() {
-            self.lane_mut(key).filter(|lane| !lane.fences.has_bell).inspect(|lane| {
+            if let Some(lane) = self.lane_mut(key).filter(|lane| !lane.fences.has_bell) {
+                is_heavy |= lane.with_fences(SenderFences::request_if_frequent);
                 lane.state().set_needs_pass();
-            });
+            }
         }
         self.inbox.count_park();
+        is_heavy
     }
 
     /// Has the senders of all streaming lanes ring. A heavy barrier has to follow if there were any.
@@ -31,33 +33,18 @@ impl<T: Send + 'static> RunReader<T> {
         }
     }
 
-    /// Asks the senders without a bell, and those who check whether the receiver is parked, to pass fences. Then the
-    /// receiver needs no heavy barrier for each message. To be called before the wake-ups are requested. True if a
-    /// heavy barrier has to follow for a lane.
-    pub(in crate::engine::receive) fn request_fences(&mut self, caller: Caller) -> bool {
-        let request = match caller {
-            Caller::Thread => SenderFences::request_if_frequent,
-            Caller::Task => SenderFences::request,
-        };
-        let mut is_new = !self.streaming.keys().is_empty();
-        for at in 0..self.lanes_to_rearm.keys().len() {
-            let lane = self.lane_mut(self.lanes_to_rearm.keys()[at]);
-            is_new |= lane.is_some_and(|lane| !lane.fences.has_bell && lane.with_fences(request));
-        }
-        self.parker.request_fences(is_new);
-        is_new
-    }
-
-    /// Whether the receiver has parked before, so that its thread may ask for fences.
+    /// Whether the receiver has parked before.
     pub(in crate::engine::receive) fn has_parked(&self) -> bool {
-        self.inbox.park_count() >= PARKS_BEFORE_FENCES && Mechanism::ThreadFences.is_on()
+        self.inbox.park_count() > 0
     }
 
     /// [Requests wake-ups](Self::request_wakeups) if a lane may lack its flag.
-    pub(in crate::engine::receive) fn request_due_wakeups(&mut self) {
-        if !self.are_all_flags_set() {
-            self.request_wakeups();
+    pub(in crate::engine::receive) fn request_due_wakeups(&mut self) -> bool {
+        if self.are_all_flags_set() {
+            self.renew_fences();
+            return false;
         }
+        self.request_wakeups()
     }
 
     /// Prepares to park without a pass, when the current run is consumed. False unless each lane has its wake-up flag.
@@ -66,16 +53,17 @@ impl<T: Send + 'static> RunReader<T> {
         // A message that was lent and forgotten.
         self.release_slots();
         self.renew_fences();
-        self.are_all_flags_set()
+        self.are_all_flags_set() & self.has_parked()
     }
 
     #[inline]
-    fn are_all_flags_set(&self) -> bool {
+    pub(super) fn are_all_flags_set(&self) -> bool {
         self.lanes_to_rearm.keys().is_empty() & self.streaming.keys().is_empty()
     }
 
     #[inline]
     fn renew_fences(&mut self) {
+        self.was_parked = true;
         if let Some(CurrentLane { lane, .. }) = &mut self.current {
             lane.with_fences(SenderFences::renew);
         }

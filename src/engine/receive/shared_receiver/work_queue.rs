@@ -78,7 +78,7 @@ impl<T: Send + 'static> WorkQueue<T> {
         let (mut state, mut sender) = (self.state.lock(), None);
         if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
             drop(state);
-            sender.inspect(|parker| parker.wake_if_parked());
+            sender.inspect(|parker| parker.wake());
             return Ok(Ok(message));
         }
         if state.calls.is_empty()

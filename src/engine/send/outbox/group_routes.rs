@@ -191,7 +191,7 @@ struct FreeMember<'a, T: Send + 'static> {
 
 impl<T: Send + 'static> Condition for FreeMember<'_, T> {
     fn kind(&self) -> WaitFor {
-        WaitFor::EAGER
+        WaitFor::FreeSlots { is_plain: false }
     }
 
     #[inline]
@@ -206,6 +206,12 @@ impl<T: Send + 'static> Condition for FreeMember<'_, T> {
 
     fn parker(&self) -> Option<&Arc<Parker>> {
         Some(&self.routes.parker)
+    }
+
+    fn announce(&mut self, _: &Arc<Parker>) -> bool {
+        let mut is_heavy = false;
+        self.for_each_full(&mut |lane| is_heavy |= lane.announce_slot_wait(lane.published().0));
+        is_heavy
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {

@@ -210,17 +210,20 @@ impl<T: Send + 'static> SharedQueue<T> {
         let parker = self.lane.parker();
         let mut has_moved = state.move_to_lane(effects);
         while let Some(kind) = state.waits_for().filter(|_| !effects.run_pass) {
-            if kind != WaitFor::OwnSeq {
-                self.lane.note_sender_parks(self.lane.published().0);
-            }
+            let is_heavy = if kind == WaitFor::OwnSeq {
+                self.lane.announce_seq_wait();
+                false
+            } else {
+                self.lane.announce_slot_wait(self.lane.published().0)
+            };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
-            self.shard().park_waker(parker, &Waker::from(self.clone()), kind);
+            Shard::park_waker(parker, Waker::from(self.clone()), kind, is_heavy);
             if !state.move_to_lane(effects) {
                 return (has_moved, Some(kind));
             }
             has_moved = true;
         }
-        if parker.has_waiter_unfenced() {
+        if parker.has_waiter() {
             // The waker would keep the queue alive.
             Shard::remove_waker(parker);
         }
