@@ -21,10 +21,11 @@ models! {
     a_parked_task_wakes_for_an_outbox, 3, 50;
     a_subscriber_on_fences_wakes_for_a_message, 3, 50;
     a_merge_on_fences_wakes_for_a_message, 3, 50;
+    a_task_that_parks_seldom_wakes_for_a_free_slot, 3, 10;
     a_sender_on_fences_wakes_for_a_free_slot, 3, 100;
     a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 100;
-    a_waiter_on_fences_wakes_for_a_progress, 3, 10;
-    a_waiter_meets_the_end_of_the_fences_of_a_progress, 3, 10;
+    a_waiter_on_fences_wakes_for_a_progress, 3, 100;
+    a_waiter_meets_the_end_of_the_fences_of_a_progress, 3, 100;
 }
 
 /// A receiver of two lanes that has parked before, and has told their senders to pass fences. So it passes a fence
@@ -110,6 +111,16 @@ fn a_merge_on_fences_wakes_for_a_message() {
     assert_eq!(receiver.join().unwrap().0, 1);
 }
 
+/// The task runs no pass, so only its heavy barrier comes between its announcement and its last look.
+fn a_task_that_parks_seldom_wakes_for_a_free_slot() {
+    must_reach(&["slept"]);
+    let (mut tx, mut rx) = engine(1, 2).channel();
+    tx.send(0).unwrap();
+    let sender = thread::spawn(move || (block_on(tx.send_async(1)).unwrap(), tx));
+    assert_eq!(rx.recv().unwrap().1, 0);
+    let _tx = sender.join().unwrap();
+}
+
 /// A sender with a full lane that has parked twice, and has told its receiver to pass fences.
 fn is_full_often(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     let (mut tx, rx) = engine.channel();
@@ -136,7 +147,8 @@ fn a_shared_sender_on_fences_wakes_for_a_free_slot() {
     let _tx = sender.join().unwrap();
 }
 
-/// A receiver that has taken the first of three messages, and passes a fence for the next progress that it publishes.
+/// A receiver that has taken the first of three messages, and passes a fence when it publishes its progress. It ends
+/// the fences after two publications without a waiter.
 fn is_watched(engine: &Engine) -> (Sender<u64>, Receiver<u64>, Progress) {
     let (mut tx, mut rx) = engine.channel();
     let progress = rx.progress();
@@ -147,24 +159,28 @@ fn is_watched(engine: &Engine) -> (Sender<u64>, Receiver<u64>, Progress) {
     (tx, rx, progress)
 }
 
-/// The receiver takes `seq` further messages while a thread waits until it has handled as many.
-fn handle_beside_waiter(seq: u64) {
+fn a_waiter_on_fences_wakes_for_a_progress() {
     must_reach(&["slept"]);
     let (_tx, mut rx, progress) = is_watched(&engine(4, 2));
-    let waiter = thread::spawn(move || block_on(progress.reached(Seq::new(seq))).unwrap());
-    for _ in 0..seq {
-        rx.recv().unwrap();
-    }
+    let waiter = thread::spawn(move || block_on(progress.reached(Seq::new(1))).unwrap());
+    rx.recv().unwrap();
     waiter.join().unwrap();
 }
 
-fn a_waiter_on_fences_wakes_for_a_progress() {
-    handle_beside_waiter(1);
-}
-
-/// The first publication finds no waiter and ends the fences. The waiter needs the second.
+/// A receiver behind the watched one parks while that ends its fences, and needs the publication after that.
 fn a_waiter_meets_the_end_of_the_fences_of_a_progress() {
-    handle_beside_waiter(2);
+    must_reach(&["slept"]);
+    let engine = engine(4, 2);
+    let (_tx, mut first, progress) = is_watched(&engine);
+    let (mut tx, mut second) = engine.channel();
+    second.behind(&[progress]).unwrap();
+    tx.send_stamped(4).unwrap();
+    first.recv().unwrap();
+
+    let waiter = thread::spawn(move || (block_on(second.recv_async()).unwrap().1, second));
+    first.recv().unwrap();
+    assert!(first.try_recv().is_err());
+    assert_eq!(waiter.join().unwrap().0, 4);
 }
 
 /// A receiver that has parked often. Its last run was of a lane that has ended, so it does not spin: that would let the

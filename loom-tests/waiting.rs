@@ -11,7 +11,7 @@ models! {
     a_parked_receiver_wakes_for_each_lane, 2, 8000;
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 1000;
-    a_stamping_sender_gets_its_number, 2, 600;
+    a_stamping_sender_gets_its_number, 2, 400;
     a_message_behind_a_full_inbox_arrives, 3, 100;
     a_parked_receiver_behind_a_full_inbox_wakes, 2, 700;
     a_receiver_of_events_wakes_for_the_clock, 2, 60;

@@ -45,7 +45,7 @@ pub fn is_armed<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
 
 /// Returns whether the receiver passes a fence for each slot of this sender that it frees.
 pub fn receiver_passes_fences<T: Send + 'static>(sender: &crate::Sender<T>) -> bool {
-    sender.writer.producer.state().has_receiver_fences()
+    sender.writer.producer.state().waits().has_receiver_fences()
 }
 
 /// Returns how many passes there have been, or none while one is running.

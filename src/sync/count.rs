@@ -29,6 +29,12 @@ impl Count {
         count
     }
 
+    /// Begins again at 0. The caller is the only writer.
+    pub(crate) fn reset(&self) {
+        // Relaxed: see `get`.
+        self.0.store(0, Relaxed);
+    }
+
     /// Raises the count to at least `least`, and returns it.
     pub(crate) fn raise(&self, least: u64) -> u64 {
         // Relaxed: see `get`.

@@ -152,6 +152,6 @@ fn a_wait_for_a_state_passes_none() {
     let slot = Engine::new().slot::<u64>();
     let (mut publisher, mut latest) = (slot.publisher(), slot.latest());
     assert_no_heavy_barrier(|| {
-        _ = park(latest.changed(), || _ = publisher.publish(0).unwrap()).unwrap()
+        _ = park(latest.changed(), || _ = publisher.publish(0).unwrap()).unwrap();
     });
 }

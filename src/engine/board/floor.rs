@@ -61,13 +61,24 @@ impl Floor {
     /// Returns how much of a clock is handed out, if numbers above `reserved_above` may be reserved.
     #[inline]
     pub(super) fn cap_below(&self, clock: u64, reserved_above: u64) -> u64 {
-        // Acquire: pairs with `begin_claims` and `end_claims`.
-        let floor = self.claiming_above.load(ord!("floor.read", Acquire)).min(reserved_above);
+        let floor = self.read().min(reserved_above);
         if floor >= clock {
             return clock;
         }
         // Acquire: pairs with `keep`, whose caller had found the runs.
         floor.max(self.kept.load(ord!("floor.kept.read", Acquire))).min(clock)
+    }
+
+    /// Whether no pass has numbers that it has not handed out.
+    #[inline]
+    pub(super) fn is_lifted(&self) -> bool {
+        self.read() == NONE
+    }
+
+    #[inline]
+    fn read(&self) -> u64 {
+        // Acquire: pairs with `begin_claims` and `end_claims`.
+        self.claiming_above.load(ord!("floor.read", Acquire))
     }
 
     /// Makes later calls of [`cap`](Self::cap) on this thread return at least an earlier result. Returns the highest

@@ -148,7 +148,8 @@ impl Board {
     /// Whether no pass or sweep has claimed numbers that are not handed out.
     #[inline(always)]
     pub(crate) fn has_handed_out_all(&self) -> bool {
-        self.cap(u64::MAX, || true) == u64::MAX
+        // The floor last, as in `cap`.
+        self.reservations.cap(u64::MAX) == u64::MAX && self.floor.is_lifted()
     }
 
     /// Returns how much of a clock is handed out to a receiver. The caller has read the clock before.

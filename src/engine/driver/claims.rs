@@ -103,7 +103,8 @@ impl Shard {
     }
 }
 
-/// The last write on which a waiter depends was a read-modify-write: the claim, or the release of the shard.
+/// The last write on which a waiter depends was a read-modify-write: the claim, or the release of the shard. A waiter
+/// that misses the later store into the cell of a mark or a state looks the number up itself.
 #[inline(always)]
 fn find_waiters(global: &Global) -> Deferred {
     // Pairs with the barrier before a thread parks: it sees the clock, or this sees that it waits.

@@ -122,7 +122,8 @@ impl Shard {
         self.engine.sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
     }
 
-    /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write.
+    /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write: its listing, or
+    /// its ring.
     fn has_waiter_after_listing(&self) -> bool {
         // Pairs with the barrier of a waiter: its sweep finds the sources, or this thread finds the waiter.
         fence_after_write!("sweep.list.fence");
@@ -260,7 +261,7 @@ impl List {
             }
         }
         if needs_barrier {
-            // Pairs with the light barriers of writers and passes: see the module's documentation.
+            // Pairs with the barriers of writers and passes: see the module's documentation.
             heavy!("sweep.heavy");
         }
     }

@@ -7,14 +7,13 @@
 //! ```text
 //!   dispatcher thread                       thread that requests a pass
 //!     register the parker                     publish (a tail, a change, a head that was waited for)
-//!     heavy barrier                           light barrier
+//!     fence                                   fence
 //!     a full pass; nothing found → park       parker registered? → wake the dispatcher thread
 //! ```
 //!
 //! **When the dispatcher thread ends**, other threads run the passes, as without it. The handshake is the same with
-//! another flag. The dispatcher thread sets `has_ended`, passes a heavy barrier, and runs a last pass. A thread that
-//! requests a pass publishes, passes a light barrier, and reads `has_ended`. All this also happens if the dispatcher
-//! thread panics.
+//! another flag. The dispatcher thread sets `has_ended`, passes a fence, and runs a last pass. A thread that requests a
+//! pass publishes, passes a fence, and reads `has_ended`. All this also happens if the dispatcher thread panics.
 
 use super::mode::{Driver, Idle};
 use super::runner::pause_after;

@@ -130,7 +130,7 @@ impl<T> Producer<T> {
             self.lane.find_slots();
         }
         self.reclaim();
-        self.state().withdraw_slot_wait(self.tail);
+        self.state().waits().withdraw_slot_wait(self.tail);
         self.limit = self.state().head() + self.lane.capacity as u64;
         self.tail < self.limit
     }

@@ -13,7 +13,6 @@
 //! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
 //! reads nothing but the cache line of its own head.
 
-use super::state::LaneState;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Ordering::Relaxed};
@@ -67,7 +66,7 @@ impl StallCount {
 
 /// What the sender of a lane may be parked for. Only the sender writes it.
 #[derive(Default)]
-pub(super) struct SenderWaits {
+pub(crate) struct SenderWaits {
     for_slots: AtomicU8,
     /// Whether the sender has ever parked for a sequence number.
     for_seq: AtomicBool,
@@ -88,82 +87,78 @@ impl SenderWaits {
         let parked_at = self.parked_at.load(Relaxed);
         parked_at > 0 && tail <= parked_at + FENCED_MESSAGES
     }
-}
 
-impl LaneState {
     /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
     pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
-        let waits = &self.receiver.sender_waits;
-        let is_heavy = waits.for_slots() != OFTEN || !waits.has_parked_lately(tail);
+        let is_heavy = self.for_slots() != OFTEN || !self.has_parked_lately(tail);
         // Relaxed, both: see their readers.
-        waits.for_slots.store(if waits.has_parked_lately(tail) { OFTEN } else { SELDOM }, Relaxed);
-        waits.parked_at.store(tail, Relaxed);
+        self.for_slots.store(if self.has_parked_lately(tail) { OFTEN } else { SELDOM }, Relaxed);
+        self.parked_at.store(tail, Relaxed);
         is_heavy
     }
 
     /// Takes the announcement back if the sender has not parked for many messages.
     #[inline]
     pub(super) fn withdraw_slot_wait(&self, tail: u64) {
-        let waits = &self.receiver.sender_waits;
-        if waits.for_slots() != NOT_PARKING && !waits.has_parked_lately(tail) {
+        if self.for_slots() != NOT_PARKING && !self.has_parked_lately(tail) {
             // Relaxed: a receiver that sees the old value looks once too often.
-            waits.for_slots.store(NOT_PARKING, Relaxed);
+            self.for_slots.store(NOT_PARKING, Relaxed);
         }
     }
 
     /// Whether the receiver passes a fence when it frees slots.
     pub(crate) fn has_receiver_fences(&self) -> bool {
-        self.receiver.sender_waits.for_slots() == OFTEN
+        self.for_slots() == OFTEN
     }
 
     /// Asks to be woken whenever messages of this lane get their numbers. A fence has to follow.
     pub(crate) fn announce_seq_wait(&self) {
         // Relaxed: the fence orders it.
-        self.receiver.sender_waits.for_seq.store(true, Relaxed);
+        self.for_seq.store(true, Relaxed);
     }
 
     /// Whether the sender may wait for a sequence number. Meaningful after a fence.
     #[inline]
-    pub(crate) fn has_seq_waiter(&self) -> bool {
+    pub(super) fn has_seq_waiter(&self, parker: &Arc<Parker>) -> bool {
         // Relaxed: the fences of both sides order it.
-        self.receiver.sender_waits.for_seq.load(Relaxed) && self.parker.has_waiter()
+        self.for_seq.load(Relaxed) && parker.has_waiter()
     }
 
     /// Wakes a sender that waits for free slots, after a head has moved.
     #[inline]
-    pub(crate) fn wake_sender(&self) {
+    pub(super) fn wake_sender(&self, parker: &Arc<Parker>) {
         if self.may_sender_wait() {
-            self.wake_parked_sender();
+            self.wake_parked_sender(parker);
         }
     }
 
     /// Returns the parker at which the caller has to wake the sender, after a head has moved. Runs no waker.
     #[inline]
-    pub(crate) fn sender_to_wake(&self) -> Option<Arc<Parker>> {
-        (self.may_sender_wait() && self.is_sender_parked()).then(|| self.parker.clone())
+    pub(super) fn sender_to_wake(&self, parker: &Arc<Parker>) -> Option<Arc<Parker>> {
+        (self.may_sender_wait() && self.is_sender_parked(parker)).then(|| parker.clone())
     }
 
     #[inline]
     fn may_sender_wait(&self) -> bool {
         // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we its announcement.
         light!("lane.head.light");
-        self.receiver.sender_waits.for_slots() != NOT_PARKING
+        self.for_slots() != NOT_PARKING
     }
 
     #[inline]
-    fn is_sender_parked(&self) -> bool {
+    fn is_sender_parked(&self, parker: &Arc<Parker>) -> bool {
         if self.has_receiver_fences() {
             // Pairs with the fence of a sender that is about to park: it sees the head, or we see its waiter.
             fence!("lane.head.fence", SeqCst);
         }
-        self.parker.has_waiter()
+        parker.has_waiter()
     }
 
     #[cold]
     #[inline(never)]
-    fn wake_parked_sender(&self) {
-        if self.is_sender_parked() {
-            self.parker.wake();
+    fn wake_parked_sender(&self, parker: &Arc<Parker>) {
+        if self.is_sender_parked(parker) {
+            parker.wake();
         }
     }
 }

@@ -85,7 +85,7 @@ pub(super) struct ReceiverLine {
     assigned: AtomicU64,
     /// The sequence number of the last of them.
     last_seq: AtomicU64,
-    pub(super) sender_waits: SenderWaits,
+    sender_waits: SenderWaits,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.
@@ -129,6 +129,12 @@ impl LaneState {
     /// Returns where the sender of this lane waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker
+    }
+
+    /// Returns what the sender may be parked for.
+    #[inline]
+    pub(crate) fn waits(&self) -> &SenderWaits {
+        &self.receiver.sender_waits
     }
 
     /// Gives a new lane a bit in the doorbell of its receiver, if there is one for its key.
@@ -435,6 +441,24 @@ impl LaneState {
     pub(crate) fn publish_head(&self, head: u64) {
         // Release: pairs with `head`: the messages were moved out before the sender writes to their slots.
         self.receiver.head.store(head, ord!("lane.head.publish", Release));
+    }
+
+    /// Wakes a sender that waits for free slots, after a head has moved.
+    #[inline]
+    pub(crate) fn wake_sender(&self) {
+        self.waits().wake_sender(&self.parker);
+    }
+
+    /// The same, but returns the parker for the caller to wake.
+    #[inline]
+    pub(crate) fn sender_to_wake(&self) -> Option<Arc<Parker>> {
+        self.waits().sender_to_wake(&self.parker)
+    }
+
+    /// Whether the sender may wait for a sequence number. Meaningful after a fence.
+    #[inline]
+    pub(crate) fn has_seq_waiter(&self) -> bool {
+        self.waits().has_seq_waiter(&self.parker)
     }
 
     /// Returns how many messages have sequence numbers, for a caller that has synchronised with the last pass.

@@ -319,7 +319,7 @@ impl Condition for SeqDecided<'_> {
     }
 
     fn announce(&mut self, _: &Arc<Parker>) -> bool {
-        self.lane.announce_seq_wait();
+        self.lane.waits().announce_seq_wait();
         false
     }
 }

@@ -3,11 +3,11 @@
 //! A receiver publishes its progress for each message, so it looks for waiters only while they ask for that:
 //!
 //! ```text
-//!   UNWATCHED ──a waiter──▶ REQUESTED ──its heavy barrier──▶ n … 1 ──no waiter for n publications──▶ UNWATCHED
+//!   UNWATCHED ──a waiter──▶ REQUESTED ──its heavy barrier──▶ FENCED ──many publications without one──▶ UNWATCHED
 //! ```
 //!
-//! In each state but the first, the receiver passes a fence and then looks for waiters. A waiter that finds a count
-//! needs no heavy barrier. The receiver that ends the count looks for waiters once more, and wakes all of them.
+//! In each state but the first, the receiver passes a fence and then looks for waiters. A waiter that finds FENCED
+//! needs no heavy barrier. The receiver that ends its fences looks for waiters once more, and wakes all of them.
 
 use crossbeam_utils::CachePadded;
 use once_cell::race::OnceBox;
@@ -15,13 +15,15 @@ use once_cell::race::OnceBox;
 use crate::engine::driver::reach_publishers;
 use crate::engine::lane::Inbox;
 use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
-use crate::sync::atomic::{AtomicU32, AtomicU64};
-use crate::sync::{Arc, FENCED_PROGRESS, Ordering::Relaxed};
+use crate::sync::atomic::{AtomicU8, AtomicU64};
+use crate::sync::{Arc, Count, FENCED_PROGRESS, Ordering::Relaxed};
 
 /// In `fences`: there is no waiter.
-const UNWATCHED: u32 = 0;
+const UNWATCHED: u8 = 0;
 /// In `fences`: a waiter has asked for fences, but the receiver may not know it yet.
-const REQUESTED: u32 = u32::MAX;
+const REQUESTED: u8 = 1;
+/// In `fences`: the receiver passes them.
+const FENCED: u8 = 2;
 
 /// What a receiver publishes of its progress. Made by the first call of
 /// [`Receiver::progress`](crate::Receiver::progress).
@@ -42,8 +44,10 @@ pub(crate) struct ProgressCell {
 struct OwnProgress {
     /// Everything up to here is handled.
     handled: AtomicU64,
-    /// See the module's documentation. Only the receiver changes a count.
-    fences: AtomicU32,
+    /// See the module's documentation.
+    fences: AtomicU8,
+    /// How many fences in a row have found no waiter. Only the receiver uses it.
+    vain_fences: Count,
     /// Set when the receiver, a stage, has ended early. Then `handled` is final. Has the receiver's name, if any.
     ended_early: OnceBox<Option<Box<str>>>,
     /// The clock when a group removed the receiver, a stage. Otherwise the highest number. Written by that thread.
@@ -56,7 +60,8 @@ impl ProgressCell {
             inbox,
             own: CachePadded::new(OwnProgress {
                 handled: AtomicU64::new(handled),
-                fences: AtomicU32::new(UNWATCHED),
+                fences: AtomicU8::new(UNWATCHED),
+                vain_fences: Count::default(),
                 ended_early: OnceBox::new(),
                 removed_at: AtomicU64::new(u64::MAX),
             }),
@@ -86,35 +91,37 @@ impl ProgressCell {
         fence!("progress.fence", SeqCst);
         // The end also concerns the waiters for nothing else. They add themselves under the list's lock before their
         // last look.
-        let has_waiters = seq == u64::MAX || self.waiters.has_waiters();
-        // Relaxed, here and below: the fences order it.
-        let count = self.own.fences.load(Relaxed);
-        if (1..REQUESTED).contains(&count) {
-            self.own.fences.store(if has_waiters { FENCED_PROGRESS } else { count - 1 }, Relaxed);
-        }
-        if has_waiters {
+        if seq == u64::MAX || self.waiters.has_waiters() {
+            self.own.vain_fences.reset();
             self.wake_waiters(seq);
-        } else if count == 1 {
-            // Pairs with the fence in `add_waiter`: the waiter sees that the count has ended, or is woken here.
-            fence!("progress.unwatch.fence", SeqCst);
-            if self.waiters.has_waiters() {
-                self.waiters.wake(ALL_REACHED);
-            }
+        } else if self.own.vain_fences.increment_alone() >= FENCED_PROGRESS {
+            self.end_fences();
+        }
+    }
+
+    fn end_fences(&self) {
+        self.own.vain_fences.reset();
+        // Acquire: pairs with `add_waiter`: a waiter that has found FENCED is woken here. Relaxed on failure: the
+        // fences go on.
+        let unwatch = ord!("progress.unwatch", Acquire);
+        if self.own.fences.compare_exchange(FENCED, UNWATCHED, unwatch, Relaxed).is_ok()
+            && self.waiters.has_waiters()
+        {
+            self.waiters.wake(ALL_REACHED);
         }
     }
 
     /// Adds a waiter for `seq`, and sees to it that the receiver passes fences. A fence and a last look have to follow.
     pub(super) fn add_waiter(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
         let id = self.waiters.add(parker, seq);
-        // Pairs with the fence at the end of the count. The release of the list's lock was a read-modify-write.
-        fence_after_write!("progress.watch.fence");
-        // Relaxed, here and below: the barriers order it.
-        let before = self.own.fences.compare_exchange(UNWATCHED, REQUESTED, Relaxed, Relaxed);
-        if matches!(before, Ok(_) | Err(REQUESTED)) {
+        // Release: pairs with `end_fences`, which then finds the waiter. So this writes also if nothing changes.
+        let before = self.own.fences.fetch_max(REQUESTED, ord!("progress.watch", Release));
+        if before != FENCED {
             reach_publishers();
         }
-        if before.is_ok() {
-            self.own.fences.store(FENCED_PROGRESS, Relaxed);
+        if before == UNWATCHED {
+            // Relaxed: the barrier orders it. By swap, which passes on what other waiters have released.
+            self.own.fences.swap(FENCED, Relaxed);
         }
         id
     }
