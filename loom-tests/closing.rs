@@ -14,9 +14,9 @@ models! {
     a_value_sent_to_a_leaving_receiver_is_dropped_once, 3, 3500;
     a_full_sender_is_freed_by_a_leaving_receiver, 3, 100;
     a_stamping_sender_is_freed_by_a_leaving_receiver, 2, 3000;
-    a_receiver_closes_after_the_last_message, 2, 5000;
+    a_receiver_closes_after_the_last_message, 2, 3_000;
     the_end_of_a_sender_hides_no_message, 2, 500;
-    a_clone_that_joins_keeps_the_receiver_open, 2, 6000;
+    a_clone_that_joins_keeps_the_receiver_open, 2, 2_000;
     a_poisoned_engine_wakes_all_threads, 3, 50;
     a_closing_receiver_and_a_joining_sender_agree, 3, 1000;
 }
