@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use loom::thread;
-use mainspring::parts::poison;
-use mainspring::{RecvError, TryRecvError};
+use mainspring::parts::{poison, send_with_pass};
+use mainspring::{RecvError, Sender, TryRecvError};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_value_sent_to_a_leaving_receiver_is_dropped_once, 3, 3500;
+    a_value_sent_to_a_leaving_receiver_is_dropped_once, 3, 1200;
     a_full_sender_is_freed_by_a_leaving_receiver, 3, 100;
     a_stamping_sender_is_freed_by_a_leaving_receiver, 2, 3000;
     a_receiver_closes_after_the_last_message, 2, 3_000;
@@ -38,9 +38,10 @@ fn a_value_sent_to_a_leaving_receiver_is_dropped_once() {
     let (mut tx, rx) = engine.channel::<Counted>();
     let leaver = thread::spawn(move || drop(rx));
     let mut returned = 0;
-    for _ in 0..2 {
+    for nth in 0..2 {
         let before = drops.load(Ordering::Relaxed);
-        match tx.send(Counted(drops.clone())) {
+        let send = if nth == 0 { send_with_pass } else { Sender::send };
+        match send(&mut tx, Counted(drops.clone())) {
             Ok(()) => reach("taken"),
             Err(error) => {
                 reach("returned");

@@ -22,6 +22,9 @@ models! {
     rings_last_while_a_stream_is_parked, 3, 500;
     a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
     a_waiter_learns_of_a_lane_that_lists_itself, 2, 80;
+    a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
+    a_waiter_learns_of_a_first_message, 2, 50;
+    a_single_message_of_another_lane_wakes_its_stamping_sender, 2, 50;
 }
 
 /// A receiver that knows all its lanes. The first one streams, the others ring. The last message was of the first.
@@ -152,4 +155,40 @@ fn a_waiter_learns_of_a_lane_that_lists_itself() {
     let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
     assert_eq!(engine.clock().wait_for(Seq::new(2)), Ok(Seq::new(2)));
     drop(sender.join().unwrap());
+}
+
+/// The receiver parks without a pass, and does not know the lane.
+fn a_task_wakes_for_the_first_message_of_a_second_lane() {
+    must_reach(&["slept"]);
+    let ([first], mut rx) = known_lanes(&engine(2, 2));
+    assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
+    let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
+    let mut second = first.clone();
+    second.send(1).unwrap();
+    assert_eq!(receiver.join().unwrap().0, 1);
+}
+
+/// The receiver does not read. The pass that adds the lane can run on a third thread, and come after the message.
+fn a_waiter_learns_of_a_first_message() {
+    let engine = engine(2, 2);
+    let (rx, clock) = (engine.receiver::<u64>(), engine.clock());
+    let waiter = thread::spawn(move || clock.wait_for(Seq::new(1)));
+    let passer = thread::spawn({
+        let engine = engine.clone();
+        move || pass_each_shard(&engine)
+    });
+    let mut tx = engine.sender(&rx.address()).unwrap();
+    tx.send(1).unwrap();
+    passer.join().unwrap();
+    assert_eq!(waiter.join().unwrap(), Ok(Seq::new(1)));
+}
+
+/// The receiver claims the number without a pass, and would need no run for the message.
+fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
+    let ([_first, mut tx], mut rx) = known_lanes(&engine(2, 2));
+    assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
+    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
+    let early = rx.try_recv();
+    let (seq, _tx) = sender.join().unwrap();
+    assert_eq!(early.or_else(|_| rx.try_recv()), Ok((seq, 1)));
 }

@@ -3,7 +3,7 @@
 //! A receiver takes it if its last run was short, so each model begins with a received message.
 
 use loom::thread;
-use mainspring::parts::pass_each_shard;
+use mainspring::parts::{pass_each_shard, send_with_pass};
 use mainspring::{Engine, Event, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -114,7 +114,7 @@ fn o3_on_the_fast_path() {
     let clock = engine.clock();
     let other = thread::spawn(move || {
         let now = clock.now();
-        tx2.send(2).unwrap();
+        send_with_pass(&mut tx2, 2).unwrap();
         (now, tx2)
     });
     tx.send(1).unwrap();
@@ -149,7 +149,7 @@ fn a_request_meets_the_fast_path() {
         rx2
     });
     let sender = thread::spawn(move || {
-        tx2.send(2).unwrap();
+        send_with_pass(&mut tx2, 2).unwrap();
         tx2
     });
     tx.send(1).unwrap();

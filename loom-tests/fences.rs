@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::{Engine, Reason, Receiver, Seq};
 
 use crate::closing::Counted;
@@ -13,12 +14,12 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_fence_may_meet_a_send, 2, 700;
+    a_fence_may_meet_a_send, 2, 400;
     a_fence_may_meet_a_send_of_an_outbox, 3, 1000;
     a_fence_wakes_a_full_sender, 2, 600;
     a_fence_may_meet_a_wait_for_a_number, 2, 1000;
     a_fence_may_meet_a_cancelled_wait, 2, 1000;
-    a_fence_may_meet_an_end, 2, 1000;
+    a_fence_may_meet_an_end, 2, 700;
     a_fence_may_meet_a_leaving_receiver, 1, 1000;
     no_receiver_drops_a_message_that_a_fence_returns, 2, 1000;
     no_receiver_drops_a_message_of_a_fenced_outbox, 2, 1000;
@@ -49,7 +50,7 @@ fn a_fence_may_meet_a_send() {
     let author = thread::spawn(move || {
         let mut sent = 0;
         for n in 0..2 {
-            let sending = tx.send(n);
+            let sending = send_with_pass(&mut tx, n);
             sent += told(&sending);
             if let Err(error) = sending {
                 assert_eq!((error.reason, error.value), (Reason::Fenced, n));
@@ -60,7 +61,7 @@ fn a_fence_may_meet_a_send() {
     });
     let at = fence(&engine, source);
     let (mut tx, sent) = author.join().unwrap();
-    assert_eq!(tx.send(7).unwrap_err().reason, Reason::Fenced);
+    assert_eq!(send_with_pass(&mut tx, 7).unwrap_err().reason, Reason::Fenced);
     assert_received(&mut rx, sent, at);
 }
 
@@ -149,7 +150,7 @@ fn a_fence_may_meet_an_end() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let source = tx.source();
-    let author = thread::spawn(move || u64::from(tx.send(0).is_ok()));
+    let author = thread::spawn(move || u64::from(send_with_pass(&mut tx, 0).is_ok()));
     let at = fence(&engine, source.clone());
     let sent = author.join().unwrap();
     assert!(source.has_ended());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::thread;
-use mainspring::parts::{ReadySet, idle_at_once, pass_each_shard};
+use mainspring::parts::{ReadySet, hold_shard, idle_at_once, pass_each_shard};
 use mainspring::{Engine, Receiver, Sender};
 
 use crate::harness::{models, must_reach, reach};
@@ -178,8 +178,12 @@ fn a_new_lane_finds_its_place_in_the_ready_set() {
     let engine = idle_at_once(Engine::builder().capacity(1).inbox(1));
     let engine = engine.build().unwrap();
     let mut rx = engine.receiver::<u64>();
-    let mut tx = engine.sender(&rx.address()).unwrap();
-    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+    let to = rx.address();
+    // The pass that the new sender requests follows when the shard is released.
+    let sender = hold_shard(&to, || {
+        let mut tx = engine.sender(&to).unwrap();
+        thread::spawn(move || (tx.send(1).unwrap(), tx))
+    });
     pass_each_shard(&engine);
     let _tx = sender.join().unwrap();
     assert_eq!(rx.try_recv().unwrap().1, 1);

@@ -3,10 +3,12 @@
 //! The suspended thread waits until the other work is done. So other work that waits for it is a deadlock.
 
 use std::cell::RefCell;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::task::{Context, Poll, Wake, Waker};
 
+use futures_core::Stream;
 use loom::sync::Notify;
 use loom::sync::atomic::AtomicBool;
 use loom::thread;
@@ -341,16 +343,21 @@ fn a_suspended_waker_keeps_no_message_from_a_waiter() {
     let (marker, (mut tx, mut rx)) = (engine.marker(), engine.channel());
     let wake_ups = Arc::new(WakeUps::default());
     let waker = Waker::from(wake_ups.clone());
-    let mut receiving = std::pin::pin!(rx.recv_event_async());
-    assert!(receiving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+    let mut events = rx.events();
+    let mut poll_next = || Pin::new(&mut events).poll_next(&mut Context::from_waker(&waker));
+    assert!(poll_next().is_pending());
 
     while_suspended(
         move || assert!(marker.mark().is_ok()),
         || {
             tx.send(1).unwrap();
             assert!(wake_ups.count() > 0);
-            let event = receiving.poll(&mut Context::from_waker(&waker));
-            assert!(matches!(event, Poll::Ready(Ok(Event::Message(_, 1)))), "{event:?}");
+            // The mark can have moved the clock before the message has a number.
+            let event = match poll_next() {
+                Poll::Ready(Some(Event::Clock(_))) => poll_next(),
+                event => event,
+            };
+            assert!(matches!(event, Poll::Ready(Some(Event::Message(_, 1)))), "{event:?}");
         },
     );
 }

@@ -3,6 +3,7 @@
 use loom::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use loom::sync::{Arc, Mutex};
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::{Drive, Engine, Event, Notice, RecvError, Seq, Ticket};
 
 use crate::harness::{models, must_reach, reach};
@@ -17,7 +18,7 @@ models! {
     a_wait_for_a_mark_ends, 2, 100;
     immediate_and_submitted_marks_are_in_one_order, 2, 100;
     each_continuation_runs_once_and_in_order, 2, 100;
-    a_gate_opens_though_the_end_races_with_it, 2, 200;
+    a_gate_opens_though_the_end_races_with_it, 2, 150;
     a_mark_of_an_outbox_keeps_its_place, 2, 10;
     a_parked_receiver_wakes_for_a_notice, 2, 100;
     a_notice_keeps_its_place_at_a_full_inbox, 2, 100;
@@ -207,7 +208,7 @@ fn a_gate_opens_though_the_end_races_with_it() {
     let mut tx = engine.sender(&rx.address()).unwrap();
     let source = tx.source();
     let author = thread::spawn(move || {
-        tx.send(1).unwrap();
+        send_with_pass(&mut tx, 1).unwrap();
         drop(tx);
     });
     let gate = engine.marker().gate(&[source]).unwrap();

@@ -1,6 +1,7 @@
 //! Two receivers read as one stream, while messages come and the clock moves; parked, and not.
 
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::{Event, Merge, Receiver, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -8,10 +9,10 @@ use crate::promises::engine;
 
 models! {
     a_merge_keeps_the_order, 2, 8000;
-    a_merge_returns_no_clock_too_early, 2, 50;
-    a_parked_merge_wakes_for_a_message, 2, 100;
+    a_merge_returns_no_clock_too_early, 2, 30;
+    a_parked_merge_wakes_for_a_message, 2, 40;
     a_parked_merge_wakes_for_its_end, 2, 300;
-    a_dependent_merge_wakes_for_progress, 2, 15_000;
+    a_dependent_merge_wakes_for_progress, 2, 1300;
 }
 
 /// Receives once, and checks that the numbers rise.
@@ -38,7 +39,7 @@ fn a_merge_keeps_the_order() {
     let mut all = merge(rx2, rx);
     let author = thread::spawn(move || {
         tx.send_stamped(1).unwrap();
-        tx2.send(2).unwrap();
+        send_with_pass(&mut tx2, 2).unwrap();
         (tx, tx2)
     });
     let mut values: Vec<u64> = all.try_recv().ok().map(|(_, value)| value).into_iter().collect();
@@ -62,10 +63,10 @@ fn a_merge_returns_no_clock_too_early() {
     let (mut elsewhere, _other) = engine.channel::<u64>();
     let mut all = merge(rx, rx2);
     let author = thread::spawn(move || {
-        tx2.send(2).unwrap();
+        send_with_pass(&mut tx2, 2).unwrap();
         tx2
     });
-    elsewhere.send(1).unwrap();
+    send_with_pass(&mut elsewhere, 1).unwrap();
     let mut told = Vec::new();
     look(&mut all, &mut told);
     let _tx2 = author.join().unwrap();
@@ -119,7 +120,7 @@ fn a_dependent_merge_wakes_for_progress() {
         assert_eq!(all.recv().unwrap().0, 2.into());
         all
     });
-    tx2.send(2).unwrap();
+    send_with_pass(&mut tx2, 2).unwrap();
     assert!(first.try_recv().is_err());
     let _all = receiver.join().unwrap();
     drop((tx, tx2, first));

@@ -23,7 +23,7 @@ models! {
     a_merge_on_fences_wakes_for_a_message, 3, 50;
     a_task_that_parks_seldom_wakes_for_a_free_slot, 3, 10;
     a_sender_on_fences_wakes_for_a_free_slot, 3, 100;
-    a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 100;
+    a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 70;
     a_waiter_on_fences_wakes_for_a_progress, 3, 100;
     a_waiter_meets_the_end_of_the_fences_of_a_progress, 3, 100;
 }

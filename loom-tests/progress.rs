@@ -3,6 +3,7 @@
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::{RecvError, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -12,7 +13,7 @@ models! {
     progress_is_true_beside_a_receiver, 2, 100;
     progress_that_was_read_is_visible_to_others, 2, 40;
     a_wait_for_progress_ends, 2, 50;
-    a_wait_for_a_parked_receiver_ends_with_the_clock, 2, 1000;
+    a_wait_for_a_parked_receiver_ends_with_the_clock, 2, 190;
     a_dependent_receiver_wakes_for_progress, 2, 10_000;
     a_dependent_receiver_wakes_for_an_end, 2, 40;
     nothing_passes_a_dead_stage, 2, 100;
@@ -30,8 +31,8 @@ fn progress_is_true_beside_a_receiver() {
     let receiver = thread::spawn({
         let done = done.clone();
         move || {
-            tx.send(1).unwrap();
-            elsewhere.send(2).unwrap();
+            send_with_pass(&mut tx, 1).unwrap();
+            send_with_pass(&mut elsewhere, 2).unwrap();
             if rx.try_recv().is_ok() {
                 done.store(1, Relaxed);
             }

@@ -6,6 +6,7 @@
 use std::mem::ManuallyDrop;
 
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::{Engine, Event, Outbox, Receiver, Sender, Seq, Target};
 
 use crate::harness::{models, must_reach, reach};
@@ -61,10 +62,10 @@ fn o1_dense() {
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut tx2 = tx.clone();
     let other = thread::spawn(move || {
-        tx2.send(20).unwrap();
+        send_with_pass(&mut tx2, 20).unwrap();
         tx2
     });
-    tx.send(10).unwrap();
+    send_with_pass(&mut tx, 10).unwrap();
     let told = watch(&mut rx, 1);
     let _tx2 = other.join().unwrap();
     let messages = finish(&mut rx, told);
@@ -97,13 +98,13 @@ fn o3_causal_after_the_clock() {
     let (mut tx, mut rx) = engine.channel::<u64>();
     let (mut tx2, mut rx2) = engine.channel::<u64>();
     let other = thread::spawn(move || {
-        tx.send(1).unwrap();
+        send_with_pass(&mut tx, 1).unwrap();
         tx
     });
     let clock = engine.clock();
     let reader = thread::spawn(move || {
         let now = clock.now();
-        tx2.send(2).unwrap();
+        send_with_pass(&mut tx2, 2).unwrap();
         (now, tx2)
     });
     let (now, _tx2) = reader.join().unwrap();
@@ -123,8 +124,8 @@ fn o5_clock_safety() {
     let (mut tx, mut rx) = engine.channel::<u64>();
     let (mut elsewhere, _other) = engine.channel::<u64>();
     let sender = thread::spawn(move || {
-        elsewhere.send(1).unwrap();
-        tx.send(2).unwrap();
+        send_with_pass(&mut elsewhere, 1).unwrap();
+        send_with_pass(&mut tx, 2).unwrap();
         (tx, elsewhere)
     });
     let told = watch(&mut rx, 2);
@@ -140,9 +141,9 @@ fn o5_with_a_full_inbox() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut tx2 = tx.clone();
-    tx2.send(1).unwrap();
+    send_with_pass(&mut tx2, 1).unwrap();
     let sender = thread::spawn(move || {
-        tx.send(2).unwrap();
+        send_with_pass(&mut tx, 2).unwrap();
         tx
     });
     let told = watch(&mut rx, 2);
@@ -195,9 +196,9 @@ fn o5_joining_late() {
         let engine = engine.clone();
         move || {
             let mut tx = engine.sender(&to_rx).unwrap();
-            tx.send(1).unwrap();
+            send_with_pass(&mut tx, 1).unwrap();
             let mut other = engine.sender(&to_elsewhere).unwrap();
-            other.send(2).unwrap();
+            send_with_pass(&mut other, 2).unwrap();
             (tx, other)
         }
     });

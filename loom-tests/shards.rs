@@ -1,7 +1,7 @@
 //! Several shards on one clock: their floors, shards that become one, gates over two of them, and the sweeper.
 
 use loom::thread;
-use mainspring::parts::idle_at_once;
+use mainspring::parts::{idle_at_once, send_with_pass};
 use mainspring::{Engine, Event, Notice, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -130,9 +130,9 @@ fn a_parked_receiver_wakes_while_its_shard_is_absorbed() {
     let (mut tx, mut rx) = engine.channel();
     rx.try_recv().unwrap_err();
     let joiner = absorb(&engine, &rx);
-    tx.send(1).unwrap();
+    send_with_pass(&mut tx, 1).unwrap();
     let _kept = joiner.join().unwrap();
-    assert_eq!(engine.clock().now(), Seq::new(1), "the lane had its wake-up flag");
+    assert_eq!(engine.clock().now(), Seq::new(1), "the sender has requested a pass");
 }
 
 fn notices_keep_their_order_while_their_shard_is_absorbed() {

@@ -3,6 +3,7 @@
 use std::future::pending;
 
 use loom::thread;
+use mainspring::parts::send_with_pass;
 use mainspring::supervise::{Crash, Device, LinkMode, Message, Reason, Report};
 use mainspring::{Event, Receiver, RecvError};
 
@@ -18,7 +19,7 @@ models! {
     devices_may_link_each_other_at_once, 3, 5;
     a_stop_wakes_the_work_of_a_device, 3, 1000;
     the_notice_of_a_device_follows_its_last_message, 1, 400;
-    the_notice_of_a_killed_device_follows_what_was_sent, 2, 500;
+    the_notice_of_a_killed_device_follows_what_was_sent, 2, 200;
     a_monitor_of_a_receiver_may_meet_the_end_of_a_device, 3, 60;
 }
 
@@ -125,7 +126,7 @@ fn the_notice_of_a_killed_device_follows_what_was_sent() {
     must_reach(&["sent", "fenced"]);
     let (device, mut tx, mut rx) = owner();
     rx.monitor(&device).unwrap();
-    let worker = thread::spawn(move || (tx.send(7).is_ok(), tx));
+    let worker = thread::spawn(move || (send_with_pass(&mut tx, 7).is_ok(), tx));
     device.kill();
     let (is_sent, _tx) = worker.join().unwrap();
     reach(if is_sent { "sent" } else { "fenced" });

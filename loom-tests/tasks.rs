@@ -15,16 +15,16 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_task_wakes_for_each_message, 2, 2000;
-    a_task_with_another_waker_wakes, 2, 500;
+    a_task_wakes_for_each_message, 2, 1600;
+    a_task_with_another_waker_wakes, 2, 300;
     a_thread_wakes_after_a_cancelled_task, 2, 2000;
     a_task_wakes_after_a_forgotten_one, 2, 2000;
-    a_thread_wakes_after_a_forgotten_task, 2, 2000;
+    a_thread_wakes_after_a_forgotten_task, 2, 1500;
     a_task_wakes_after_a_spurious_wake_up, 2, 400;
     a_blocked_task_wakes_for_a_free_slot, 1, 200;
     a_cancelled_number_is_dropped_once, 2, 1000;
-    a_task_wakes_for_the_number_after_another, 2, 300;
-    waits_for_different_numbers_end, 1, 300;
+    a_task_wakes_for_the_number_after_another, 2, 100;
+    waits_for_different_numbers_end, 1, 150;
     a_task_wakes_for_the_progress_after_another, 2, 200;
     waits_for_different_progress_end, 1, 600;
     a_wait_for_the_progress_of_another_lane_ends, 2, 10;

@@ -1,20 +1,20 @@
 //! Every wait ends. A failure is a deadlock, which loom finds; there is no time-out.
 
 use loom::thread;
-use mainspring::parts::pass_each_shard;
+use mainspring::parts::{pass_each_shard, send_with_pass};
 
 use crate::harness::models;
 use crate::promises::engine;
 
 models! {
-    a_parked_receiver_wakes_for_each_message, 2, 1000;
+    a_parked_receiver_wakes_for_each_message, 2, 400;
     a_parked_receiver_wakes_for_each_lane, 2, 8000;
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
-    a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 1000;
+    a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;
     a_stamping_sender_gets_its_number, 2, 400;
     a_message_behind_a_full_inbox_arrives, 3, 100;
     a_parked_receiver_behind_a_full_inbox_wakes, 2, 700;
-    a_receiver_of_events_wakes_for_the_clock, 2, 60;
+    a_receiver_of_events_wakes_for_the_clock, 2, 10;
     what_was_sent_before_is_found, 2, 20;
 }
 
@@ -85,7 +85,7 @@ fn a_stamping_sender_gets_its_number() {
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut first = tx.clone();
-    first.send(0).unwrap();
+    send_with_pass(&mut first, 0).unwrap();
     let sender = thread::spawn(move || {
         let seq = tx.send_stamped(1).unwrap();
         assert_eq!(seq.get(), 2);
@@ -103,7 +103,7 @@ fn a_message_behind_a_full_inbox_arrives() {
     let mut out = engine.outbox();
     let (to_a, to_b) = (out.add(&a.address()).unwrap(), out.add(&b.address()).unwrap());
     let mut filler = engine.sender(&b.address()).unwrap();
-    filler.send(0).unwrap();
+    send_with_pass(&mut filler, 0).unwrap();
     let author = thread::spawn(move || {
         out.send(to_b, 1).unwrap();
         out.send(to_a, 2).unwrap();
@@ -123,7 +123,7 @@ fn a_parked_receiver_behind_a_full_inbox_wakes() {
     let mut out = engine.outbox();
     let (to_a, to_b) = (out.add(&a.address()).unwrap(), out.add(&b.address()).unwrap());
     let mut filler = engine.sender(&b.address()).unwrap();
-    filler.send(0).unwrap();
+    send_with_pass(&mut filler, 0).unwrap();
     let sleeper = thread::spawn(move || {
         assert_eq!(a.recv().unwrap().1, 2);
         a

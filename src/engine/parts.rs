@@ -69,6 +69,14 @@ pub fn pass_each_shard(engine: &Engine) -> bool {
         .fold(false, |did_something, it| it.pass_or_request() | did_something)
 }
 
+/// Sends a value, and then requests a pass of the sender's shard, as a sender does beside a waiter for the clock.
+pub fn send_with_pass<T: Send + 'static>(
+    sender: &mut crate::Sender<T>,
+    value: T,
+) -> Result<(), crate::SendError<T>> {
+    sender.send(value).inspect(|()| sender.writer.shard.request_pass())
+}
+
 /// Sweeps as a waiter for the clock does.
 pub fn sweep(engine: &Engine) {
     engine.shard.sweep_for_waiter();

@@ -29,7 +29,7 @@ impl Count {
         count
     }
 
-    /// Begins again at 0. The caller is the only writer.
+    /// Begins again at 0. An addition at the same moment can be lost.
     pub(crate) fn reset(&self) {
         // Relaxed: see `get`.
         self.0.store(0, Relaxed);

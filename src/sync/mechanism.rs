@@ -12,6 +12,10 @@ pub(crate) enum Mechanism {
     FastPath,
     /// After a burst, a receiver waits for several messages.
     Coalescing,
+    /// A sender that finds only a few free slots pauses.
+    Pacing,
+    /// The fast path has the processor fetch its cache lines all at once.
+    Prefetch,
     /// A task parks without a pass.
     DirectWake,
     /// A receiver's thread polls a while longer before it parks.
@@ -33,6 +37,8 @@ impl Mechanism {
         Some(match std::env::var("MAINSPRING_WITHOUT").ok()?.as_str() {
             "fast-path" => Self::FastPath,
             "coalescing" => Self::Coalescing,
+            "pacing" => Self::Pacing,
+            "prefetch" => Self::Prefetch,
             "direct-wake" => Self::DirectWake,
             "lingering" => Self::Lingering,
             "outbox-window" => Self::OutboxWindow,

@@ -1,12 +1,16 @@
 //! A hint to the processor.
 
+use super::Mechanism;
+
 /// Has the processor fetch the cache line at an address, while the caller does something else.
 #[inline(always)]
 pub(crate) fn prefetch<T>(_address: *const T) {
-    #[cfg(all(target_arch = "x86_64", not(miri)))]
-    // SAFETY: every x86-64 processor has SSE, and a prefetch is no access.
-    unsafe {
-        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        _mm_prefetch(_address.cast(), _MM_HINT_T0);
+    if Mechanism::Prefetch.is_on() {
+        #[cfg(all(target_arch = "x86_64", not(miri)))]
+        // SAFETY: every x86-64 processor has SSE, and a prefetch is no access.
+        unsafe {
+            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+            _mm_prefetch(_address.cast(), _MM_HINT_T0);
+        }
     }
 }

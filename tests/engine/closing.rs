@@ -371,7 +371,7 @@ fn a_sender_on_a_full_lane_is_freed_by_its_receivers_drop() {
                     _ => out.send(target, n).err().map(|error| error.value),
                 })
             });
-            until_kicked_since(&engine, kicks + 1);
+            until_kicked_since(&engine, kicks + u64::from(round % 4 >= 2));
             drop(rx);
             assert!(blocked.join().unwrap().unwrap() <= 2);
         });

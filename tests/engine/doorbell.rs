@@ -2,7 +2,7 @@
 
 use std::task::{Poll, Waker};
 
-use mainspring::{Engine, Merge, Receiver, Sender, Seq, TryRecvError, parts};
+use mainspring::{Engine, Event, Merge, Notice, Receiver, Sender, Seq, TryRecvError, parts};
 
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
@@ -26,26 +26,29 @@ fn used_senders(engine: &Engine, rx: &mut Receiver<u64>, count: usize) -> Vec<Se
 mod reads {
     use super::*;
 
-    const MESSAGES: u64 = 20_000;
+    const MESSAGES: usize = 20_000;
 
-    /// Returns how many tails are read for a message and the empty poll after it, once the engine has settled.
-    fn reads_per_message(tx: &mut Sender<u64>, rx: &mut Receiver<u64>) -> f64 {
-        let mut reads = 0;
-        for _ in 0..3 {
+    /// Returns how many tails are read for a message and the empty poll after it, once the engine has settled: most
+    /// often, and on average.
+    fn reads_per_message(tx: &mut Sender<u64>, rx: &mut Receiver<u64>) -> (u64, f64) {
+        let count_reads = |value| {
             let before = parts::lane_reads();
-            for value in 0..MESSAGES {
-                pass_on(tx, rx, value);
-                assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
-            }
-            reads = parts::lane_reads() - before;
-        }
-        reads as f64 / MESSAGES as f64
+            pass_on(tx, rx, value);
+            assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+            parts::lane_reads() - before
+        };
+        let mut reads =
+            Vec::from_iter((0..3 * MESSAGES as u64).map(count_reads)).split_off(2 * MESSAGES);
+        reads.sort_unstable();
+        (reads[MESSAGES * 98 / 100], reads.iter().sum::<u64>() as f64 / MESSAGES as f64)
     }
 
+    /// The averages include the sweeps, which read a few tails of any lanes.
     #[track_caller]
-    fn assert_same_reads(with: impl Fn(usize) -> f64) {
+    fn assert_same_reads(with: impl Fn(usize) -> (u64, f64)) {
         let (few, many) = (with(10), with(10_000));
-        assert!(few >= 1.0 && many < few + 0.25, "{few} reads with 10, and {many} with 10,000");
+        let is_same = few.0 >= 1 && many.0 == few.0 && many.1 < few.1 + 0.1;
+        assert!(is_same, "{few:?} reads with 10, and {many:?} with 10,000");
     }
 
     #[test]
@@ -148,6 +151,67 @@ fn a_send_wakes_its_receiver_and_runs_no_pass() {
         assert!(
             matches!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((_, it))) if it == value as u64)
         );
+    }
+}
+
+#[test]
+fn a_first_message_wakes_its_receiver_and_runs_no_pass() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders: Vec<_> = (0..100).map(|_| engine.sender(&rx.address()).unwrap()).collect();
+    let (waker, wakes) = counter();
+    for (value, tx) in (0_u64..).zip(&mut senders) {
+        let mut receiving = rx.recv_async();
+        poll_until_asleep(&mut receiving, &waker);
+        let before = (parts::passes(&engine), wakes.count());
+        tx.send(value).unwrap();
+        assert_eq!((parts::passes(&engine), wakes.count()), (before.0, before.1 + 1));
+        assert_eq!(
+            poll_once(&mut receiving, &waker),
+            Poll::Ready(Ok((Seq::new(value + 1), value)))
+        );
+    }
+}
+
+#[test]
+fn a_busy_lane_does_not_delay_a_new_lane() {
+    for burst in [1, 100] {
+        let (mut busy, mut rx) = Engine::new().channel();
+        let mut receive_burst = |busy: &mut Sender<u64>| {
+            busy.send_batch(vec![0; burst]).unwrap();
+            (0..burst).map(|_| rx.recv().unwrap().1).sum::<u64>()
+        };
+        assert_eq!((0..10).map(|_| receive_burst(&mut busy)).sum::<u64>(), 0);
+        let mut new = busy.clone();
+        new.send(1).unwrap();
+        assert_eq!((0..3).map(|_| receive_burst(&mut busy)).sum::<u64>(), 1);
+    }
+}
+
+#[test]
+fn a_run_in_the_inbox_comes_before_the_fast_path() {
+    let engine = small_engine();
+    let (mut tx, mut rx) = engine.channel();
+    (0..3).for_each(|value| pass_on(&mut tx, &mut rx, value));
+    tx.send(3).unwrap();
+    engine.pass();
+    tx.send(4).unwrap();
+    assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((Seq::new(4), 3)), Ok((Seq::new(5), 4))]);
+}
+
+#[test]
+fn a_notice_comes_before_a_single_message_of_any_lane() {
+    let engine = small_engine();
+    let mut rx = engine.receiver();
+    let mut senders = used_senders(&engine, &mut rx, 2);
+    poll_until_asleep(&mut rx.recv_async(), Waker::noop());
+    for at in [0, 1, 1, 0] {
+        senders.iter_mut().for_each(|tx| pass_on(tx, &mut rx, 0));
+        engine.notify(&rx.address(), Notice::new(())).unwrap().wait().unwrap();
+        senders[at].send(1).unwrap();
+        assert_eq!(rx.try_recv(), Err(TryRecvError::Notice));
+        assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(..))));
+        assert_eq!(rx.try_recv().unwrap().1, 1);
     }
 }
 

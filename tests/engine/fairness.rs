@@ -251,6 +251,8 @@ fn the_short_way_forgets_no_other_receiver() {
             let (mut rare, mut other) = engine.channel();
             rare.send(0).unwrap();
             other.recv().unwrap();
+            // A sweep leaves a message to a receiver that has read since the last sweep.
+            engine.pass();
             for round in 1..70 {
                 rare.send(round).unwrap();
                 let mut received = 0;

@@ -224,6 +224,7 @@ fn shards_that_are_united_keep_their_queues_and_gates() {
         // The last sender comes first, so that the order of the queue is not that of the ids.
         for (number, tx) in (0..).zip(senders.iter_mut().rev()) {
             tx.send(number).unwrap();
+            engine.pass();
         }
         let sources: Vec<_> = senders.iter().map(Sender::source).collect();
         (rx, senders, engine.marker().gate(&sources).unwrap())

@@ -154,8 +154,10 @@ fn a_sweep_lets_no_message_overtake_at_a_full_inbox() {
             out.add(&other.address()).unwrap();
         }
         let mut second = first.clone();
-        first.send(1).unwrap();
-        second.send(2).unwrap();
+        for (tx, value) in [(&mut first, 1), (&mut second, 2)] {
+            tx.send(value).unwrap();
+            engine.pass();
+        }
         first.send(3).unwrap();
         assert_eq!(sweep(&engine), 1);
         assert_eq!(received(&mut rx), [(1, 1), (2, 2), (3, 3)]);

@@ -102,6 +102,24 @@ fn members_take_turns() {
 }
 
 #[test]
+fn a_member_that_was_full_has_its_turn_as_soon_as_it_has_read() {
+    let engine = Engine::builder().capacity(2).build().unwrap();
+    let group = engine.group();
+    let (mut quick, mut slow) = (group.subscribe(), group.subscribe());
+    let mut out = engine.outbox();
+    let to = out.add_group(&group).unwrap();
+    for value in 0..20 {
+        if value == 10 {
+            assert_eq!(slow.try_recv().unwrap().1, 1);
+        }
+        out.send_next(to, value).unwrap();
+        quick.try_recv().ok();
+    }
+    drop(out);
+    assert_eq!(values(&mut slow), [3, 10]);
+}
+
+#[test]
 fn a_full_member_is_skipped() {
     let engine = Engine::builder().capacity(2).build().unwrap();
     let group = engine.group();

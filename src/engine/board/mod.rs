@@ -47,7 +47,7 @@ use crossbeam_utils::CachePadded;
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
 use crate::engine::wait::{ReadySet, SeqWaiters};
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Count, Ordering::Relaxed, WATCHED_SEQS};
+use crate::sync::{Arc, Count, Ordering::Relaxed, WATCHED_SEQS, prefetch};
 use callbacks::CallbackQueue;
 use mark_queue::PendingMarks;
 use reservations::{Reservations, Spares};
@@ -143,6 +143,13 @@ impl Board {
             marks: PendingMarks::default(),
             counts: PassCounts::default(),
         }
+    }
+
+    /// Has the processor fetch what the fast path needs.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self) {
+        prefetch(&raw const self.floor);
+        prefetch(&raw const self.marks);
     }
 
     /// Whether no pass or sweep has claimed numbers that are not handed out.

@@ -85,7 +85,7 @@ pub(crate) struct Topology {
     /// For a follower: passes commit every sequence number up to this one. Read and written under the list's lock.
     promised: AtomicU64,
     changes: Mutex<VecDeque<Change>>,
-    /// The list has a change that is no new sender. Written under the list's lock.
+    /// The list has a change. Written under the list's lock.
     is_pass_due: AtomicBool,
     /// No pass applies changes any more, so the list stays empty. Read and written under its lock.
     is_closed: AtomicBool,
@@ -113,9 +113,7 @@ impl TopologyGuard<'_> {
             // Relaxed: under the list's lock. No pass promises more before it has applied this change.
             explicit_seqs.state().advance_to(topology.promised.load(Relaxed));
         }
-        if !matches!(change, Change::AddLane { .. }) {
-            topology.set_pass_due(true);
-        }
+        topology.set_pass_due(true);
         self.changes.push_back(change);
         topology.increment_generation();
         self.changes.len()
@@ -162,7 +160,7 @@ impl Topology {
         self.generation.store(self.generation() + 1, Relaxed);
     }
 
-    /// Whether a change waits for which its author requests a pass. Each other change concerns only a new sender.
+    /// Whether a change waits in the list. Its author requests a pass.
     #[inline]
     pub(crate) fn is_pass_due(&self) -> bool {
         // Relaxed: see `generation`.

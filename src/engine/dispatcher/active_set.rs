@@ -4,7 +4,7 @@
 //!            has a message               silent for some passes
 //!   ┌─────────────────────── ACTIVE ──────────────────────┐
 //!   │                          ▲                          ▼
-//!   │ bit set, has a message   │ has a message        CANDIDATE ◀── joins, with its flag set
+//!   │ bit set, has a message   │ has a message        CANDIDATE ◀── joins
 //!   └───────── IDLE ◀──────────┴──────────────────────────┘
 //!                   still silent after the wake-up flag and a heavy barrier
 //! ```
@@ -95,7 +95,7 @@ impl ActiveSet {
         }
     }
 
-    /// Adds a source that has joined, with its wake-up flag set.
+    /// Adds a source that has joined.
     pub(super) fn join(&mut self, id: usize, source: &mut SourceState, pass: u64) {
         self.list.push(id);
         // Its writer may not have seen its index yet. So the source needs a barrier that is still to come.

@@ -33,10 +33,11 @@ impl Dispatcher {
         self.work = work;
     }
 
-    /// Hands out the messages whose numbers sweeps have reserved. The holder of the shard does that first, so the
-    /// topology is as the sweeps have found it. The next pass reports the wake-ups.
+    /// Hands out the messages whose numbers sweeps have reserved. Each holder of the shard does that first, but for the
+    /// fast path. So the topology is as the sweeps have found it. The next pass reports the wake-ups.
     #[inline]
     pub(crate) fn hand_out_reserved(&mut self) {
+        self.is_undisturbed = false;
         if self.board.reservations.is_open() {
             self.run_reserved_turns();
         }

@@ -75,9 +75,10 @@ impl Sources {
     }
 
     /// Adds a source, which each pass polls at first.
-    pub(super) fn add(&mut self, kind: SourceKind, ready: &ReadySet) {
+    pub(super) fn add(&mut self, kind: SourceKind, ready: &ReadySet) -> usize {
         let id = self.insert(SourceState::new(kind), ready);
         self.active.join(id, &mut self.slab[id], self.passes);
+        id
     }
 
     fn insert(&mut self, mut source: SourceState, ready: &ReadySet) -> usize {

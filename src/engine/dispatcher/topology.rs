@@ -164,7 +164,13 @@ impl Dispatcher {
             }
             Change::AddLane { lane, inbox, key } => {
                 let route = self.destinations.connect(&inbox, key);
-                self.add_source(SourceKind::Lane { lane, route });
+                let has_bell = lane.has_bell();
+                let id = self.add_source(SourceKind::Lane { lane, route });
+                if has_bell && !self.sources.keeps_flags() {
+                    // Its sender rings. Only a pass clears the flag, and the receiver may not run one for long.
+                    self.sources[id].state().clear_needs_pass(false);
+                    self.served.push(id);
+                }
             }
             Change::AddClosedLane { lane } => {
                 self.add_source(SourceKind::Lane { lane, route: None });
@@ -212,8 +218,8 @@ impl Dispatcher {
         }
     }
 
-    fn add_source(&mut self, kind: SourceKind) {
-        self.sources.add(kind, &self.board.ready);
+    fn add_source(&mut self, kind: SourceKind) -> usize {
+        self.sources.add(kind, &self.board.ready)
     }
 
     fn add_forwarder(&mut self, explicit: Arc<ExplicitSeqs>, recipients: Recipients) {

@@ -20,42 +20,51 @@ pub(crate) struct Deferred {
     wakes_clock_waiters: bool,
 }
 
+impl Deferred {
+    /// Whether there is nothing to do.
+    #[inline]
+    pub(crate) fn is_empty(self) -> bool {
+        !(self.needs_pass | self.wakes_clock_waiters)
+    }
+}
+
+/// The numbers that a receiver has claimed for one of its lanes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Claim {
+    /// 0 if the messages need a pass.
+    pub(crate) len: u64,
+    pub(crate) first_seq: u64,
+    pub(crate) deferred: Deferred,
+}
+
 impl Shard {
-    /// Assigns numbers to the messages of a lane before `end`, for its receiver, if the shard is free and `has_run`
-    /// finds no run in the inbox. Returns how many, and the first. Then the call has passed a fence, and the caller
-    /// wakes the sender if that waits for a number.
+    /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and `has_run` finds no run in
+    /// the inbox. If there are numbers, the call has passed a fence, and the caller wakes a sender that waits for one.
     #[inline(always)]
     pub(crate) fn assign_own_lane(
         &self,
         lane: &LaneState,
         inbox: &Inbox,
-        end: u64,
+        global: &Global,
         has_run: impl FnOnce() -> bool,
-    ) -> (Option<(u64, u64)>, Deferred) {
+    ) -> Claim {
         let shard = self.live();
-        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else {
-            return Default::default();
-        };
+        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else { return Claim::default() };
         let mut held = Locked { shard, dispatcher };
         let run = held.poison_on_panic(
             #[inline(always)]
-            |dispatcher| {
-                if has_run() { None } else { dispatcher.assign_own_lane(lane, inbox, end) }
-            },
+            |dispatcher| dispatcher.assign_own_lane(lane, inbox, has_run),
         );
         let needs_pass = held.dispatcher.release();
-        let deferred = if run.is_some() { find_waiters(&self.global) } else { Deferred::default() };
-        (run, Deferred { needs_pass, ..deferred })
+        let deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
+        let (len, first_seq) = run.unwrap_or_default();
+        Claim { len, first_seq, deferred: Deferred { needs_pass, ..deferred } }
     }
 
-    /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard.
+    /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard, but for its board.
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
-        let dispatcher = std::ptr::from_ref(&self.dispatcher).cast::<[u8; 64]>();
-        prefetch(dispatcher);
-        prefetch(dispatcher.wrapping_add(1));
-        prefetch(&raw const self.board.floor);
-        prefetch(&raw const self.board.marks);
+        prefetch(&raw const self.dispatcher);
     }
 
     /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.
@@ -86,7 +95,7 @@ impl Shard {
     /// Does what a claim has left to do.
     #[inline]
     pub(crate) fn run_deferred(&self, deferred: Deferred) {
-        if deferred.needs_pass | deferred.wakes_clock_waiters {
+        if !deferred.is_empty() {
             self.run_deferred_rarely(deferred);
         }
     }

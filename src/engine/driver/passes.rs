@@ -140,10 +140,10 @@ impl Shard {
             }
             let is_due = effects.needs_pass || is_requested;
             let has_waiters_left = shard.apply_effects(&mut effects);
-            if let Some(sources) = to_list {
-                outcome.sweep = outcome.sweep.max(shard.list_sources(sources));
+            if to_list.is_some_and(|sources| shard.list_sources(sources)) {
+                outcome.sweep = Some(Occasion::Waiting);
             }
-            if effects.is_sweep_due {
+            if effects.is_sweep_due || shard.has_many_listings() {
                 outcome.sweep.get_or_insert(Occasion::Busy);
             }
             // Waiters that remain need a pass after the next message. So the lanes need their flags set. A pass that

@@ -46,6 +46,7 @@ const BUSY_STEP: usize = 8;
 pub(super) struct Sweeper {
     /// The sources that the next sweep adds to the list.
     added: Stack<Listed>,
+    /// About how many they are.
     listings: Count,
     list: CombiningLock<List>,
 }
@@ -103,23 +104,23 @@ impl Sweeper {
 }
 
 impl Shard {
-    /// Lists sources of this shard, whose wake-up flags a pass may have cleared. Returns the sweep that has to follow.
+    /// Lists sources of this shard, whose wake-up flags a pass may have cleared. True if a waiter needs a sweep now.
     #[cold]
-    pub(super) fn list_sources(&self, origins: Vec<Origin>) -> Option<Occasion> {
-        let mut is_due = false;
-        for origin in origins {
-            self.add_to_list(origin);
-            is_due |= self.engine.sweeper.listings.add(1).is_multiple_of(LISTINGS_MAX);
-        }
-        if self.has_waiter_after_listing() {
-            Some(Occasion::Waiting)
-        } else {
-            is_due.then_some(Occasion::Busy)
-        }
+    pub(super) fn list_sources(&self, origins: Vec<Origin>) -> bool {
+        origins.into_iter().for_each(|origin| self.add_to_list(origin));
+        self.has_waiter_after_listing()
     }
 
     fn add_to_list(&self, origin: Origin) {
-        self.engine.sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
+        let sweeper = &self.engine.sweeper;
+        sweeper.listings.add(1);
+        sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
+    }
+
+    /// Whether so many sources were listed since the last sweep that a pass has to be followed by one.
+    #[inline]
+    pub(super) fn has_many_listings(&self) -> bool {
+        self.engine.sweeper.listings.get() >= LISTINGS_MAX
     }
 
     /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write: its listing, or
@@ -131,10 +132,10 @@ impl Shard {
     }
 
     /// Spares a sender with a bell the pass that its lane's flag asks for. The sweeper learns of the lane instead, in
-    /// case the receiver is not reading. False if the pass is needed: for a new lane, or for a waiter for the clock.
+    /// case the receiver is not reading. False if a waiter for the clock needs the pass.
     #[cold]
     pub(super) fn leave_pass_to_receiver(&self, source: &Arc<LaneState>) -> bool {
-        if !source.has_bell() || source.assigned() == 0 {
+        if !source.has_bell() {
             return false;
         }
         if source.set_listed() {
@@ -164,6 +165,7 @@ impl Shard {
             Occasion::Waiting | Occasion::Asked => sweeper.list.lock_or_request(),
         };
         while let Some(mut list) = lock(occasion) {
+            sweeper.listings.reset();
             let part = list.begin_sweep(sweeper.added.take(), occasion);
             let has_waiters =
                 occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();

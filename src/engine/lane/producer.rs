@@ -122,6 +122,23 @@ impl<T> Producer<T> {
     /// Reads how far the receiver has come. Returns whether there is a free slot.
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
+        if self.limit == 0 || self.lane.subscribers.is_some() {
+            return self.prepare_and_read_head();
+        }
+        self.read_head()
+    }
+
+    #[inline(always)]
+    fn read_head(&mut self) -> bool {
+        self.state().waits().withdraw_slot_wait(self.tail);
+        self.limit = self.state().head() + self.lane.capacity as u64;
+        self.tail < self.limit
+    }
+
+    /// Allocates the slots before the first message, and reclaims those that all subscribers have passed. A closed
+    /// producer comes here, too: its limit is 0.
+    #[inline(never)]
+    fn prepare_and_read_head(&mut self) -> bool {
         if self.is_closed {
             return false;
         }
@@ -130,15 +147,19 @@ impl<T> Producer<T> {
             self.lane.find_slots();
         }
         self.reclaim();
-        self.state().waits().withdraw_slot_wait(self.tail);
-        self.limit = self.state().head() + self.lane.capacity as u64;
-        self.tail < self.limit
+        self.read_head()
     }
 
     /// Returns how many slots are free, as far as the producer knows.
     #[inline]
     pub(crate) fn free_slots(&self) -> u64 {
         self.limit.saturating_sub(self.tail)
+    }
+
+    /// Returns the receiver's head, as the producer has last read it. The producer is not closed.
+    #[inline]
+    pub(crate) fn known_head(&self) -> u64 {
+        self.limit - self.lane.capacity as u64
     }
 
     /// Whether a pass can free slots: in the lane of a broadcaster, a slot is free after its message has its sequence

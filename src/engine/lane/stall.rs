@@ -89,6 +89,7 @@ impl SenderWaits {
     }
 
     /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
+    #[inline]
     pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
         let is_heavy = self.for_slots() != OFTEN || !self.has_parked_lately(tail);
         // Relaxed, both: see their readers.

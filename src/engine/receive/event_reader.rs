@@ -17,12 +17,12 @@ use crate::engine::lane::{MessageRef, Notice};
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
-/// See the module's documentation.
+/// See the module's documentation. What each message needs is next to the first fields of `runs`.
+#[repr(C)]
 pub(super) struct EventReader<T> {
     pub(super) shard: Arc<Shard>,
-    pub(super) runs: RunReader<T>,
-    /// The sequence number of the last event that was returned.
-    pub(super) last_seq: Seq,
+    /// What is left to return after a stage in front of this receiver has ended early.
+    pub(super) last_notice: Option<Box<LastNotice>>,
     /// The highest result of [`caught_up_to`](Self::caught_up_to).
     pub(super) caught_up: Seq,
     /// The receiver was closed when it last looked at the clock, so it returns no further clock.
@@ -33,8 +33,9 @@ pub(super) struct EventReader<T> {
     pub(super) fast_path_uses: Option<u32>,
     /// The receiver's published progress, and the receivers that it is behind; none for most.
     pub(super) dependencies: Option<Box<Dependencies>>,
-    /// What is left to return after a stage in front of this receiver has ended early.
-    pub(super) last_notice: Option<Box<LastNotice>>,
+    /// The sequence number of the last event that was returned.
+    pub(super) last_seq: Seq,
+    pub(super) runs: RunReader<T>,
 }
 
 impl<T: Send + 'static> EventReader<T> {
@@ -85,15 +86,6 @@ impl<T: Send + 'static> EventReader<T> {
     pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
         let message =
             if self.dependencies.is_none() { self.runs.take_plain()? } else { return None };
-        self.last_seq = message.0;
-        Some(message)
-    }
-
-    /// The same, also if the run has gaps.
-    #[inline(always)]
-    pub(super) fn take_moved(&mut self) -> Option<(Seq, T)> {
-        let message =
-            if self.dependencies.is_none() { self.runs.take_moved()? } else { return None };
         self.last_seq = message.0;
         Some(message)
     }
@@ -365,7 +357,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
 
     fn kind_of_plain_wait(&self) -> WaitFor {
         WaitFor::Message {
-            polls: self.runs.pace,
+            pace: self.runs.pace,
             is_single: self.waits_for_single_messages(),
             lingers: self.runs.has_parked(),
         }

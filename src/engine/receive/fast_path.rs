@@ -8,7 +8,7 @@
 //!
 //! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
 //!
-//! Now and then the receiver runs a full pass instead, for its other lanes, and a sweep for all other receivers. It
+//! Now and then the receiver sweeps for all other receivers, and runs a full pass for its lanes that do not ring. It
 //! also leaves to a pass what it must not decide alone: see `dispatcher/fast_path.rs`.
 
 use std::task::{Context, Poll};
@@ -24,10 +24,9 @@ use crate::sync::{LINGER, Mechanism, SPIN_ROUNDS};
 /// fast path.
 const FULL_PASS_INTERVAL: u32 = 64;
 
-/// Each other receiver runs a full pass in place of every 256th use. That pass serves other
-/// receivers only. A round trip uses the fast path twice, once at each end. So less than one round trip in a hundred
-/// has a full pass, and the pass does not show in the 99th percentile.
-const RARE_PASS_INTERVAL: u32 = 256;
+/// Each receiver sweeps after every 256th use. A round trip uses the fast path twice, once at each end. So less than
+/// one round trip in a hundred has a sweep, and the sweep does not show in the 99th percentile.
+const SWEEP_INTERVAL: u32 = 256;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Finds a message of the current lane without waiting. False if there are dependencies, which need more checks.
@@ -39,30 +38,31 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.has_more() && self.dependencies.is_none()
     }
 
-    /// Takes a message of the current lane without waiting, when the run is consumed.
+    /// Takes the next message of the current lane, for which the fast path is worthwhile. The run is consumed, and no
+    /// other lane has rung. None if the call needs more steps.
     #[inline(always)]
-    pub(super) fn take_next_in_lane(&mut self) -> Option<(Seq, T)> {
-        if self.runs.is_fast_path_worthwhile() {
-            self.take_fast_path_inlined();
-        }
-        self.take_plain()
+    pub(super) fn take_from_current_lane(&mut self) -> Option<(Seq, T)> {
+        self.count_plain_use()?;
+        self.runs.take_from_current_lane().inspect(|message| self.last_seq = message.0)
     }
 
-    /// Takes the only new message of another lane, if that needs no pass.
+    /// Takes the next message of a lane that has rung. The run is consumed. None if the call needs more steps.
     #[inline(always)]
-    pub(super) fn take_from_other_lane(&mut self) -> Option<(Seq, T)> {
-        if self.runs.has_other_rung() { self.take_single() } else { None }
+    pub(super) fn take_from_rung_lane(&mut self) -> Option<(Seq, T)> {
+        if !self.runs.is_one_by_one() {
+            return None;
+        }
+        self.count_plain_use()?;
+        self.runs.take_from_rung_lane().inspect(|message| self.last_seq = message.0)
     }
 
-    #[inline(never)]
-    fn take_single(&mut self) -> Option<(Seq, T)> {
-        let uses = self.fast_path_uses.filter(|_| self.dependencies.is_none())?.wrapping_add(1);
-        let message = self.runs.take_single()?;
-        (self.last_seq, self.fast_path_uses) = (message.0, Some(uses));
-        if uses.is_multiple_of(RARE_PASS_INTERVAL) {
-            self.shard.sweep_while_busy();
-        }
-        Some(message)
+    /// Counts a use of the fast path. None if the receiver must not use it, has dependencies, or may have to run a
+    /// pass or a sweep.
+    #[inline(always)]
+    fn count_plain_use(&mut self) -> Option<()> {
+        let uses = self.fast_path_uses.as_mut().filter(|_| self.dependencies.is_none())?;
+        let next = uses.wrapping_add(1);
+        (!next.is_multiple_of(FULL_PASS_INTERVAL)).then(|| *uses = next)
     }
 
     /// Finds a message in the inbox, or in any lane that allows the fast path. False if that takes a pass.
@@ -71,14 +71,16 @@ impl<T: Send + 'static> EventReader<T> {
         if self.fast_path_uses.is_none() || self.dependencies.is_some() {
             return false;
         }
-        if !self.runs.find_run() && self.runs.turn_to_news() {
-            self.assign_after_turn();
+        if !self.runs.find_run()
+            && let Some(key) = self.runs.find_news()
+        {
+            self.assign_lane(key);
             return self.runs.find_run();
         }
         self.runs.has_more()
     }
 
-    /// Whether it is certain, without any further look, that a `try_` call finds nothing.
+    /// Whether it is certain, without any further look, that a `try_` call finds nothing. No other lane has rung.
     #[inline(always)]
     pub(super) fn is_plainly_empty(&self) -> bool {
         self.fast_path_uses.is_some()
@@ -95,33 +97,43 @@ impl<T: Send + 'static> EventReader<T> {
         self.runs.is_one_by_one() & self.fast_path_uses.is_some() & self.dependencies.is_none()
     }
 
-    /// Polls a receiver whose messages may come one by one. That parks without a pass if it can: its senders wake it
-    /// directly. Ready with false if the wait needs a pass.
+    /// Polls a receiver whose messages may come one by one. Ready with false if the wait needs a pass.
     #[inline(always)]
     pub(super) fn poll_lane(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> Poll<bool> {
         if self.find_ready_in_lane() {
             return Poll::Ready(true);
         }
         if self.waits_for_single_messages() {
-            let Waiter { parker, task_wait, .. } = waiter;
-            if task_wait.is_still_parked(cx) {
-                return Poll::Pending;
-            }
             if !self.runs.is_current_alone() && self.find_in_any_lane() {
                 return Poll::Ready(true);
             }
-            if self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending()) {
+            // A bit that is left stands for a lane that needs a pass.
+            if !self.runs.has_other_rung() && self.park_without_pass(waiter, cx) {
                 return Poll::Pending;
-            }
-            if Mechanism::DirectWake.is_on() && self.runs.rely_on_flags() {
-                self.shard.park_without_pass(task_wait, parker, cx);
-                if !self.has_pending() {
-                    return Poll::Pending;
-                }
-                task_wait.finish();
             }
         }
         Poll::Ready(self.find_ready_in_lane() || self.find_run())
+    }
+
+    /// Has a task that [waits for single messages](Self::waits_for_single_messages) yield, or park without a pass: its
+    /// senders wake it directly. False if there may be something to find, or the wait needs a pass.
+    #[inline(always)]
+    pub(super) fn park_without_pass(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
+        let Waiter { parker, task_wait, .. } = waiter;
+        if task_wait.is_still_parked(cx)
+            || self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending())
+        {
+            return true;
+        }
+        if !(Mechanism::DirectWake.is_on() && self.runs.rely_on_flags()) {
+            return false;
+        }
+        self.shard.park_without_pass(task_wait, parker, cx);
+        let has_pending = self.has_pending();
+        if has_pending {
+            task_wait.finish();
+        }
+        !has_pending
     }
 
     /// The last look before the receiver parks without a pass: whether there may be something.
@@ -163,58 +175,34 @@ impl<T: Send + 'static> EventReader<T> {
         nth > SPIN_ROUNDS + 2 && lingers && self.waits_for_single_messages()
     }
 
-    /// Assigns the numbers of the current lane, or runs a full pass if one is due. Not inlined, so that the callers
-    /// stay small.
+    /// Assigns the numbers of a lane that has rung, or else of the current one. So a busy lane delays no other.
     #[inline(never)]
     fn take_fast_path(&mut self) {
-        self.take_fast_path_inlined();
+        let rung = self.runs.has_other_rung().then(|| self.runs.find_news()).flatten();
+        self.assign_lane(rung.unwrap_or_else(|| self.runs.current_key()));
     }
 
     #[inline(always)]
-    fn take_fast_path_inlined(&mut self) {
-        if self.runs.has_other_rung() {
-            self.take_turns();
-        } else {
-            self.assign_or_pass();
-        }
-    }
-
-    /// Serves the lanes that have rung before the current one, so that a busy lane delays no other.
-    #[inline(never)]
-    fn take_turns(&mut self) {
-        if self.fast_path_uses.is_some() && self.runs.turn_to_news() {
-            self.assign_after_turn();
-        } else {
-            self.assign_or_pass();
-        }
-    }
-
-    #[inline(always)]
-    fn assign_after_turn(&mut self) {
-        if !self.assign_or_pass() {
-            self.runs.ring_again();
-        }
-    }
-
-    /// True if the messages of the current lane have got their numbers without a pass.
-    #[inline(always)]
-    fn assign_or_pass(&mut self) -> bool {
-        let Some(uses) = &mut self.fast_path_uses else { return false };
-        *uses = uses.wrapping_add(1);
-        let are_others_heard = self.runs.are_others_heard();
-        let interval = if are_others_heard { RARE_PASS_INTERVAL } else { FULL_PASS_INTERVAL };
-        if *uses & (interval - 1) == 0 {
-            std::hint::cold_path();
+    fn assign_lane(&mut self, key: u32) {
+        let Some(uses) = self.fast_path_uses.map(|uses| uses.wrapping_add(1)) else { return };
+        self.fast_path_uses = Some(uses);
+        if uses.is_multiple_of(FULL_PASS_INTERVAL) && self.is_pass_due(key, uses) {
             self.shard.try_pass();
-            self.shard.sweep_while_busy();
-            return false;
-        }
-        let has_assigned = self.runs.assign_own_lane();
-        if has_assigned {
+        } else if self.runs.assign_lane(key) {
             // This overrides a wait, which otherwise counts as a look at all lanes.
-            self.has_looked = are_others_heard && !self.runs.has_other_rung();
+            self.has_looked = self.runs.is_current_alone();
         }
-        has_assigned
+        if uses.is_multiple_of(SWEEP_INTERVAL) {
+            self.shard.sweep_while_busy();
+        }
+    }
+
+    /// Whether a full pass takes the place of this use of the fast path: for other lanes, or to clear the flag of this
+    /// one.
+    #[cold]
+    fn is_pass_due(&self, key: u32, uses: u32) -> bool {
+        !self.runs.are_others_heard()
+            || uses.is_multiple_of(SWEEP_INTERVAL) && self.runs.needs_pass(key)
     }
 }
 

@@ -46,8 +46,7 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn recv_async(
         &mut self,
     ) -> impl Future<Output = Result<(Seq, T), RecvError>> + Send + Unpin + '_ {
-        let guard = WaitGuard::new(self);
-        poll_fn(move |cx| guard.0.poll_message(cx))
+        NextMessage(WaitGuard::new(self))
     }
 
     /// Waits as a task for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
@@ -170,10 +169,42 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
-        if let Some(message) = waiter.budget.spend_on(|| events.take_from_other_lane()) {
-            waiter.task_wait.finish();
-            return Poll::Ready(Ok(message));
+        if events.runs.has_more() || waiter.budget.is_spent() {
+            self.poll_any(cx)
+        } else if events.runs.has_other_rung() {
+            self.poll_rung_lane(cx)
+        } else if events.runs.is_fast_path_worthwhile() {
+            self.poll_next_in_lane(cx)
+        } else {
+            self.poll_empty(cx)
         }
+    }
+
+    #[inline(never)]
+    fn poll_empty(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Self { waiter, events, .. } = self;
+        let is_heard = events.waits_for_single_messages() && events.runs.are_all_flags_set();
+        if is_heard && events.park_without_pass(waiter, cx) {
+            return waiter.budget.record(Poll::Pending);
+        }
+        self.poll_any(cx)
+    }
+
+    #[inline(never)]
+    fn poll_rung_lane(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Some(message) = self.events.take_from_rung_lane() else { return self.poll_any(cx) };
+        self.waiter.finish_poll(message)
+    }
+
+    #[inline(never)]
+    fn poll_next_in_lane(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Some(message) = self.events.take_from_current_lane() else { return self.poll_any(cx) };
+        self.waiter.finish_poll(message)
+    }
+
+    #[inline(never)]
+    fn poll_any(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Self { waiter, events, .. } = self;
         waiter.poll_message(events, cx)
     }
 
@@ -186,6 +217,19 @@ impl<T: Send + 'static> Receiver<T> {
             ready!(waiter.budget.record(found))?;
         }
         Poll::Ready(Ok(()))
+    }
+}
+
+/// The future of [`Receiver::recv_async`]. The compiler would not inline the poll of a `poll_fn` into its task.
+struct NextMessage<'a, T: Send + 'static>(WaitGuard<'a, Receiver<T>>);
+
+impl<T: Send + 'static> Future for NextMessage<'_, T> {
+    type Output = Result<(Seq, T), RecvError>;
+
+    #[inline(always)]
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self(WaitGuard(receiver)) = self.get_mut();
+        receiver.poll_message(cx)
     }
 }
 

@@ -18,11 +18,15 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::Arc;
+use crate::sync::{Arc, Mechanism, PACING_PAUSES, pause};
+
+/// A sender that finds this many free slots never pauses.
+const FEW_SLOTS_MAX: u64 = 64;
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
 ///
 /// Everything that was pushed must have been published, and the flags of that publication handled.
+#[inline]
 pub(crate) fn detect_close<T>(producer: &mut Producer<T>) -> bool {
     if !producer.is_closed() && producer.state().is_closed() {
         producer.close();
@@ -79,6 +83,20 @@ pub(crate) fn finish_publish_locked<T>(
     };
     producer.close();
     returned
+}
+
+/// Reads the receiver's head, and returns whether there is a free slot. If there are only a few, pauses for a moment.
+///
+/// Each such read takes the cache line of the head from a receiver that is writing it, and stalls that receiver.
+/// Without the pause, the sender would read it again after a few messages, and keep its receiver slow.
+#[inline]
+pub(super) fn find_free_slot_and_pace<T>(producer: &mut Producer<T>) -> bool {
+    let is_free = producer.find_free_slot();
+    let few = (producer.lane().capacity() as u64 / 16).min(FEW_SLOTS_MAX);
+    if is_free && producer.free_slots() < few && Mechanism::Pacing.is_on() {
+        (0..PACING_PAUSES).for_each(|_| pause());
+    }
+    is_free
 }
 
 /// Runs the pass of a `try_` method that has found the lane full: the receiver may be waiting for these messages.

@@ -29,8 +29,9 @@ impl<T: Send + 'static> Condition for QueuedSend<'_, T> {
         self.look() && !(lingers && lane.depth() > capacity.div_ceil(2))
     }
 
-    fn parker(&self) -> Option<&Arc<Parker>> {
-        Some(&self.place.parker)
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        self.queue.register(self.place, parker.waker());
+        false
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {

@@ -138,7 +138,8 @@ impl<T: Send + 'static> Sender<T> {
     /// # Blocking
     ///
     /// Does not wait for the receiver. If the lane is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
+    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass. If the lane
+    /// is nearly full, the call may pause for a few spin-loop hints.
     ///
     /// # Errors
     ///
@@ -359,6 +360,8 @@ impl<T: Send + 'static> Sender<T> {
 
 impl<T: Send + 'static> Clone for Sender<T> {
     /// Creates a sender to the same receiver, on a lane of its own.
+    ///
+    /// The call runs the pass that adds the lane, unless another thread runs one. A pass can call wakers and callbacks.
     fn clone(&self) -> Self {
         Self::join_or_closed(&self.address())
     }

@@ -11,7 +11,7 @@ use super::queued_send::QueuedSend;
 use super::sender::Sender;
 use super::shared_queue::{Outcome, Place, SharedQueue, Submitted};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{TaskWait, Unfinished};
+use crate::engine::driver::{Condition, TaskWait, Unfinished};
 use crate::engine::error::{SendError, SendTimeoutError, TrySendError};
 use crate::engine::event::Source;
 use crate::engine::receive::Address;
@@ -343,8 +343,13 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
         let (place, task_wait) = self.queued.as_mut().expect("polled after it was ready");
         let mut queued = QueuedSend { queue: self.queue, place };
-        // Fails if the engine is closed.
-        ready!(self.queue.shard().poll(&mut queued, task_wait, cx)).ok();
+        let shard = self.queue.shard();
+        if !shard.leaves_task_to_queue(&queued, task_wait) {
+            // Fails if the engine is closed.
+            ready!(shard.poll(&mut queued, task_wait, cx)).ok();
+        } else if !queued.look() && self.queue.register(place, cx.waker().clone()) {
+            return Poll::Pending;
+        }
         let outcome = self.queue.final_outcome(place);
         self.queued = None;
         Poll::Ready(outcome)

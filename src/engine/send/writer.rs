@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::batch::{BatchTarget, send_batch};
 use super::lane_protocol::{
-    CapacityError, closed_reason, detect_close, finish_publish, pass_for_full_lane,
-    wait_for_free_slots,
+    CapacityError, closed_reason, detect_close, find_free_slot_and_pace, finish_publish,
+    pass_for_full_lane, wait_for_free_slots,
 };
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
@@ -52,7 +52,8 @@ impl<T: Send + 'static> Writer<T> {
     #[inline(never)]
     fn wait_and_send(&mut self, value: T) -> Result<(), SendError<T>> {
         let Self { shard, producer, .. } = self;
-        if !producer.find_free_slot() && wait_for_free_slots(shard, producer, None).is_err() {
+        if !find_free_slot_and_pace(producer) && wait_for_free_slots(shard, producer, None).is_err()
+        {
             return Err(self.send_error(value));
         }
         self.send(value)
@@ -68,13 +69,12 @@ impl<T: Send + 'static> Writer<T> {
 
     #[inline(never)]
     fn look_and_try_send(&mut self, value: T) -> Result<(), TrySendError<T>> {
-        let value = match self.producer.push(value) {
-            Ok(()) => return self.publish().map_err(TrySendError::from),
-            Err(value) if detect_close(&mut self.producer) => {
-                return Err(self.send_error(value).into());
-            }
-            Err(value) => value,
-        };
+        if find_free_slot_and_pace(&mut self.producer) {
+            return self.try_send(value);
+        }
+        if detect_close(&mut self.producer) {
+            return Err(self.send_error(value).into());
+        }
         pass_for_full_lane(&self.shard, &self.producer);
         match self.producer.push(value) {
             Ok(()) => self.publish().map_err(TrySendError::from),

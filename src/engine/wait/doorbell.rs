@@ -32,8 +32,11 @@ pub(crate) struct Doorbell {
 /// The keys that a receiver has taken from its doorbell, and has yet to look at.
 #[derive(Default)]
 pub(crate) struct RungKeys {
-    low: u64,
+    /// Has [`HIGH_KEYS`] if `high` has a key.
+    word: u64,
     high: Vec<u32>,
+    /// The bit of the lane whose tail the receiver reads anyway, or 0.
+    watched: u64,
 }
 
 impl Doorbell {
@@ -52,51 +55,64 @@ impl Doorbell {
         self.word.fetch_or(1 << key.min(DOORBELL_KEYS), ord!("doorbell.ring", Release));
     }
 
-    /// Whether a bit is set. The bit of the lane `known` may be ignored, since the caller reads that lane's tail.
+    /// Whether a bit is set here, or in `taken`. The bit of a [watched](RungKeys::watch) lane may be ignored.
     #[inline]
-    pub(crate) fn has_rung(&self, known: u32) -> bool {
-        let ignored = if known < DOORBELL_KEYS { 1 << known } else { 0 };
+    pub(crate) fn has_rung(&self, taken: &RungKeys) -> bool {
         // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a
         // fence.
-        self.word.load(Relaxed) & !ignored != 0
+        self.word.load(Relaxed) & !taken.watched | taken.word != 0
     }
 
-    /// Moves all bits to `keys`.
+    /// Moves all bits to `keys`, which is empty.
     #[inline]
     pub(crate) fn take(&self, keys: &mut RungKeys) {
         // Acquire: pairs with `ring`.
-        let word = self.word.swap(0, ord!("doorbell.take", Acquire));
-        keys.low |= word & !HIGH_KEYS;
-        if word & HIGH_KEYS != 0 {
-            self.take_high_keys(&mut keys.high);
+        keys.word = self.word.swap(0, ord!("doorbell.take", Acquire));
+        if keys.word & HIGH_KEYS != 0 {
+            self.take_high_keys(keys);
         }
     }
 
-    fn take_high_keys(&self, keys: &mut Vec<u32>) {
-        self.high_keys.get().inspect(|set| set.drain(|key| keys.push(key as u32)));
+    fn take_high_keys(&self, keys: &mut RungKeys) {
+        self.high_keys.get().inspect(|set| set.drain(|key| keys.high.push(key as u32)));
+        if keys.high.is_empty() {
+            keys.word &= !HIGH_KEYS;
+        }
     }
 }
 
 impl RungKeys {
+    /// Notes the one lane whose tail the receiver reads in each look. Its bit need not be taken after each message.
+    #[inline]
+    pub(crate) fn watch(&mut self, key: Option<u32>) {
+        self.watched = key.filter(|&key| key < DOORBELL_KEYS).map_or(0, |key| 1 << key);
+    }
+
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        (self.low == 0) & self.high.is_empty()
+        self.word == 0
     }
 
     /// Returns the key whose turn it is.
     #[inline]
     pub(crate) fn first(&self) -> Option<u32> {
-        if self.low != 0 { Some(self.low.trailing_zeros()) } else { self.high.last().copied() }
+        match self.word {
+            0 => None,
+            HIGH_KEYS => self.high.last().copied(),
+            word => Some(word.trailing_zeros()),
+        }
     }
 
     /// Removes the [first](Self::first) key.
     #[inline]
     pub(crate) fn remove_first(&mut self) {
-        if self.low != 0 {
-            self.low &= self.low - 1;
-        } else {
+        if self.word == HIGH_KEYS {
             self.high.pop();
+            if !self.high.is_empty() {
+                return;
+            }
         }
+        self.word &= self.word.wrapping_sub(1);
     }
 }
 
@@ -113,7 +129,7 @@ mod tests {
             bell.ring(key);
         }
         bell.take(&mut rung);
-        assert!(!bell.has_rung(u32::MAX));
+        assert!(bell.has_rung(&rung) && !bell.has_rung(&RungKeys::default()));
 
         let next = || rung.first().inspect(|_| rung.remove_first());
         let mut taken: Vec<_> = std::iter::from_fn(next).collect();

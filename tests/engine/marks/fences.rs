@@ -197,7 +197,14 @@ fn a_blocked_sender_wakes_when_it_is_fenced() {
                 };
                 let before = parts::pass_requests(&engine);
                 let filling = thread::spawn(fill);
-                until_at_rest(&engine, before);
+                if way == 3 || way == 9 {
+                    // These tasks park without a request for a pass.
+                    while engine.stats().receivers[0].stalls == 0 {
+                        thread::yield_now();
+                    }
+                } else {
+                    until_at_rest(&engine, before);
+                }
                 let fence = engine.marker().fence(&sources).unwrap().wait().unwrap();
                 let (reason, sent) = filling.join().unwrap();
                 assert_eq!(reason, Reason::Fenced, "way {way}");

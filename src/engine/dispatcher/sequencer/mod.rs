@@ -8,16 +8,17 @@ use crate::engine::board::{Board, Global, Mark, Reservation};
 use crate::sync::Arc;
 use seq_times::SeqTimes;
 
-/// See the module's documentation.
+/// See the module's documentation. What the fast path needs comes first.
+#[repr(C)]
 pub(super) struct Sequencer {
     /// The last number that the shard has claimed. Everything up to it is handed out between two passes.
     last: u64,
+    board: Arc<Board>,
+    global: Arc<Global>,
     /// The first number that was claimed and is not [published](Self::publish), or a lower one. None if there is none.
     unpublished: Option<u64>,
     /// The numbers after `last` are those of a reservation, and need no claim.
     is_reserved: bool,
-    board: Arc<Board>,
-    global: Arc<Global>,
     /// When sequence numbers were assigned, if the engine keeps timestamps.
     times: Option<Box<SeqTimes>>,
 }

@@ -9,10 +9,7 @@ use crate::sync::{CAPACITY_POLLS, CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
 pub(crate) enum WaitFor {
     /// Messages; or for an outbox, a free entry in its log.
     Message {
-        /// How often a thread looks, with a pause before each, until it runs the first pass. If messages come in
-        /// bursts, more of them gather meanwhile. A pass costs as much for few messages as for many, and takes the
-        /// cache lines of the senders.
-        polls: u32,
+        pace: Pace,
         /// The receiver waits for a single message, and polls its lanes itself.
         is_single: bool,
         /// A thread may go on polling for a while before it parks.
@@ -50,9 +47,20 @@ pub(crate) enum WaitFor {
     Drain,
 }
 
+/// How long a thread waits for messages before it runs the first pass. If they come in bursts, more of them gather
+/// meanwhile. A pass costs as much for few messages as for many, and takes the cache lines of the senders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pace {
+    AtOnce,
+    AfterPause,
+    /// For the targets of an outbox. A pass writes to several inboxes, and their receivers may share this core.
+    AfterYield,
+}
+
 impl WaitFor {
     /// Messages, or a place for one. The first pass runs at once.
-    pub(crate) const EAGER: Self = Self::Message { polls: 0, is_single: false, lingers: false };
+    pub(crate) const EAGER: Self =
+        Self::Message { pace: Pace::AtOnce, is_single: false, lingers: false };
 
     /// Whether a thread may go on polling for a while before it parks.
     pub(super) fn lingers(self) -> bool {
@@ -62,10 +70,15 @@ impl WaitFor {
     /// How often a thread looks, with a pause before each, until it runs the first pass.
     pub(super) fn polls(self) -> u32 {
         match self {
-            Self::Message { polls, .. } => polls,
+            Self::Message { pace: Pace::AfterPause, .. } => 1,
             Self::FreeSlots { .. } | Self::Turn => CAPACITY_POLLS,
             _ => 0,
         }
+    }
+
+    /// Whether a thread yields, and looks, before it runs the first pass.
+    pub(super) fn yields_first(self) -> bool {
+        matches!(self, Self::Message { pace: Pace::AfterYield, .. })
     }
 
     /// Whether a receiver ends the wait, and in a sharded engine runs the passes for that itself.

@@ -27,7 +27,7 @@ mod task;
 mod thread;
 
 pub(crate) use backpressure::Backpressure;
-pub(crate) use kind::WaitFor;
+pub(crate) use kind::{Pace, WaitFor};
 pub(crate) use parking::reach_publishers;
 pub(crate) use task::TaskWait;
 pub(crate) use thread::{pause_after, spin_until};

@@ -82,6 +82,23 @@ impl Shard {
         fence_after_write!("wait.nap.fence");
     }
 
+    /// Whether a task may leave its waker in a queue, under that queue's lock, and do without the runner's steps: it
+    /// needs no pass, no barrier and no trace. If so, this counts its stall.
+    #[inline]
+    pub(crate) fn leaves_task_to_queue(
+        &self,
+        condition: &impl Condition,
+        task_wait: &mut TaskWait,
+    ) -> bool {
+        let kind = condition.kind();
+        let is_plain = kind.is_locked() && self.task_skips_passes(kind) && !trace::traces_waits();
+        if is_plain && task_wait.stage == 0 {
+            task_wait.stage = 1;
+            condition.backpressure().inspect(|full| full.count_stall());
+        }
+        is_plain && task_wait.stage != PARKED
+    }
+
     /// Asks the executor to poll the task once more, before the task tries anything else. True if it has asked.
     ///
     /// What the task waits for is likely to be done by the next task. This does not ask twice. It does not ask if the

@@ -69,6 +69,12 @@ impl Shard {
         if self.is_manual() {
             return spinning.look();
         }
+        if kind.yields_first() {
+            sync::yield_now();
+            if spinning.look() {
+                return true;
+            }
+        }
         for _ in 0..kind.polls() {
             (0..4).for_each(|_| sync::pause());
             if spinning.look() {

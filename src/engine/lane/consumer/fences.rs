@@ -59,12 +59,6 @@ impl SenderFences {
         }
     }
 
-    /// Whether the sender rings, and goes on with that when this position is granted.
-    #[inline]
-    pub(super) fn rings_after(&self, granted: u64) -> bool {
-        self.has_bell & (granted <= self.until)
-    }
-
     /// Whether there are fences, and the receiver has not parked for many messages.
     #[inline]
     pub(crate) fn are_unused(&self, granted: u64) -> bool {

@@ -68,12 +68,6 @@ impl<T> Consumer<T> {
         self.state().tail_word() > self.granted
     }
 
-    /// Whether the lane has just one message that no run has named, and its sender goes on ringing after that.
-    #[inline]
-    pub(crate) fn has_single_message(&self) -> bool {
-        self.state().tail_word() == self.granted + 1 && self.fences.rings_after(self.granted + 1)
-    }
-
     /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
     #[inline]
     pub(crate) fn with_fences<R>(
@@ -95,6 +89,13 @@ impl<T> Consumer<T> {
             self.cursor.is_some() || self.granted - self.head <= self.lane.capacity as u64,
             "a run beyond what the lane can hold"
         );
+    }
+
+    /// Grants one message of a lane without subscribers, and [pops](Self::pop) it.
+    #[inline(always)]
+    pub(crate) fn grant_and_pop(&mut self, seq: Seq) -> Option<(Seq, T)> {
+        self.grant(1);
+        self.pop_moved(|| seq)
     }
 
     /// Returns the position after the last message that was granted.

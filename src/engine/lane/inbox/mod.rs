@@ -90,21 +90,23 @@ impl Run {
     }
 }
 
-/// What the dispatcher and one receiver share.
+/// What the dispatcher and one receiver share. The first cache line has what the fast path needs. Its writers, and the
+/// readers that ask for the receiver's progress, would disturb the other fields.
+#[repr(C)]
 pub(crate) struct Inbox {
+    /// The last sequence number that was handed to the receiver.
+    last_seq: AtomicU64,
+    pub(crate) notices: NoticeQueue,
+    /// How many entries the receiver has read.
+    head: CachePadded<AtomicU64>,
     entries: Arc<[Entry]>,
     /// The capacity that reports show. An inbox of capacity 1 has a second entry, which is reserved for broadcasts: see
     /// `dispatcher/destination.rs`.
     capacity: usize,
-    /// How many entries the receiver has read.
-    head: CachePadded<AtomicU64>,
     /// Whether a lane waits for a free entry. The receiver reads it for each entry.
     capacity_requested: AtomicBool,
     /// Whether `overflow` has a run. Written under the lock.
     has_overflow: AtomicBool,
-    /// The overflow queue, the oldest run first.
-    overflow: Mutex<VecDeque<Run>>,
-    pub(crate) notices: NoticeQueue,
     closed: AtomicBool,
     /// How often the receiver has set `NEEDS_PASS` on its lanes. Written by the receiver.
     park_count: AtomicU32,
@@ -114,9 +116,8 @@ pub(crate) struct Inbox {
     destination_id: AtomicU32,
     /// Where the receiver waits.
     parker: Arc<Parker>,
-    /// The last sequence number that was handed to the receiver. In a cache line of its own, since its writers and its
-    /// readers (which ask for the receiver's progress) would both disturb the receiver.
-    last_seq: CachePadded<AtomicU64>,
+    /// The overflow queue, the oldest run first.
+    overflow: Mutex<VecDeque<Run>>,
 }
 
 #[derive(Default)]
@@ -154,7 +155,7 @@ impl Inbox {
             joined_at: AtomicU64::new(NOT_JOINED),
             destination_id: AtomicU32::new(NO_DESTINATION),
             parker: Arc::new(Parker::default()),
-            last_seq: CachePadded::new(AtomicU64::new(0)),
+            last_seq: AtomicU64::new(0),
         })
     }
 
@@ -350,23 +351,20 @@ impl InboxReader {
         &self.inbox
     }
 
-    /// Returns a check whether there is a run or a notice to read.
-    #[inline]
-    pub(crate) fn watch_next(&self) -> impl Fn() -> bool {
+    /// Whether there is a run or a notice to read.
+    #[inline(always)]
+    pub(crate) fn has_next(&self) -> bool {
         let (entry, lap) = entry_at(&self.entries, self.head);
         let Inbox { has_overflow, notices, .. } = &*self.inbox;
         // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
         // passed a barrier.
-        move || {
-            (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed) | notices.has_any()
-        }
+        (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed) | notices.has_any()
     }
 
     /// Has the processor fetch the words that the fast path needs.
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
-        prefetch(entry_at(&self.entries, self.head).0);
-        prefetch(&raw const self.inbox.has_overflow);
+        prefetch(&raw const self.inbox.last_seq);
     }
 
     /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to

@@ -20,6 +20,7 @@ use crate::sync::{Mutex, Ordering::Relaxed};
 
 /// See the module's documentation.
 #[derive(Default)]
+#[repr(C)]
 pub(crate) struct NoticeQueue {
     /// Whether there is a notice, or one is about to get its number. Written under the lock.
     has_any: AtomicBool,

@@ -123,6 +123,16 @@ impl Waiter {
         Poll::Ready(Ok(message))
     }
 
+    /// Ends a poll that has found a message by itself.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn finish_poll<M>(
+        &mut self,
+        message: M,
+    ) -> Poll<Result<M, RecvError>> {
+        self.task_wait.finish();
+        self.budget.record(Poll::Ready(Ok(message)))
+    }
+
     /// Polls a `Stream` of messages by `poll_message`. Passes over notices, and counts them.
     #[inline]
     pub(in crate::engine::receive) fn poll_stream<S: Receiving, M>(

@@ -2,7 +2,7 @@
 
 use super::input_set::{InputSet, Selection};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Caller, Shard, WaitFor};
+use crate::engine::driver::{Caller, Pace, Shard, WaitFor};
 use crate::engine::lane::Notice;
 use crate::engine::receive::forms::{Next, Reader};
 use crate::engine::wait::Parker;
@@ -164,7 +164,7 @@ impl<M: 'static> Reader for MergeReader<M> {
     }
 
     fn kind_of_plain_wait(&self) -> WaitFor {
-        WaitFor::Message { polls: 0, is_single: false, lingers: true }
+        WaitFor::Message { pace: Pace::AtOnce, is_single: false, lingers: true }
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {

@@ -17,8 +17,9 @@ mod wake_ups;
 use std::collections::VecDeque;
 
 use super::endpoint::{Endpoint, IncomingLane, Watch};
+use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
     Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, NoticeKeys, PendingNotice,
     Run, SenderFences,
@@ -37,41 +38,42 @@ const ONE_BY_ONE_MAX: u64 = 8;
 /// many.
 const BURST_THRESHOLD_MAX: u64 = 32;
 
-/// A pass takes two cache lines from an outbox, and writes to several inboxes. So its receivers wait longer.
-const OUTBOX_PACE: u32 = 8;
-
 /// In `fast_path_tail`: the fast path is never worthwhile.
 const NEVER: u64 = u64::MAX;
 
-/// See the module's documentation.
+/// See the module's documentation. What the fast path needs for each message comes first.
+#[repr(C)]
 pub(super) struct RunReader<T> {
-    shard: Arc<Shard>,
-    pub(super) endpoint: Arc<Endpoint>,
-    inbox: InboxReader,
     /// The lane of the last run. The run may be consumed.
     current: Option<CurrentLane<T>>,
     /// The fast path is worthwhile when the tail of the current lane has reached this.
     fast_path_tail: u64,
     /// Messages come one by one.
     is_one_by_one: bool,
-    /// How many times to look before the first pass: see [`WaitFor::Message`](crate::engine::driver::WaitFor).
-    pub(super) pace: u32,
+    /// The receiver has parked since it last took a single message of [another lane](Self::take_from_rung_lane).
+    was_parked: bool,
+    /// A look has freed an inbox entry for which a lane was waiting.
+    pub(super) has_unblocked_lane: bool,
+    pub(super) pace: Pace,
+    shard: Arc<Shard>,
+    /// Two parts of `shard`, one load closer.
+    board: Arc<Board>,
+    global: Arc<Global>,
+    /// The parker of the inbox, with the doorbell.
+    parker: Arc<Parker>,
+    /// The notice that comes next, and its sequence number.
+    notice: Option<(u64, Arc<PendingNotice>)>,
+    /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
+    overflow: VecDeque<Run>,
+    rung: RungKeys,
+    inbox: InboxReader,
+
     /// The other lanes that have had a run, by key.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
     other_lane_count: usize,
     /// Everything up to this sequence number was taken or skipped, as of the last run.
     consumed_up_to: u64,
-    /// The first message that was lost, by a removal or by a panic of its `clone`. A stage takes it from here.
-    pub(super) first_lost: Option<Seq>,
-    /// A look has freed an inbox entry for which a lane was waiting.
-    pub(super) has_unblocked_lane: bool,
-    /// The highest number that the receiver has read as handed out.
-    handed_out: u64,
-    /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
-    overflow: VecDeque<Run>,
-    /// The notice that comes next, and its sequence number.
-    notice: Option<(u64, Arc<PendingNotice>)>,
     /// The lanes without a bell that have had a run since the receiver last parked. A pass may have cleared their
     /// wake-up flags.
     lanes_to_rearm: KeySet,
@@ -79,12 +81,12 @@ pub(super) struct RunReader<T> {
     streaming: KeySet,
     /// How many tails of streaming lanes were read in vain, beyond the first few of each look.
     vain_reads: usize,
-    rung: RungKeys,
-    /// The receiver has parked since it last took a [single message](Self::take_single).
-    was_parked: bool,
-    /// The parker of the inbox, with the doorbell.
-    parker: Arc<Parker>,
+    pub(super) endpoint: Arc<Endpoint>,
     watch: Watch,
+    /// The first message that was lost, by a removal or by a panic of its `clone`. A stage takes it from here.
+    pub(super) first_lost: Option<Seq>,
+    /// The highest number that the receiver has read as handed out.
+    handed_out: u64,
 }
 
 /// A lane and its current run. The consumer knows how much of the run is left.
@@ -100,13 +102,15 @@ impl<T: Send + 'static> RunReader<T> {
         let inbox = InboxReader::new(endpoint.inbox.clone());
         let parker = endpoint.inbox.parker().clone();
         Self {
+            board: shard.board().clone(),
+            global: shard.global.clone(),
             shard,
             endpoint,
             inbox,
             current: None,
             fast_path_tail: NEVER,
             is_one_by_one: false,
-            pace: 0,
+            pace: Pace::AtOnce,
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
@@ -136,21 +140,14 @@ impl<T: Send + 'static> RunReader<T> {
         lane.pop(|| Seq::new(seqs.next()), &mut self.first_lost)
     }
 
-    /// [Takes](Self::take_from_run) the next message, unless it has to be cloned, or the run has gaps.
+    /// [Takes](Self::take_from_run) the next message, unless it has to be cloned.
     #[inline(always)]
     pub(super) fn take_plain(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        if seqs.is_contiguous() { lane.pop_moved(|| Seq::new(seqs.next_adjacent())) } else { None }
+        lane.pop_moved(|| Seq::new(seqs.next()))
     }
 
-    /// [Takes](Self::take_from_run) the next message, unless it has to be cloned.
-    #[inline(always)]
-    pub(super) fn take_moved(&mut self) -> Option<(Seq, T)> {
-        let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        lane.pop_moved(|| Seq::new(seqs.next_after_gap()))
-    }
-
-    /// [Takes](Self::take_moved) the next message, and runs no user code. If there is a `parker` afterwards, the caller
+    /// [Takes](Self::take_plain) the next message, and runs no user code. If there is a `parker` afterwards, the caller
     /// has to wake a sender that is parked there.
     #[inline]
     pub(super) fn take_under_lock(&mut self, parker: &mut Option<Arc<Parker>>) -> Option<(Seq, T)> {
@@ -213,6 +210,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Frees the slot of a message that was lent and forgotten, so that it counts as received.
+    #[inline]
     pub(super) fn release_slots(&mut self) {
         if let Some(current) = &mut self.current {
             current.lane.release_slots();
@@ -280,6 +278,7 @@ impl<T: Send + 'static> RunReader<T> {
     fn finish_lane(&mut self) {
         let Some(current) = self.current.take() else { return };
         current.lane.finish();
+        self.rung.watch(None);
         self.fast_path_tail = NEVER;
         self.is_one_by_one = false;
         // First the lane, then its key, which another lane can get.
@@ -289,6 +288,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Begins a run, which may be its lane's first.
+    #[inline]
     fn begin_run(&mut self, Run { key, len, first_seq, mask, last }: Run) {
         if self.current.as_ref().is_none_or(|current| current.key != key) {
             self.switch_lane(key);
@@ -310,7 +310,11 @@ impl<T: Send + 'static> RunReader<T> {
         // Sequence numbers between those of the run belong to other targets of the same outbox.
         let is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
             && Mechanism::Coalescing.is_on();
-        self.pace = u32::from(is_bursty) * if mask == 0 { 1 } else { OUTBOX_PACE };
+        self.pace = match (is_bursty, mask) {
+            (false, _) => Pace::AtOnce,
+            (true, 0) => Pace::AfterPause,
+            (true, _) => Pace::AfterYield,
+        };
         let is_plain = !last && current.lane.fences.has_bell;
         self.is_one_by_one = is_plain && !is_bursty;
         self.fast_path_tail = match is_plain {
@@ -333,6 +337,7 @@ impl<T: Send + 'static> RunReader<T> {
         let known = self.other_lanes.get_mut(key as usize).and_then(Option::take);
         self.other_lane_count -= usize::from(known.is_some());
         let lane = known.unwrap_or_else(|| self.fetch_lane(key));
+        self.rung.watch(Some(key));
         let next = CurrentLane { key, last: false, lane, seqs: RunSeqs::default() };
         if let Some(current) = self.current.replace(next) {
             self.other_lanes[current.key as usize] = Some(current.lane);
@@ -362,14 +367,20 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether the current lane has so many messages without a sequence number that the fast path is worthwhile.
     #[inline]
     pub(super) fn is_fast_path_worthwhile(&self) -> bool {
+        // The mark of a lane's end makes its word higher than each position. The claim leaves such a lane to a pass.
         let lane = self.current.as_ref().filter(|_| self.fast_path_tail != NEVER);
-        lane.is_some_and(|current| current.lane.state().published().0 >= self.fast_path_tail)
+        lane.is_some_and(|current| current.lane.state().tail_word() >= self.fast_path_tail)
     }
 
     /// Whether the receiver may assign the current lane's sequence numbers itself.
     #[inline]
     pub(super) fn supports_fast_path(&self) -> bool {
         self.fast_path_tail != NEVER
+    }
+
+    /// Whether the sender of a lane finds a flag after each message that only a pass clears.
+    pub(super) fn needs_pass(&self, key: u32) -> bool {
+        self.known_lane(key).is_some_and(|lane| lane.state().needs_pass())
     }
 
     /// Whether messages come one by one, so the next is worth spinning for in the same lane.
@@ -382,7 +393,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// passed a barrier that pairs with the passes'.
     #[inline(always)]
     pub(super) fn has_pending(&self) -> bool {
-        !self.overflow.is_empty() | self.notice.is_some() | self.inbox.watch_next()()
+        !self.overflow.is_empty() | self.notice.is_some() | self.inbox.has_next()
     }
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or

@@ -33,21 +33,18 @@ impl<T: Send + 'static> RunReader<T> {
             && !self.has_pending()
     }
 
-    /// Whether it is certain, after a few loads, that no lane has rung or streams with news.
+    /// Whether it is certain, after a few loads, that no lane has news. The caller has found that no other one has
+    /// rung.
     #[inline(always)]
     pub(in crate::engine::receive) fn is_plainly_quiet(&self) -> bool {
         let has_news = self.current.as_ref().is_some_and(|current| current.lane.has_news());
-        !has_news
-            && !self.has_other_bits()
-            && !self.do_others_stream()
-            && self.watch.is_empty(&self.endpoint)
+        !has_news && !self.do_others_stream() && self.watch.is_empty(&self.endpoint)
     }
 
-    /// Whether another lane than the current one may have rung. A new lane does not count: its first message comes
-    /// with a pass.
-    #[inline]
+    /// Whether another lane than the current one may have rung.
+    #[inline(always)]
     pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
-        self.other_lane_count > 0 && self.has_other_bits()
+        self.parker.doorbell.has_rung(&self.rung)
     }
 
     /// Whether only the current lane can have a message whose sender has not requested a pass.
@@ -69,40 +66,12 @@ impl<T: Send + 'static> RunReader<T> {
         self.is_current_alone() && self.current.as_ref().is_some_and(|it| !it.lane.has_news())
     }
 
-    /// Makes a lane with a bell the current one, if there is one that has news and has had a run. The current run is
-    /// consumed. After true, the caller has to number the lane's messages, or to [ring](Self::ring_again) for it.
-    #[inline]
-    pub(in crate::engine::receive) fn turn_to_news(&mut self) -> bool {
-        let Some(key) = self.find_news() else { return false };
-        if !self.known_lane(key).is_some_and(|lane| lane.fences.has_bell) {
-            return false;
-        }
-        if self.rung.first() == Some(key) {
-            self.rung.remove_first();
-        }
-        if key != self.current_key() {
-            self.release_slots();
-            self.consumed_up_to = self.consumed_up_to();
-            self.switch_lane(key);
-            self.set_run(0, false, self.consumed_up_to + 1, 0);
-        }
-        true
-    }
-
-    /// Sets the bit of the current lane again, whose news the receiver has left to a pass.
-    #[cold]
-    pub(in crate::engine::receive) fn ring_again(&self) {
-        self.current.as_ref().inspect(|current| current.lane.state().ring());
-    }
-
     /// Returns the key whose turn it is among the lanes that have rung. It may have no news.
     #[inline(always)]
     pub(super) fn next_rung(&mut self) -> Option<u32> {
         // Only when all earlier bits have had their turn.
-        if self.rung.is_empty() && self.parker.doorbell.has_rung(self.current_key()) {
-            // No load passes the locked instruction.
-            self.shard.prefetch();
-            self.inbox.prefetch();
+        if self.rung.is_empty() && self.has_other_rung() {
+            self.prefetch_for_claim();
             self.parker.doorbell.take(&mut self.rung);
         }
         self.rung.first()
@@ -110,7 +79,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Returns the key of a lane that has news. None if no lane with a bell has.
     #[inline]
-    fn find_news(&mut self) -> Option<u32> {
+    pub(in crate::engine::receive) fn find_news(&mut self) -> Option<u32> {
         if self.vain_reads > VAIN_READS_MAX {
             self.end_streams();
         }
@@ -158,11 +127,6 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     #[inline(always)]
-    fn has_other_bits(&self) -> bool {
-        !self.rung.is_empty() | self.parker.doorbell.has_rung(self.current_key())
-    }
-
-    #[inline(always)]
     fn do_others_stream(&self) -> bool {
         // The current lane is in the set if it streams. So the keys themselves need not be read.
         let streams = |lane: &Consumer<T>| lane.fences.has_bell & !lane.fences.are_on();
@@ -172,7 +136,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// The key of the current lane, or one that no lane has.
     #[inline]
-    fn current_key(&self) -> u32 {
+    pub(in crate::engine::receive) fn current_key(&self) -> u32 {
         self.current.as_ref().map_or(u32::MAX, |current| current.key)
     }
 

@@ -1,104 +1,133 @@
 //! The runs that a receiver makes for itself on the [fast path](crate::engine::receive::fast_path).
+//!
+//! Each method first *claims* the numbers of one lane's new messages, and then begins a run of them. If there is just
+//! one message, and no other thread has to learn of the claim, the methods that return a message need no run.
 
-use super::{CurrentLane, RunReader};
+use super::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Deferred;
-use crate::engine::lane::{Consumer, NO_POSITION, Run, SenderFences};
-
-/// The numbers that the receiver has claimed, and what has to follow.
-struct Claim {
-    /// How many numbers, and the first. None if the messages need a pass.
-    seqs: Option<(u64, u64)>,
-    /// A notice may have got a lower number just now, so the run has to wait.
-    has_notice: bool,
-    has_seq_waiter: bool,
-    deferred: Deferred,
-}
+use crate::engine::driver::Claim;
+use crate::engine::lane::{Consumer, Run, SenderFences};
 
 impl<T: Send + 'static> RunReader<T> {
-    /// Assigns the sequence numbers of the current lane, whose run is consumed. False if that needs a pass.
+    /// Assigns the sequence numbers of a lane. The current run is consumed. False if that needs a pass.
     #[inline(always)]
-    pub(in crate::engine::receive) fn assign_own_lane(&mut self) -> bool {
-        let Some(CurrentLane { lane, key, .. }) = &self.current else { return false };
-        debug_assert!(!lane.has_more(), "what is at hand comes first");
-        let (key, claim) = (*key, self.claim(lane, NO_POSITION));
-        match (claim.seqs, &mut self.current) {
-            (Some(seqs), _) if claim.has_notice => self.postpone_run(key, seqs),
-            // Nothing but the run changes.
-            (Some((1, seq)), Some(it)) if self.is_one_by_one => {
-                it.lane.grant(1);
-                (it.seqs.passed, self.fast_path_tail) = (seq - 1, self.fast_path_tail + 1);
-            }
-            (Some((len, first_seq)), _) => self.set_run(len, false, first_seq, 0),
-            (None, _) => {}
-        }
-        self.finish_claim(key, &claim);
-        claim.seqs.is_some()
+    pub(in crate::engine::receive) fn assign_lane(&mut self, key: u32) -> bool {
+        let Some(lane) = self.lane_with_bell(key) else { return false };
+        self.begin_own_run(key, self.claim(lane))
     }
 
-    /// Takes the only new message of another lane that has rung. The current lane stays: with many senders of single
-    /// messages, to change it would take longer than all the rest. None if the next message needs more than this.
+    /// Takes the next message of the current lane, whose run is consumed. None if that needs a pass.
     #[inline(always)]
-    pub(in crate::engine::receive) fn take_single(&mut self) -> Option<(Seq, T)> {
-        // If all lanes ring, the doorbell gives each its turn.
-        if !self.is_one_by_one || !self.are_all_flags_set() || self.has_more() {
-            return None;
+    pub(in crate::engine::receive) fn take_from_current_lane(&mut self) -> Option<(Seq, T)> {
+        let current = self.current.as_ref()?;
+        self.prefetch_for_claim();
+        let (key, claim) = (current.key, self.claim(&current.lane));
+        if self.is_one_by_one
+            && self.needs_no_run(&current.lane, claim)
+            && let Some(current) = &mut self.current
+        {
+            current.seqs.passed = claim.first_seq;
+            self.fast_path_tail += 1;
+            return current.lane.grant_and_pop(Seq::new(claim.first_seq));
         }
-        let key = self.next_rung()?;
-        let lane = self.other_lanes.get(key as usize)?.as_ref()?;
-        lane.prefetch();
-        if !lane.has_single_message() {
-            return None;
-        }
+        self.begin_own_run_and_take(key, claim)
+    }
 
-        let claim = self.claim(lane, lane.granted() + 1);
-        let mut message = None;
-        if let Some(seqs @ (_, seq)) = claim.seqs {
+    /// Takes the next message of the lane whose turn it is among those that have rung. None if that needs a pass.
+    ///
+    /// For a single message, the current lane stays: to change it would take longer than all the rest.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn take_from_rung_lane(&mut self) -> Option<(Seq, T)> {
+        let (key, claim, needs_no_run) = loop {
+            let key = self.next_rung()?;
+            let lane = self.lane_with_bell(key)?;
+            if lane.has_news() {
+                let claim = self.claim(lane);
+                break (key, claim, self.needs_no_run(lane, claim));
+            }
             self.rung.remove_first();
-            if claim.has_notice {
-                self.postpone_run(key, seqs);
-            } else if let Some(lane) = &mut self.other_lanes[key as usize] {
-                if std::mem::take(&mut self.was_parked) {
-                    lane.with_fences(SenderFences::renew);
-                }
-                lane.grant(1);
-                self.consumed_up_to = seq;
-                message = lane.pop_moved(|| Seq::new(seq));
-            }
-        }
-        // A message that was lent and forgotten.
-        self.release_slots();
-        self.finish_claim(key, &claim);
-        message
-    }
-
-    /// Locks the shard, and claims the numbers of a lane's messages before the position `end`.
-    #[inline(always)]
-    fn claim(&self, lane: &Consumer<T>, end: u64) -> Claim {
-        // No load passes the locked instruction. So all that can be is looked up before it.
-        let (state, inbox, has_next) = (lane.state(), &**self.inbox(), self.inbox.watch_next());
-        let (seqs, deferred) = if self.overflow.is_empty() && self.notice.is_none() {
-            lane.prefetch();
-            self.inbox.prefetch();
-            self.shard.assign_own_lane(state, inbox, end, has_next)
-        } else {
-            Default::default()
         };
-        // After the fence of the claim.
-        let (has_notice, has_seq_waiter) = (inbox.notices.has_any(), state.has_seq_waiter());
-        Claim { seqs, has_notice, has_seq_waiter, deferred }
-    }
 
-    #[cold]
-    fn postpone_run(&mut self, key: u32, (len, first_seq): (u64, u64)) {
-        self.overflow.push_back(Run { key, len: len as u32, first_seq, mask: 0, last: false });
+        // A current lane that does not ring would never have its turn.
+        if needs_no_run
+            && self.are_all_flags_set()
+            && let Some(Some(lane)) = self.other_lanes.get_mut(key as usize)
+        {
+            self.rung.remove_first();
+            if std::mem::take(&mut self.was_parked) {
+                lane.with_fences(SenderFences::renew);
+            }
+            self.consumed_up_to = claim.first_seq;
+            let message = lane.grant_and_pop(Seq::new(claim.first_seq));
+            // A message that was lent and forgotten.
+            self.release_slots();
+            return message;
+        }
+        self.begin_own_run_and_take(key, claim)
     }
 
     #[inline(always)]
-    fn finish_claim(&self, key: u32, claim: &Claim) {
-        if claim.has_seq_waiter {
-            self.known_lane(key).inspect(|lane| lane.state().parker().wake_rarely());
+    fn lane_with_bell(&self, key: u32) -> Option<&Consumer<T>> {
+        self.known_lane(key).filter(|lane| lane.fences.has_bell)
+    }
+
+    /// Has the processor fetch what each claim needs, all at once. No load passes a locked instruction.
+    #[inline(always)]
+    pub(super) fn prefetch_for_claim(&self) {
+        self.shard.prefetch();
+        self.board.prefetch();
+        self.inbox.prefetch();
+    }
+
+    /// Locks the shard, and claims the numbers of a lane's new messages.
+    #[inline(always)]
+    fn claim(&self, lane: &Consumer<T>) -> Claim {
+        debug_assert!(!self.has_more(), "the current run comes first");
+        if !self.overflow.is_empty() || self.notice.is_some() {
+            return Claim::default();
         }
-        self.shard.run_deferred(claim.deferred);
+        lane.prefetch();
+        self.shard
+            .assign_own_lane(lane.state(), self.inbox(), &self.global, || self.inbox.has_next())
+    }
+
+    /// Whether a claim is for one message, and [`begin_own_run`](Self::begin_own_run) would only grant that.
+    #[inline(always)]
+    fn needs_no_run(&self, lane: &Consumer<T>, claim: Claim) -> bool {
+        claim.len == 1
+            && claim.deferred.is_empty()
+            && !self.inbox().notices.has_any()
+            && !lane.state().has_seq_waiter()
+            && !lane.fences.are_unused(lane.granted() + 1)
+    }
+
+    #[inline(always)]
+    fn begin_own_run_and_take(&mut self, key: u32, claim: Claim) -> Option<(Seq, T)> {
+        self.begin_own_run(key, claim);
+        self.take_plain()
+    }
+
+    /// Begins the run of a claim, and does what the claim has left to do. False if it has no numbers.
+    #[inline(never)]
+    fn begin_own_run(&mut self, key: u32, Claim { len, first_seq, deferred }: Claim) -> bool {
+        if len > 0 {
+            if self.rung.first() == Some(key) {
+                self.rung.remove_first();
+            }
+            self.release_slots();
+            self.consumed_up_to = self.consumed_up_to();
+
+            // Both reads follow the fence of the claim. A notice may have got a lower number just now.
+            let run = Run { key, len: len as u32, first_seq, mask: 0, last: false };
+            if self.inbox().notices.has_any() {
+                self.overflow.push_back(run);
+            } else {
+                self.begin_run(run);
+            }
+            let waiting = self.known_lane(key).filter(|lane| lane.state().has_seq_waiter());
+            waiting.inspect(|lane| lane.state().parker().wake_rarely());
+        }
+        self.shard.run_deferred(deferred);
+        len > 0
     }
 }

@@ -56,8 +56,9 @@ impl<T: Send + 'static> RunReader<T> {
         self.are_all_flags_set() & self.has_parked()
     }
 
+    /// Whether the sender of each lane rings, or requests a pass, after its next message.
     #[inline]
-    pub(super) fn are_all_flags_set(&self) -> bool {
+    pub(in crate::engine::receive) fn are_all_flags_set(&self) -> bool {
         self.lanes_to_rearm.keys().is_empty() & self.streaming.keys().is_empty()
     }
 

@@ -236,21 +236,7 @@ impl Outbox {
         value: T,
         selection: Selection,
     ) -> Result<(), SendError<T>> {
-        let Some(writer) = self.select_at_once(group, selection, false) else {
-            return self.look_and_send_to_one(group, value, selection);
-        };
-        writer.send(value).or_else(|error| self.send_to_another(group, error, selection))
-    }
-
-    /// While one member is slow, each of its turns comes here.
-    #[inline(never)]
-    fn look_and_send_to_one<T: Send + 'static>(
-        &mut self,
-        group: GroupTarget<T>,
-        value: T,
-        selection: Selection,
-    ) -> Result<(), SendError<T>> {
-        let Some(writer) = self.select_at_once(group, selection, true) else {
+        let Some(writer) = self.select_at_once(group, selection) else {
             return self.wait_and_send_to_one(group, value, selection);
         };
         writer.send(value).or_else(|error| self.send_to_another(group, error, selection))

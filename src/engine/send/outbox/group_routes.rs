@@ -21,7 +21,7 @@ use std::task::{Poll, ready};
 
 use super::Outbox;
 use super::any_box::AnyBox;
-use super::key_hash::mix;
+use super::key_hash::{begin_mix, finish_mix, mix};
 use super::target::{GroupTarget, Recipients, Target, TargetEntry, TargetLane, find_lane};
 use super::target_writer::{FreeEntry, Refusal, SendWaits, TargetWriter};
 use crate::engine::board::Change;
@@ -78,8 +78,11 @@ pub(super) struct GroupRoutes<T: Send + 'static> {
 
 struct MemberRoute<T> {
     endpoint: Arc<Endpoint>,
-    /// The member's part in the hash that is its weight for a key.
+    /// The member's part in the hash that is its weight for a key, after [`begin_mix`].
     seed: u64,
+    lane: Arc<LaneState>,
+    /// The head of the lane, if the lane was full when the outbox last looked at it in turn.
+    full_at: Option<u64>,
     /// The member selects a worker by the same key.
     is_pool: bool,
     target: Target<T>,
@@ -109,7 +112,8 @@ impl<T: Send + 'static> GroupRoutes<T> {
         let count = self.members.len();
         match selection {
             Selection::Key(key) => {
-                let weights = self.members.iter().map(|member| mix(key ^ member.seed));
+                let key = begin_mix(key);
+                let weights = self.members.iter().map(|member| finish_mix(key ^ member.seed));
                 // Without a branch, which the processor could not predict.
                 let (greatest, _) = weights
                     .enumerate()
@@ -121,6 +125,26 @@ impl<T: Send + 'static> GroupRoutes<T> {
                 first..first + count
             }
         }
+    }
+
+    /// Finds the next member whose lane has a free slot. While a lane stays full, passing over it takes one load.
+    #[inline(always)]
+    fn find_in_turn(&mut self, targets: &mut [TargetEntry]) -> Option<usize> {
+        let count = self.members.len();
+        let mut index = self.wrap(self.next);
+        for _ in 0..count {
+            let member = &mut self.members[index];
+            if member.full_at.is_none_or(|head| head != member.lane.head()) {
+                let producer = &mut find_lane(targets, member.target)?.producer;
+                member.full_at = None;
+                if producer.has_free_slot() || detect_close(producer) {
+                    return Some(index);
+                }
+                member.full_at = Some(producer.known_head());
+            }
+            index = if index + 1 < count { index + 1 } else { 0 };
+        }
+        None
     }
 
     /// An index modulo the number of members, most often without a division.
@@ -239,28 +263,32 @@ impl Outbox {
         entry.and_then(|entry| entry.routes(group.id)).ok_or(Reason::UnknownTarget)
     }
 
-    /// Selects a member without waiting, if the members are known. That is the first candidate, if its lane is known to
-    /// have a free slot; with `looks`, the first one whose lane has one now. A pool takes the long way.
+    /// Selects a member without waiting, if the members are known, the log has a free entry, and the member's lane has
+    /// a free slot. A pool takes the long way.
     #[inline(always)]
     pub(super) fn select_at_once<T: Send + 'static>(
         &mut self,
         group: GroupTarget<T>,
         selection: Selection,
-        looks: bool,
     ) -> Option<TargetWriter<'_, T>> {
         let Self { shard, log, log_tail, log_limit, targets, groups, .. } = self;
         let routes = groups.get_mut(group.index)?.routes::<T>(group.id)?;
         if routes.generation != Some(routes.group.state.generation()) || routes.members.is_empty() {
             return None;
         }
-        if looks && log_tail == log_limit {
+        if log_tail == log_limit {
             // The long way selects after the wait for the log.
             return None;
         }
-        let candidates = routes.candidates(selection);
-        let first = if looks { routes.find_free(candidates, targets)? } else { candidates.start };
+        let first = match selection {
+            Selection::Key(_) => routes.candidates(selection).start,
+            Selection::Next => routes.find_in_turn(targets)?,
+        };
         let MemberRoute { target, is_pool: false, .. } = routes.members[first] else { return None };
-        let lane = find_lane(targets, target).filter(|lane| lane.producer.free_slots() > 0)?;
+        let lane = find_lane(targets, target)?;
+        if !lane.producer.has_free_slot() {
+            return None;
+        }
         routes.end_turn(first, selection);
         Some(TargetWriter::new(shard, log, log_tail, log_limit, lane, target.index))
     }
@@ -415,7 +443,9 @@ impl Outbox {
             let is_pool = *role == Role::Pool;
             members.push(MemberRoute {
                 endpoint: endpoint.clone(),
-                seed: mix(*id),
+                seed: begin_mix(mix(*id)),
+                lane: self.targets[usize::from(target.index)].state().clone(),
+                full_at: None,
                 is_pool,
                 target,
             });

@@ -51,10 +51,21 @@ impl Hasher for KeyHasher {
 
 /// Mixes the bits of a word, one to one. This is the finalizer of MurmurHash3.
 #[inline]
-pub(crate) fn mix(mut word: u64) -> u64 {
-    word = (word ^ (word >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
-    word = (word ^ (word >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
+pub(crate) fn mix(word: u64) -> u64 {
+    finish_mix(begin_mix(word))
+}
+
+/// The first step of [`mix`]. It is linear: for `a ^ b`, it can be applied to `a` and to `b` beforehand.
+#[inline]
+pub(super) fn begin_mix(word: u64) -> u64 {
     word ^ (word >> 33)
+}
+
+/// The other steps of [`mix`].
+#[inline]
+pub(super) fn finish_mix(word: u64) -> u64 {
+    let word = begin_mix(word.wrapping_mul(0xff51_afd7_ed55_8ccd));
+    begin_mix(word.wrapping_mul(0xc4ce_b9fe_1a85_ec53))
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ impl TargetEntry {
         (!self.is_removed && !self.is_of_group && Arc::ptr_eq(endpoint, receiver)).then_some(lane)
     }
 
-    pub(super) fn state(&self) -> &LaneState {
+    pub(super) fn state(&self) -> &Arc<LaneState> {
         &self.state
     }
 

@@ -25,6 +25,7 @@ mod state;
 
 pub(super) use state::Outcome;
 
+use std::mem;
 use std::task::{Wake, Waker};
 
 use super::sender::Sender;
@@ -32,9 +33,8 @@ use crate::engine::driver::{Shard, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
 use crate::engine::receive::Address;
-use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, drop_catching, resume_panic};
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, drop_catching, resume_panic, wake_task};
 use state::{Effects, QueueState};
 
 /// The lane of a shared sender and its queue. See the module's documentation.
@@ -59,8 +59,6 @@ pub(super) enum Submitted<T> {
 /// The place of a call in the queue.
 pub(super) struct Place {
     number: u64,
-    /// Where the call waits.
-    pub(super) parker: Arc<Parker>,
     pub(super) needs_seq: bool,
     /// The lane had no free slot for the value.
     pub(super) is_lane_full: bool,
@@ -121,13 +119,12 @@ impl<T: Send + 'static> SharedQueue<T> {
             return Submitted::Refused(state.send_error(value));
         }
         let (is_first, is_lane_full) = (state.is_idle(), state.is_lane_full());
-        let parker = Arc::<Parker>::default();
-        let number = state.enqueue(value, needs_seq, parker.clone());
+        let number = state.enqueue(value, needs_seq);
         // The flush for an earlier call goes on with this one.
         if is_first {
             self.flush(state);
         }
-        Submitted::Queued(Place { number, parker, needs_seq, is_lane_full })
+        Submitted::Queued(Place { number, needs_seq, is_lane_full })
     }
 
     /// Sends a value if the lane has a free slot and no other value waits.
@@ -231,6 +228,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Lets the calls see their outcomes, releases the lock, and runs the effects of a flush.
+    #[inline(always)]
     fn run_effects(&self, state: Locked<'_, T>, effects: Effects<T>) {
         let Effects { finished, unread, wake_flags, run_pass } = effects;
         if wake_flags != 0 {
@@ -241,46 +239,66 @@ impl<T: Send + 'static> SharedQueue<T> {
         self.served.store(state.served(), Relaxed);
         drop(state);
 
-        for parker in finished {
-            parker.wake();
-        }
+        finished.into_iter().for_each(wake_task);
         if wake_flags != 0 {
             self.shard().wake_after_bits(&self.lane, wake_flags);
         }
         if run_pass {
             self.shard().try_pass_for(WaitFor::OwnSeq);
         }
-        drop_all_catching(unread);
+        if !unread.is_empty() {
+            drop_all_catching(unread);
+        }
+    }
+
+    /// Has the outcome of a call wake this waker. False if the call has its outcome already.
+    pub(super) fn register(&self, place: &Place, waker: Waker) -> bool {
+        let mut other = Some(waker);
+        let mut state = self.state.lock();
+        let waits = state.waker_of(place.number).map(|own| mem::swap(own, &mut other)).is_some();
+        drop(state);
+        drop(other);
+        waits
+    }
+
+    /// Calls `end` under the lock, for a call that needs its waker no more.
+    fn end_call<R>(&self, place: &Place, end: impl FnOnce(&mut QueueState<T>, u64) -> R) -> R {
+        let mut state = self.state.lock();
+        let waker = state.waker_of(place.number).and_then(Option::take);
+        let result = end(&mut state, place.number);
+        drop(state);
+        drop(waker);
+        result
     }
 
     /// Whether a call has its outcome.
     #[inline]
     pub(super) fn has_outcome(&self, place: &Place) -> bool {
-        // Relaxed: the outcome itself is taken under the lock. A call that has registered at its parker sees the store
-        // of a flush that has found the parker empty, since that flush has written to it (`wait/waker_cell.rs`).
+        // Relaxed: the outcome itself is taken under the lock. A call that was woken, or has registered too late, has
+        // synchronised with the flush.
         let is_served = self.served.load(Relaxed) >= place.number;
         is_served && !(place.needs_seq && self.state.lock().awaits_seq(place.number))
     }
 
     /// Cancels a call. Returns its value if that was not sent.
     pub(super) fn cancel(&self, place: &Place) -> Option<T> {
-        self.state.lock().cancel(place.number)
+        self.end_call(place, QueueState::cancel)
     }
 
     /// Takes the value of a call out of the queue, if it is there.
     pub(super) fn dequeue(&self, place: &Place) -> Option<T> {
-        self.state.lock().dequeue(place.number)
+        self.end_call(place, QueueState::dequeue)
     }
 
     /// Returns the outcome of a call whose wait has ended, and whose value has left the queue unless the engine is
     /// closed.
     pub(super) fn final_outcome(&self, place: &Place) -> Outcome<T> {
-        let mut state = self.state.lock();
-        if state.served() < place.number
-            && let Some(value) = state.dequeue(place.number)
+        if !self.has_outcome(place)
+            && let Some(value) = self.dequeue(place)
         {
-            return Err(state.send_error(value));
+            return Err(self.state.lock().send_error(value));
         }
+        let mut state = self.state.lock();
         if !state.awaits_seq(place.number) {
             return state.take_outcome(place.number);
         }
@@ -295,10 +313,10 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Ends the lane, after the last handle was dropped. Only forgotten calls have left values in the queue.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
-        let (sender, (values, outcomes)) = (state.sender.take(), state.forget_calls());
+        let (sender, (values, outcomes, calls)) = (state.sender.take(), state.forget_calls());
         drop(state);
         Shard::remove_waker(self.lane.parker());
-        drop(sender);
+        drop((sender, calls));
         drop_all_catching(outcomes);
         let mut panic = None;
         for value in values {

@@ -1,6 +1,7 @@
 //! What the lock of a shared sender protects: the lane's write end, the calls that wait, and their outcomes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::task::Waker;
 
 use smallvec::SmallVec;
 
@@ -11,8 +12,6 @@ use crate::engine::lane::WAKE_FLAGS;
 use crate::engine::send::lane_protocol::{detect_close, finish_publish_locked};
 use crate::engine::send::sender::Sender;
 use crate::engine::send::writer::{SeqDecided, Writer};
-use crate::engine::wait::Parker;
-use crate::sync::Arc;
 
 /// What has become of a value. A value that was sent has its sequence number here if the call asked for it.
 pub(in crate::engine::send) type Outcome<T> = Result<Option<Seq>, SendError<T>>;
@@ -40,14 +39,15 @@ pub(super) struct Call {
     /// Counts the calls that were queued, from 1.
     place: u64,
     needs_seq: bool,
-    /// `None` if the call has given up.
-    parker: Option<Arc<Parker>>,
+    has_given_up: bool,
+    /// `None` until the call parks.
+    waker: Option<Waker>,
 }
 
 /// What remains to be done after the lock was released.
 pub(super) struct Effects<T> {
-    /// Where the calls wait that have an outcome now.
-    pub(super) finished: SmallVec<[Arc<Parker>; 4]>,
+    /// The wakers of the calls that have an outcome now.
+    pub(super) finished: SmallVec<[Waker; 4]>,
     /// Values to drop: messages that were sent and never read, and refused values of calls that have given up.
     pub(super) unread: Vec<T>,
     /// The wake-up flags that the publications have found.
@@ -101,6 +101,10 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Whether the lane has no free slot for another value, after those in the queue.
     pub(super) fn is_lane_full(&mut self) -> bool {
+        if self.awaits_seq.is_none() && !self.queued.is_empty() {
+            // The calls in the queue have found it full.
+            return true;
+        }
         let Some(Sender { writer: Writer { producer, .. }, .. }) = &mut self.sender else {
             return false;
         };
@@ -109,6 +113,7 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Whether nothing more can be sent. The caller has found no free slot.
+    #[inline]
     pub(super) fn detect_close(&mut self) -> bool {
         self.sender.as_mut().is_none_or(|sender| detect_close(&mut sender.writer.producer))
     }
@@ -139,62 +144,96 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Adds a call to the queue. Returns its place.
-    pub(super) fn enqueue(&mut self, value: T, needs_seq: bool, parker: Arc<Parker>) -> u64 {
+    pub(super) fn enqueue(&mut self, value: T, needs_seq: bool) -> u64 {
         self.last_place += 1;
-        let call = Call { place: self.last_place, needs_seq, parker: Some(parker) };
+        let call = Call { place: self.last_place, needs_seq, has_given_up: false, waker: None };
         self.queued.push_back((call, value));
         self.last_place
     }
 
-    /// Takes the value of a call out of the queue, if it is there.
+    fn index_of(&self, place: u64) -> Option<usize> {
+        match self.queued.back() {
+            Some((last, _)) if last.place == place => Some(self.queued.len() - 1),
+            _ => self.queued.binary_search_by_key(&place, |(call, _)| call.place).ok(),
+        }
+    }
+
+    /// Returns where a call keeps its waker. None if it has its outcome. The caller drops wakers outside the lock.
+    pub(super) fn waker_of(&mut self, place: u64) -> Option<&mut Option<Waker>> {
+        let call = match self.index_of(place) {
+            Some(index) => &mut self.queued[index].0,
+            None => self.awaits_seq.as_mut().filter(|call| call.place == place)?,
+        };
+        Some(&mut call.waker)
+    }
+
+    /// Takes the value of a call out of the queue, if it is there. The caller has taken the call's waker.
     pub(super) fn dequeue(&mut self, place: u64) -> Option<T> {
-        let index = self.queued.binary_search_by_key(&place, |(call, _)| call.place).ok()?;
-        self.queued.remove(index).map(|(_, value)| value)
+        self.queued.remove(self.index_of(place)?).map(|(_, value)| value)
     }
 
     /// Takes the outcome of a call that has one.
     pub(super) fn take_outcome(&mut self, place: u64) -> Outcome<T> {
-        self.outcomes.remove(&place).unwrap_or(Ok(None))
+        if self.outcomes.is_empty() {
+            Ok(None)
+        } else {
+            self.outcomes.remove(&place).unwrap_or(Ok(None))
+        }
     }
 
-    /// Ends a call. Returns its value if that was not sent.
+    /// Ends a call, whose waker the caller has taken. Returns its value if that was not sent.
     pub(super) fn cancel(&mut self, place: u64) -> Option<T> {
         if let Some(call) = self.awaits_seq.as_mut().filter(|call| call.place == place) {
-            call.parker = None;
+            call.has_given_up = true;
         }
         self.dequeue(place).or_else(|| self.take_outcome(place).err().map(SendError::into_inner))
     }
 
-    /// Ends all calls, which were forgotten. Returns the values that are still queued, and the outcomes.
-    pub(super) fn forget_calls(&mut self) -> (Vec<T>, Vec<Outcome<T>>) {
-        self.awaits_seq = None;
-        let queued = self.queued.drain(..).map(|(_, value)| value).collect();
-        (queued, std::mem::take(&mut self.outcomes).into_values().collect())
+    /// Ends all calls, which were forgotten. Returns the values that are still queued, the outcomes, and the calls.
+    pub(super) fn forget_calls(&mut self) -> (Vec<T>, Vec<Outcome<T>>, Vec<Call>) {
+        let (mut calls, queued): (Vec<_>, _) = self.queued.drain(..).unzip();
+        calls.extend(self.awaits_seq.take());
+        (queued, std::mem::take(&mut self.outcomes).into_values().collect(), calls)
     }
 
     /// Moves queued values into the lane while it has free slots. False if nothing has changed.
+    #[inline(always)]
     pub(super) fn move_to_lane(&mut self, effects: &mut Effects<T>) -> bool {
-        let mut has_changed = self.refuse_if_closed(effects);
-        while self.finish_seq_wait(effects) || self.awaits_seq.is_none() && self.move_first(effects)
-        {
-            self.refuse_if_closed(effects);
+        let mut has_changed = false;
+        loop {
+            if self.detect_close() {
+                has_changed |= self.refuse_all(effects);
+            }
+            let has_moved = match self.awaits_seq {
+                Some(_) => self.finish_seq_wait(effects),
+                None => self.has_slot_for_first() && self.move_first(effects),
+            };
+            if !has_moved {
+                return has_changed;
+            }
             has_changed = true;
         }
-        has_changed
     }
 
-    /// Gives all queued values back if the lane is closed: also those behind one that waits for its number, which can
-    /// take until the receiver has left. True if there were any.
-    #[inline]
-    fn refuse_if_closed(&mut self, effects: &mut Effects<T>) -> bool {
-        let refuses = self.detect_close() && !self.queued.is_empty();
-        while refuses && let Some((call, value)) = self.queued.pop_front() {
+    #[inline(always)]
+    fn has_slot_for_first(&mut self) -> bool {
+        !self.queued.is_empty()
+            && self.sender.as_mut().is_some_and(|sender| sender.writer.producer.has_free_slot())
+    }
+
+    /// Gives all queued values back, since the lane is closed: also those behind one that waits for its number, which
+    /// can take until the receiver has left. True if there were any.
+    #[cold]
+    fn refuse_all(&mut self, effects: &mut Effects<T>) -> bool {
+        let refuses = !self.queued.is_empty();
+        while let Some((call, value)) = self.queued.pop_front() {
             self.finish(call, Err(self.send_error(value)), effects);
         }
         refuses
     }
 
     /// Finishes the call that waits for its sequence number, if it is decided what becomes of its value.
+    #[inline(never)]
     fn finish_seq_wait(&mut self, effects: &mut Effects<T>) -> bool {
         let Some(Sender { writer, .. }) = &mut self.sender else { return false };
         let mut decided = SeqDecided::new(&writer.shard, &writer.producer);
@@ -208,13 +247,10 @@ impl<T: Send + 'static> QueueState<T> {
         true
     }
 
-    /// Moves the first queued value into the lane. False if there is none, or the lane is full.
+    /// Moves the first queued value into the lane, which has a free slot.
     fn move_first(&mut self, effects: &mut Effects<T>) -> bool {
         let Some(Sender { writer, .. }) = &mut self.sender else { return false };
-        let Some((call, value)) = self.queued.pop_front_if(|_| writer.producer.has_free_slot())
-        else {
-            return false;
-        };
+        let Some((call, value)) = self.queued.pop_front() else { return false };
         if writer.producer.push_if_known_free(value).is_err() {
             unreachable!("a free slot stays free");
         }
@@ -237,12 +273,14 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     /// Gives a call its outcome.
-    #[inline]
+    #[inline(always)]
     fn finish(&mut self, call: Call, outcome: Outcome<T>, effects: &mut Effects<T>) {
-        let Some(parker) = call.parker else {
+        if call.has_given_up {
             return effects.unread.extend(outcome.err().map(SendError::into_inner));
-        };
-        effects.finished.push(parker);
+        }
+        if let Some(waker) = call.waker {
+            effects.finished.push(waker);
+        }
         if !matches!(outcome, Ok(None)) {
             self.outcomes.insert(call.place, outcome);
         }
