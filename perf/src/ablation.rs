@@ -26,11 +26,13 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
                         #[cfg(target_os = "linux")] case("bystander").per("lost")]),
     ("lingering",     &[case("latency-under-load").setting(AT_RATE[0]).per("latency p50")]),
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
-    ("coalescing",    &[case("one-to-one"), case("many-to-one-4")]),
+    ("coalescing",    &[case("one-to-one"), case("many-to-one-4"), case("by-turn")]),
+    ("pacing",        &[case("one-to-one"), case("polled-stream")]),
+    ("prefetch",      &[case("ping-pong").per("trip p50"), case("channels").setting("10000")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
-                        case("parked-neighbours").setting("beside 256")]),
+                        case("thousand-lanes").setting("beside 9992 own")]),
 ];
 
 const BARRIER: &str = "MAINSPRING_BARRIER";

@@ -12,6 +12,7 @@
 //! | `rtrb`, `disruptor` | rings, which leave the `waiting` to their users |
 //! | `broadcasts`, `select` | one sender to several receivers, and several channels to one |
 //! | `sequencers`, `clocked_dispatch` | total orders |
+//! | `work_queues` | several receivers that share the messages of one channel |
 //! | `states` | cells that hold the newest value |
 //! | `tasks` | channels between tasks |
 //!
@@ -30,11 +31,13 @@ mod sequencers;
 pub(crate) mod states;
 pub(crate) mod tasks;
 mod waiting;
+mod work_queues;
 
 use std::time::Instant;
 
 pub(crate) use self::ends::{Closed, OrderedReceiver, Receiver, Router, Sender};
 pub(crate) use self::id::{ContenderId, types};
+pub(crate) use self::waiting::Polled;
 use crate::failure::Result;
 use crate::load::Load;
 use crate::message::Message;
@@ -72,6 +75,15 @@ pub(crate) trait FanIn: Contender {
     /// Returns a call that clones a sender whose clones share a channel, sends by the clone, and drops it.
     fn sharing<T: Message>(&self, to: &Self::Address<T>) -> Result<impl Fn(T) -> Result<()>> {
         Ok(move |value| Ok(self.sender(to)?.send(value)?))
+    }
+
+    /// Opens senders that share one channel, as the clones of a peer's sender do.
+    fn shared<T: Message>(
+        &self,
+        to: &Self::Address<T>,
+        count: usize,
+    ) -> Result<Vec<impl Sender<T>>> {
+        (0..count).map(|_| self.sender(to)).collect()
     }
 
     /// Opens one sender that addresses several receivers.
@@ -133,6 +145,14 @@ pub(crate) enum Choice {
     ByTurn,
 }
 
+/// [`SENDERS`] senders, and [`GROUP_SIZE`] receivers. The first receiver that asks gets the next message.
+pub(crate) trait WorkQueue: Contender {
+    fn work_queue<T: Message>(
+        &self,
+        load: &Load,
+    ) -> Result<(Vec<impl Sender<T>>, Vec<impl Receiver<T>>)>;
+}
+
 /// Two senders, two more with another message type, and one receiver that merges their messages.
 pub(crate) trait Merge: Contender {
     fn merge<T: Message>(
@@ -143,7 +163,7 @@ pub(crate) trait Merge: Contender {
 
 pub(crate) type Merged<A, B, R> = Result<([A; 2], [B; 2], R)>;
 
-/// The number of senders of a total order.
+/// The number of senders of a total order, and of a work queue.
 pub(crate) const SENDERS: usize = 4;
 /// The number of workers of a log pipeline.
 const WORKERS: usize = 3;
@@ -218,6 +238,7 @@ mod tests {
         keeps_the_order::<types::Flume>();
         keeps_the_order::<types::Crossfire>();
         keeps_the_order::<types::Rapidfire>();
+        keeps_the_order::<types::Fanring>();
     }
 
     #[test]

@@ -20,8 +20,10 @@ const TRIP: &str = "trip p50";
 const CASES: &[(Case, &str, &[ContenderId])] = &[
     (case("one-to-one"), "one sender, one receiver", &[Crossbeam, Rtrb, Disruptor, Crossfire, Rapidfire]),
     (case("one-to-one").batched(), "", &[Crossbeam, Rtrb, Disruptor]),
-    (case("many-to-one-4"), "four senders, one receiver", &[Crossbeam, Rapidfire]),
+    (case("many-to-one-4"), "four senders, one receiver", &[Crossbeam, Rapidfire, Fanring]),
     (case("many-to-one-4").batched(), "", &[Crossbeam]),
+    (case("four-shared-to-one"), "four threads share a `SharedSender`", &[Crossbeam, Crossfire]),
+    (case("work-queue"), "four threads share a `SharedReceiver`", &[Crossbeam, Fanring]),
     (case("many-to-many"), "four senders, each with its own receiver", &[Crossbeam]),
     (case("many-to-many-random"), "four outboxes to four receivers at random", &[Crossbeam]),
     (case("total-order"), "four senders, one receiver, one order without gaps", &[ReceiverSequencer, ClockedDispatch]),
@@ -35,6 +37,11 @@ const CASES: &[(Case, &str, &[ContenderId])] = &[
     (case("by-turn"), "to one of four members in turn", &[Crossfire]),
     (case("log-pipeline"), "four readers, three workers, one writer in order", &[Crossbeam, Crossfire]),
     (case("same-thread"), "one thread sends and receives in turn", &[Crossbeam, Rapidfire]),
+    (case("empty-poll"), "a `try_recv` that finds nothing", &[Crossbeam]),
+    (case("polled-stream"), "`one-to-one` by `try_send` and `try_recv`", &[Crossbeam, Rtrb]),
+    (case("polled-trip").per(TRIP), "a round trip by `try_recv`", &[Crossbeam]),
+    (case("channels").setting("10"), "one thread visits so many channels in turn", &[Crossbeam]),
+    (case("channels").setting("10000"), "", &[Crossbeam]),
     (case("ping-pong").per(TRIP), "a round trip, both threads awake", &[Crossbeam, Rtrb, Thread]),
     (case("ping-pong-parked").per("way p50"), "one way to a parked receiver", &[Crossbeam]),
     (case("busy-receiver").per("clock p50"), "until the clock covers a message; the receiver works for 500 µs",
@@ -48,6 +55,10 @@ const CASES: &[(Case, &str, &[ContenderId])] = &[
     (case("async-request-reply").per(TRIP), "the reply comes by a second channel", &[TokioMpsc]),
     (case("async-ask").per(TRIP), "the request carries its reply; the peer's is a oneshot", &[TokioMpsc, Crossfire]),
     (case("local-one-to-one"), "tasks on one thread", &[Flume, Crossfire]),
+    (case("funnels").setting("16 slots"), "50 tasks receive from ten tasks each", &[TokioMpsc, Tachyonix]),
+    (case("funnels-shared").setting("16 slots"), "the same with a `SharedSender`", &[TokioMpsc, Kanal]),
+    (case("mesh").setting("1 token"), "a token hops between 13 tasks, in 20 graphs", &[TokioMpsc, Tachyonix]),
+    (case("mesh-shared").setting("1 token"), "the same with a `SharedSender`", &[TokioMpsc]),
 ];
 
 pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {

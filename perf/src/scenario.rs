@@ -10,7 +10,9 @@
 //! | `disturbed`, `background` | a stream beside a disturbance, and the threads that disturb |
 //! | `suspended` | a latency beside a thread that is suspended; Linux only |
 //! | `bystander` | what a channel costs a thread that does not use it; Linux only |
+//! | `polling` | loops over the calls that do not block |
 //! | `tasks` | throughput and round trips between tasks |
+//! | `mesh` | single messages between many tasks |
 //!
 //! To add a scenario, write its function and add it to the table.
 
@@ -20,7 +22,9 @@ mod bystander;
 mod disturbed;
 mod flow;
 mod groups;
+mod mesh;
 mod orders;
+mod polling;
 mod streams;
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "a signal whose handler sleeps")]

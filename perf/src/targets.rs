@@ -4,7 +4,7 @@
 //! channels of the usual capacity, and two cores.
 
 use crate::contenders::ContenderId::{
-    self, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire, Rtrb,
+    self, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire, Rtrb, TokioMpsc,
 };
 use crate::format;
 use crate::load::CAPACITY;
@@ -47,6 +47,16 @@ pub(crate) const ALL: &[(Case, &[Wanted])] = &[
     (case("async-four-to-one"),                      &[(CROSSFIRE, 1.0)]),
     (case("local-one-to-one"),                       &[(CROSSFIRE, 1.0)]),
     (case("async-ask").per("trip p50"),              &[(CROSSFIRE, 0.9)]),
+    (case("empty-poll"),                             &[(&[Crossbeam], 1.0)]),
+    (case("polled-stream"),                          &[(&[Rtrb], 0.7)]),
+    (case("polled-trip").per("trip p50"),            &[(&[Crossbeam], 1.1)]),
+    (case("channels").setting("10000"),              &[(&[Crossbeam], 0.6)]),
+    (case("four-shared-to-one"),                     &[(&[Crossfire], 0.9)]),
+    (case("work-queue"),                             &[(&[Crossbeam], 1.2)]),
+    (case("funnels").setting("16 slots"),            &[(&[TokioMpsc], 2.5)]),
+    (case("funnels-shared").setting("16 slots"),     &[(&[TokioMpsc], 1.2)]),
+    (case("mesh").setting("1 token"),                &[(&[TokioMpsc], 0.6)]),
+    (case("mesh-shared").setting("1 token"),         &[(&[TokioMpsc], 0.7)]),
     // Only the rivals count here.
     (case("ping-pong-parked").per("way p50"),        &[]),
     (case("async-one-to-one"),                       &[]),

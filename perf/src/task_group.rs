@@ -1,4 +1,4 @@
-//! The tasks of one run on tokio: they warm up, start together, and report the time of their start
+//! The tasks of one run: they warm up, start together, and report the time of their start
 //! and end. [`thread_group`](crate::thread_group) does this for threads.
 //!
 //! The runtime has its own thread, so the caller can give up on a task that hangs: the run fails at
@@ -13,18 +13,57 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tokio::runtime::{Builder, Runtime};
+use async_executor::Executor;
+use tokio::runtime::Builder;
 use tokio::sync::Barrier;
-use tokio::task::{JoinHandle, yield_now};
+use tokio::task::yield_now;
 
 use crate::failure::{Failure, Result};
 use crate::thread_group::{TimedResult, sum_up};
 
-/// The kind of tokio runtime.
+/// The kind of runtime.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RuntimeKind {
+    /// tokio with two workers.
     TwoWorkers,
+    /// tokio's runtime for the current thread.
     OneThread,
+    /// smol's executor on two threads.
+    Smol,
+}
+
+/// Boxed: a runtime's code for a task is large, and would be compiled for each scenario and contender.
+type Task<R> = Pin<Box<dyn Future<Output = TimedResult<R>> + Send>>;
+
+enum Runtime {
+    Tokio(tokio::runtime::Runtime),
+    Smol(Executor<'static>),
+}
+
+impl Runtime {
+    /// Spawns a task. Returns a future for its result.
+    fn spawn<R: Send + 'static>(&self, task: Task<R>) -> Task<R> {
+        match self {
+            Self::Tokio(runtime) => {
+                let handle = runtime.spawn(task);
+                Box::pin(async { handle.await.unwrap_or(Err(Failure::Died)) })
+            }
+            Self::Smol(executor) => Box::pin(executor.spawn(task)),
+        }
+    }
+
+    /// Runs the tasks until `main` has ended.
+    fn block_on(&self, main: impl Future<Output = ()>) {
+        match self {
+            Self::Tokio(runtime) => runtime.block_on(main),
+            Self::Smol(executor) => thread::scope(|scope| {
+                // The second thread ends with the sender.
+                let (_running, ended) = async_channel::bounded::<()>(1);
+                scope.spawn(move || pollster::block_on(executor.run(ended.recv())).ok());
+                pollster::block_on(executor.run(main));
+            }),
+        }
+    }
 }
 
 /// Lets all tasks start at the same time.
@@ -49,11 +88,10 @@ impl TaskBarrier {
 }
 
 /// The tasks of a run. `R` is the result of each task.
-#[derive(Debug)]
 pub(crate) struct TaskGroup<R> {
     runtime: Runtime,
     start: Arc<TaskBarrier>,
-    tasks: Vec<JoinHandle<TimedResult<R>>>,
+    tasks: Vec<Task<R>>,
 }
 
 impl<R: Send + 'static> TaskGroup<R> {
@@ -61,8 +99,11 @@ impl<R: Send + 'static> TaskGroup<R> {
     /// `spin_up`.
     pub(crate) fn new(size: usize, spin_up: Duration, runtime_kind: RuntimeKind) -> Result<Self> {
         let runtime = match runtime_kind {
-            RuntimeKind::TwoWorkers => Builder::new_multi_thread().worker_threads(2).build(),
-            RuntimeKind::OneThread => Builder::new_current_thread().build(),
+            RuntimeKind::TwoWorkers => {
+                Builder::new_multi_thread().worker_threads(2).build().map(Runtime::Tokio)
+            }
+            RuntimeKind::OneThread => Builder::new_current_thread().build().map(Runtime::Tokio),
+            RuntimeKind::Smol => Ok(Runtime::Smol(Executor::new())),
         };
         let start = TaskBarrier { all_there: Barrier::new(size), spin_up, at: OnceLock::new() };
         let runtime = runtime.map_err(Failure::Thread)?;
@@ -74,10 +115,7 @@ impl<R: Send + 'static> TaskGroup<R> {
     where
         F: Future<Output = TimedResult<R>> + Send + 'static,
     {
-        // Boxed: tokio's code for a task is large, and would be compiled for each scenario and contender.
-        let task: Pin<Box<dyn Future<Output = TimedResult<R>> + Send>> =
-            Box::pin(work(self.start.clone()));
-        self.tasks.push(self.runtime.spawn(task));
+        self.tasks.push(self.runtime.spawn(Box::pin(work(self.start.clone()))));
     }
 
     /// Waits for all tasks. Returns the time from the first start to the last end, and the results.
@@ -88,7 +126,7 @@ impl<R: Send + 'static> TaskGroup<R> {
             runtime.block_on(async {
                 for task in tasks {
                     // If the receiver has gone, the run has already failed for another reason.
-                    drop(result_sender.send(task.await.unwrap_or(Err(Failure::Died))));
+                    drop(result_sender.send(task.await));
                 }
             });
         };
@@ -114,7 +152,8 @@ mod tests {
     use super::*;
     use crate::thread_group::Timed;
 
-    const PLACES: [RuntimeKind; 2] = [RuntimeKind::TwoWorkers, RuntimeKind::OneThread];
+    const PLACES: [RuntimeKind; 3] =
+        [RuntimeKind::TwoWorkers, RuntimeKind::OneThread, RuntimeKind::Smol];
 
     #[test]
     fn a_run_has_the_result_of_each_task() {

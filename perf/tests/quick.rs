@@ -20,7 +20,7 @@ fn rows(scenario: &str) -> usize {
     match scenario {
         "one-to-one" => LARGER + 2 * 20,
         "many-to-many" | "same-thread" | "same-thread-burst" => LARGER + 2 * 18,
-        "many-to-one-4" | "many-to-one-8" => LARGER + 2 * 19,
+        "many-to-one-4" | "many-to-one-8" => LARGER + 2 * 20,
         "many-to-many-random" => LARGER + 2 * 3,
         "broadcast" => LARGER + 2 * 6,
         "broadcast-by-ref" => LARGER + 2 * 3,
@@ -40,11 +40,17 @@ fn rows(scenario: &str) -> usize {
         "marks" => 2 * 3,
         "publishes" => 3 * (4 + 2 * 2),
         "parked-neighbours" => 2 * (2 * 3),
-        "slow-receiver" | "thousand-lanes" => 2 * (2 * 2),
+        "slow-receiver" => 2 * (2 * 2),
+        "thousand-lanes" => 2 * (2 * 3),
         "churn" => 2 * 5 * (4 + 2),
         "busy-receiver" => 2 * 3,
         "async-one-to-one" | "async-four-to-one" | "local-one-to-one" | "local-four-to-one" => 7,
         "async-request-reply" | "local-request-reply" | "async-ask" | "local-ask" => 2 * 7,
+        "four-shared-to-one" | "work-queue" | "empty-poll" | "polled-stream" => 4,
+        "polled-trip" => 2 * 3,
+        "channels" => 3 * 3,
+        "funnels" | "funnels-shared" | "smol-funnels-shared" => 4 * 4,
+        "mesh" | "mesh-shared" | "smol-mesh" => 2 * 4,
         other => panic!("{other} is new"),
     }
 }
@@ -61,7 +67,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 39 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 51 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();

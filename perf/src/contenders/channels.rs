@@ -212,6 +212,43 @@ impl<T> Drain<T> for rapidfire::mpsc::Receiver<T> {
     }
 }
 
+/// fanring: a ring for each sender, as in mainspring, and no order between them.
+#[derive(Default)]
+pub(crate) struct Fanring;
+
+impl Bounded for Fanring {
+    type Tx<T: Message> = FanringTx<T>;
+    type Rx<T: Message> = fanring::mpsc::Receiver<T>;
+
+    fn mpsc<T: Message>(load: &Load) -> (Self::Tx<T>, Self::Rx<T>) {
+        let (sender, receiver) = fanring::mpsc::channel(load.capacity);
+        (FanringTx(Some(sender)), receiver)
+    }
+}
+
+/// A sender of fanring. A clone that was made after the receiver had gone has none.
+pub(crate) struct FanringTx<T>(Option<fanring::mpsc::Sender<T>>);
+
+impl<T> Clone for FanringTx<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.as_ref().and_then(fanring::mpsc::Sender::try_clone))
+    }
+}
+
+impl<T: Message> Sender<T> for FanringTx<T> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        self.0.as_mut().ok_or(Closed)?.send(value).map_err(|_| Closed)
+    }
+
+    #[inline]
+    fn try_send(&mut self, value: T) -> bool {
+        self.0.as_mut().is_some_and(|sender| sender.try_send(value).is_ok())
+    }
+}
+
+receiver!(fanring::mpsc::Receiver<T>, Self::recv, Self::try_recv);
+
 polling_peer!(Std, std_mpsc::SyncSender<T>, std_mpsc::Receiver<T>, std_mpsc::sync_channel);
 sender!(std_mpsc::SyncSender<T>, Self::send, Self::try_send);
 receiver!(std_mpsc::Receiver<T>, Self::recv, Self::try_recv);

@@ -56,7 +56,7 @@ contenders! {
     FlumeSpin: channels::Flume = "flume-spin" in "flume",
         "flume from threads; waiting threads spin and yield before they sleep";
     Kanal: channels::Kanal = "kanal" in "kanal",
-        "kanal::bounded, which spins briefly before it sleeps";
+        "kanal::bounded, used from tasks, or from threads, which spin briefly before they sleep";
     KanalSpin: channels::Kanal = "kanal-spin" in "kanal",
         "kanal; waiting threads spin and yield before they call its blocking operations";
     Std: channels::Std = "std-mpsc" in "std",
@@ -91,6 +91,10 @@ contenders! {
         "crossfire; waiting threads spin and yield before they call its blocking operations";
     Rapidfire: channels::Rapidfire = "rapidfire" in "rapidfire",
         "rapidfire::mpsc::bounded, with recv_many; waiting threads spin and yield before they sleep";
+    Tachyonix: tasks::Tachyonix = "tachyonix" in "tachyonix",
+        "tachyonix::channel, used from tasks";
+    Fanring: channels::Fanring = "fanring" in "fanring",
+        "fanring::mpsc, or mpmc for several receivers: a ring for each sender";
 }
 
 impl ContenderId {

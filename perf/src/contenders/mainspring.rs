@@ -61,6 +61,10 @@ impl FanIn for Mainspring {
         Ok(move |value| shared.clone().send(value).map_err(|_| Failure::Closed))
     }
 
+    fn shared<T: Message>(&self, to: &Address<T>, count: usize) -> Result<Vec<impl Sender<T>>> {
+        Ok(vec![self.sender(to)?.into_shared(); count])
+    }
+
     fn router<T: Message>(&self, to: &[Address<T>]) -> Result<impl Router<T>> {
         let mut outbox = self.0.outbox();
         let targets = to.iter().map(|address| outbox.add(address));
@@ -221,7 +225,19 @@ impl State for Mainspring {
     }
 }
 
+impl<T: Message> Sender<T> for mainspring::SharedSender<T> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        Self::send(self, value).map_err(|_| Closed)
+    }
+}
+
 impl<T: Message> Sender<T> for mainspring::Sender<T> {
+    #[inline]
+    fn try_send(&mut self, value: T) -> bool {
+        Self::try_send(self, value).is_ok()
+    }
+
     #[inline]
     fn send(&mut self, value: T) -> Result<(), Closed> {
         Self::send(self, value).map_err(|_| Closed)
@@ -282,6 +298,11 @@ impl<T: Message> Sender<T> for Chooser<T> {
 }
 
 impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
+    #[inline]
+    fn try_recv(&mut self) -> Option<T> {
+        Self::try_recv(self).ok().map(|(_, value)| value)
+    }
+
     #[inline]
     fn recv(&mut self) -> Result<T, Closed> {
         Self::recv(self).map(|(_, value)| value).map_err(|_| Closed)

@@ -30,6 +30,11 @@ impl<T: Message> Sender<T> for Producer<T> {
     }
 
     #[inline]
+    fn try_send(&mut self, value: T) -> bool {
+        self.push(value).is_ok()
+    }
+
+    #[inline]
     fn send_batch(&mut self, values: impl Iterator<Item = T>) -> Result<(), Closed> {
         let mut values = values.peekable();
         while values.peek().is_some() {
@@ -55,6 +60,11 @@ impl<T: Message> Receiver<T> for Consumer<T> {
             // The producer has gone, so this second read finds any last message.
             self.is_abandoned().then(|| self.pop().map_err(|_| Closed))
         })
+    }
+
+    #[inline]
+    fn try_recv(&mut self) -> Option<T> {
+        self.pop().ok()
     }
 
     #[inline]

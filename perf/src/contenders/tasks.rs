@@ -5,7 +5,7 @@ use crossfire::{AsyncRx, AsyncTx, MAsyncTx, mpsc, spsc};
 use rapidfire::mpsc as rapidfire_mpsc;
 use tokio::sync::{mpsc as tokio_mpsc, oneshot};
 
-use super::channels::{Crossfire, Flume, Rapidfire, TokioMpsc};
+use super::channels::{Crossfire, Flume, Kanal, Rapidfire, TokioMpsc};
 use super::mainspring::Mainspring;
 use super::{Closed, Contender};
 use crate::message::Message;
@@ -25,6 +25,14 @@ pub(crate) trait Tasks: Contender {
         &self,
         capacity: usize,
     ) -> (impl TaskSender<T> + use<T, Self>, impl TaskReceiver<T> + use<T, Self>) {
+        self.mpsc(capacity)
+    }
+
+    /// A channel that all clones of its sender share. Only mainspring has another sender for that.
+    fn shared<T: Item>(
+        &self,
+        capacity: usize,
+    ) -> (impl TaskSender<T> + Clone + use<T, Self>, Self::Rx<T>) {
         self.mpsc(capacity)
     }
 
@@ -93,9 +101,13 @@ macro_rules! peer {
 #[derive(Default)]
 pub(crate) struct AsyncChannel;
 
+#[derive(Default)]
+pub(crate) struct Tachyonix;
+
 peer!(AsyncChannel, async_channel::{bounded, send, recv}, Result::ok);
 peer!(Flume, flume::{bounded, send_async, recv_async}, Result::ok);
 peer!(Rapidfire, rapidfire_mpsc::{bounded, send, recv}, Result::ok);
+peer!(Tachyonix, tachyonix::{channel, send, recv}, Result::ok);
 peer!(TokioMpsc, tokio_mpsc::{channel, send, recv}, std::convert::identity);
 
 impl<T: Message> TaskReply<T> for oneshot::Sender<T> {
@@ -111,6 +123,17 @@ impl<T: Message> TaskAnswer<T> for oneshot::Receiver<T> {
         self.await.map_err(|_| Closed)
     }
 }
+
+impl Tasks for Kanal {
+    type Tx<T: Item> = kanal::AsyncSender<T>;
+    type Rx<T: Item> = kanal::AsyncReceiver<T>;
+
+    fn mpsc<T: Item>(&self, capacity: usize) -> (Self::Tx<T>, Self::Rx<T>) {
+        kanal::bounded_async(capacity)
+    }
+}
+
+ends!(kanal::AsyncSender<T>, Self::send, kanal::AsyncReceiver<T>, Self::recv, Result::ok);
 
 impl Tasks for Crossfire {
     type Tx<T: Item> = MAsyncTx<mpsc::Array<T>>;
@@ -158,6 +181,14 @@ impl Tasks for Mainspring {
         self.0.channel()
     }
 
+    fn shared<T: Item>(
+        &self,
+        _capacity: usize,
+    ) -> (impl TaskSender<T> + Clone + use<T>, Self::Rx<T>) {
+        let (sender, receiver) = self.0.channel();
+        (sender.into_shared(), receiver)
+    }
+
     fn reply<T: Message>(&self) -> (impl TaskReply<T> + use<T>, impl TaskAnswer<T> + use<T>) {
         self.0.reply()
     }
@@ -170,6 +201,13 @@ ends!(
     Self::recv_async,
     |received| Result::ok(received).map(|(_, value)| value)
 );
+
+impl<T: Item> TaskSender<T> for mainspring::SharedSender<T> {
+    #[inline]
+    async fn send(&mut self, value: T) -> Result<(), Closed> {
+        self.send_async(value).await.map_err(|_| Closed)
+    }
+}
 
 impl<T: Message> TaskReply<T> for mainspring::Reply<T> {
     #[inline]

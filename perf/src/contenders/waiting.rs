@@ -88,7 +88,29 @@ impl<T, R: Receiver<T>> Receiver<T> for Polling<R> {
     }
 
     #[inline]
+    fn try_recv(&mut self) -> Option<T> {
+        self.end.try_recv()
+    }
+
+    #[inline]
     fn try_recv_batch(&mut self, max: usize, take: impl FnMut(T)) -> usize {
         self.end.try_recv_batch(max, take)
+    }
+}
+
+/// An end that uses only the calls that do not block. It does not notice that the other end has gone.
+pub(crate) struct Polled<E>(pub(crate) E);
+
+impl<T: Copy, S: Sender<T>> Sender<T> for Polled<S> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        spin_until(|| self.0.try_send(value).then_some(Ok(())))
+    }
+}
+
+impl<T, R: Receiver<T>> Receiver<T> for Polled<R> {
+    #[inline]
+    fn recv(&mut self) -> Result<T, Closed> {
+        spin_until(|| self.0.try_recv().map(Ok))
     }
 }

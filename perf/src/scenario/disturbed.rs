@@ -77,7 +77,8 @@ pub(super) fn slow_receiver<C: FanIn, T: Message>(load: &Load) -> Figures {
     Ok(figures)
 }
 
-/// Eight senders beside 9,992 idle lanes: two more to their receiver, and ten to each of 999 others.
+/// Eight senders beside 9,992 idle lanes: two more to their receiver, and ten to each of 999 others. In the last
+/// setting, all of them lead to their receiver.
 pub(super) fn thousand_lanes<C: FanIn, T: Message>(load: &Load) -> Figures {
     const BUSY: usize = 8;
     const RECEIVERS: usize = 1_000;
@@ -96,6 +97,10 @@ pub(super) fn thousand_lanes<C: FanIn, T: Message>(load: &Load) -> Figures {
                 lanes.push(contender.sender(&address)?);
             }
             others.push(receiver);
+        }
+    } else if load.setting == 2 {
+        for _ in BUSY..RECEIVERS * LANES_EACH {
+            lanes.push(contender.sender(&address)?);
         }
     }
     contender.complete_joins(&others)?;

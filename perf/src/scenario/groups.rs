@@ -1,4 +1,4 @@
-//! Throughput from one sender to a group. A message counts when its last receiver has it.
+//! Throughput to a group. A message counts when its last receiver has it.
 //!
 //! ```text
 //!  broadcast, chosen     diamond               pipeline
@@ -7,7 +7,9 @@
 //! ```
 
 use super::{BATCH_RECEIVED, Figures, Load, MESSAGE, flow, per};
-use crate::contenders::{Broadcast, Choice, Choose, GROUP_SIZE, Receiver, Sender, Shape, Stages};
+use crate::contenders::{
+    Broadcast, Choice, Choose, GROUP_SIZE, Receiver, Sender, Shape, Stages, WorkQueue,
+};
 use crate::failure::Result;
 use crate::message::{Expected, Message, values};
 use crate::thread_group::ThreadGroup;
@@ -109,6 +111,28 @@ pub(super) fn chosen<C: Choose, T: Message>(load: &Load, choice: Choice) -> Figu
     })?;
     for mut receiver in receivers {
         threads.spawn("member", move |barrier| barrier.measure(|| Ok(receive(&mut receiver))))?;
+    }
+    let (took, received) = threads.join(load.timeout())?;
+    expected.check_all(&received)?;
+    Ok(vec![per(MESSAGE, took, expected.count)])
+}
+
+/// Several senders, and several receivers that take the messages as they come. They have no warm-up.
+pub(super) fn work_queue<C: WorkQueue, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (senders, receivers) = contender.work_queue::<T>(load)?;
+    let each = load.messages_each(senders.len());
+    let ranges = (0..senders.len()).map(|index| values(index, each));
+    let expected = Expected::of::<T>(ranges.clone());
+    let mut threads = ThreadGroup::new(senders.len() + receivers.len(), load.spin_up);
+    for (mut sender, values) in senders.into_iter().zip(ranges) {
+        threads.spawn("sender", move |barrier| {
+            barrier
+                .measure_start(|| flow::send(&mut sender, values, 1).map(|()| Expected::default()))
+        })?;
+    }
+    for mut receiver in receivers {
+        threads.spawn("worker", move |barrier| barrier.measure(|| Ok(receive(&mut receiver))))?;
     }
     let (took, received) = threads.join(load.timeout())?;
     expected.check_all(&received)?;

@@ -39,6 +39,13 @@ pub(super) fn many_to_one<C: FanIn, T: Message>(load: &Load, senders: usize) -> 
     flow::stream(senders.collect::<Result<_>>()?, receiver, load)
 }
 
+/// Several senders to one receiver, all through one channel.
+pub(super) fn shared_to_one<C: FanIn, T: Message>(load: &Load, senders: usize) -> Figures {
+    let contender = C::open(load)?;
+    let (address, receiver) = contender.receiver::<T>(load)?;
+    flow::stream(contender.shared(&address, senders)?, receiver, load)
+}
+
 /// Each message or batch goes to a random receiver.
 ///
 /// Mainspring uses outboxes, which keep the order of each sender over all its receivers. The peers'

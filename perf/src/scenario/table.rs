@@ -7,12 +7,15 @@
 use super::bystander::bystander;
 use super::disturbed::{churn, parked_neighbours, slow_receiver, thousand_lanes, visits};
 use super::groups::Access::{ByRef, ByValue};
-use super::groups::{broadcast, chosen, staged};
+use super::groups::{broadcast, chosen, staged, work_queue};
+use super::mesh::mesh;
 use super::orders::{log_pipeline, marks, publishes, total_order};
-use super::streams::{many_to_one, merged, pairs, random, same_thread};
+use super::polling::{channels, empty_poll, polled_stream, polled_trip};
+use super::streams::{many_to_one, merged, pairs, random, same_thread, shared_to_one};
 #[cfg(target_os = "linux")]
 use super::suspended::suspended_neighbour;
-use super::tasks::{ask, request_reply, task_stream};
+use super::tasks::Clones::{Lanes, Shared};
+use super::tasks::{ask, funnels, request_reply, task_stream};
 use super::trips::{ping_pong, ping_pong_events};
 use super::under_load::under_load;
 use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
@@ -20,7 +23,7 @@ use super::{ALONE, AT_RATE, BATCH, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Shape::{Diamond, Pipeline};
 use crate::contenders::{ContenderId, types};
-use crate::task_group::RuntimeKind::{OneThread, TwoWorkers};
+use crate::task_group::RuntimeKind::{OneThread, Smol, TwoWorkers};
 
 /// `runs!(function(arguments), payloads: peers)` instantiates a scenario for mainspring and its peers.
 ///
@@ -42,6 +45,7 @@ macro_rules! runs {
         runs!(@$call $ids MutexCrossbeam MutexRtrb SequencerCrossbeam SequencerRtrb Disruptor ClockedDispatch)
     };
     (@$call:tt $ids:tt TASKS) => { runs!(@$call $ids Thread TokioMpsc Flume AsyncChannel Crossfire Rapidfire) };
+    (@$call:tt $ids:tt CROWDS) => { runs!(@$call $ids TokioMpsc Tachyonix Kanal) };
     (@$call:tt [$($id:ident)*] $next:ident $($rest:ident)*) => { runs!(@$call [$($id)* $next] $($rest)*) };
     (@$call:tt [$($id:ident)*]) => { &[$((ContenderId::$id, payloads!($id $call))),*] };
 }
@@ -68,9 +72,13 @@ pub(crate) static ALL: &[Scenario] = &[
     batched("one-to-one", 2_000_000, "one sender, one receiver",
         runs!(pairs(1), any: Thread Yield Rtrb Disruptor CHANNELS)),
     batched("many-to-one-4", 2_000_000, "four senders, one receiver",
-        runs!(many_to_one(4), any: Thread Yield Disruptor CHANNELS)),
+        runs!(many_to_one(4), any: Thread Yield Disruptor Fanring CHANNELS)),
     batched("many-to-one-8", 2_000_000, "eight senders, one receiver",
-        runs!(many_to_one(8), any: Thread Yield Disruptor CHANNELS)),
+        runs!(many_to_one(8), any: Thread Yield Disruptor Fanring CHANNELS)),
+    single("four-shared-to-one", 1_000_000, "four threads share one sender (SharedSender), one receiver",
+        runs!(shared_to_one(4), word: Crossbeam Crossfire Kanal)),
+    single("work-queue", 1_000_000, "four senders, and four threads that share one receiver (SharedReceiver)",
+        runs!(work_queue(), word: Crossbeam Kanal Fanring)),
     batched("many-to-many", 2_000_000, "four senders, each with a receiver of its own",
         runs!(pairs(4), any: Rtrb Disruptor CHANNELS)),
     batched("many-to-many-random", 2_000_000,
@@ -98,6 +106,15 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(same_thread(1, 64), any: Rtrb Disruptor CHANNELS)),
     single("own-channels", 2_000_000, "two threads, each sends and receives in turn on a channel of its own",
         runs!(same_thread(2, 1), word: Crossbeam)),
+    single("empty-poll", 2_000_000, "a try_recv that finds nothing",
+        runs!(empty_poll(), word: Crossbeam Rtrb Fanring)),
+    single("polled-stream", 2_000_000, "one sender, one receiver; both loop over try_send and try_recv",
+        runs!(polled_stream(), word: Crossbeam Rtrb Crossfire)),
+    single("polled-trip", 100_000, "a round trip between two threads that loop over try_recv",
+        runs!(polled_trip(), word: Crossbeam Rtrb)),
+    single("channels", 600_000, "one thread passes a message through each of its channels of 16 slots, in turn",
+        runs!(channels([10, 1_000, 10_000]), word: Crossbeam Kanal))
+        .with_settings(&["10", "1000", "10000"]),
     batched("total-order", 1_000_000,
         "four senders, one receiver; the messages have consecutive sequence numbers",
         runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
@@ -131,9 +148,9 @@ pub(crate) static ALL: &[Scenario] = &[
     batched("slow-receiver", 4_000_000, "one to one, beside a receiver that never receives",
         runs!(slow_receiver(), word: Crossbeam))
         .with_settings(&[ALONE, "beside stuck"]),
-    batched("thousand-lanes", 4_000_000, "eight to one, beside 9,992 idle lanes of 1,000 receivers",
+    batched("thousand-lanes", 4_000_000, "eight to one, beside 9,992 idle lanes of 1,000 receivers, or of the same one",
         runs!(thousand_lanes(), word: Crossbeam))
-        .with_settings(&[ALONE, "beside 9992"]),
+        .with_settings(&[ALONE, "beside 9992", "beside 9992 own"]),
     #[cfg(target_os = "linux")]
     single("suspended-neighbour", 2_000,
         "one way to a sleeping receiver, while another channel's busy thread is suspended for 5 ms every 50 ms",
@@ -172,7 +189,24 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(request_reply(OneThread), word: TASKS)),
     tasks("local-ask", 100_000, "async-ask on one thread",
         runs!(ask(OneThread), word: TASKS)),
+    tasks("funnels", 500_000, "50 tasks receive from ten tasks each, on tokio with two workers",
+        runs!(funnels(SLOTS, Lanes, TwoWorkers), word: CROWDS)).with_settings(WITH_SLOTS),
+    tasks("funnels-shared", 500_000, "funnels, whose ten tasks share one sender (SharedSender)",
+        runs!(funnels(SLOTS, Shared, TwoWorkers), word: CROWDS)).with_settings(WITH_SLOTS),
+    tasks("smol-funnels-shared", 500_000, "funnels-shared on smol's executor with two threads",
+        runs!(funnels(SLOTS, Shared, Smol), word: CROWDS)).with_settings(WITH_SLOTS),
+    tasks("mesh", 300_000, "in each of 20 graphs, tokens hop at random between 13 tasks, on tokio with two workers",
+        runs!(mesh(TOKENS, Lanes, TwoWorkers), word: CROWDS)).with_settings(WITH_TOKENS),
+    tasks("mesh-shared", 300_000, "mesh, with one sender to each task (SharedSender)",
+        runs!(mesh(TOKENS, Shared, TwoWorkers), word: CROWDS)).with_settings(WITH_TOKENS),
+    tasks("smol-mesh", 300_000, "mesh on smol's executor with two threads",
+        runs!(mesh(TOKENS, Lanes, Smol), word: CROWDS)).with_settings(WITH_TOKENS),
 ];
+
+const SLOTS: [usize; 4] = [1, 16, 1024, 10_000];
+const WITH_SLOTS: &[&str] = &["1 slot", "16 slots", "1024 slots", "10000 slots"];
+const TOKENS: [usize; 2] = [1, 40];
+const WITH_TOKENS: &[&str] = &["1 token", "40 tokens"];
 
 /// A scenario between threads that send one by one.
 const fn single(name: &'static str, messages: u64, about: &'static str, runs: Runs) -> Scenario {

@@ -1,4 +1,4 @@
-//! Senders and receivers that are tasks of one tokio runtime. Each message is one `.await`.
+//! Senders and receivers that are tasks of one runtime. Each message is one `.await`.
 //!
 //! In a round trip there is one request at a time. So both tasks park for most of the time, unless
 //! they share a thread.
@@ -12,6 +12,15 @@ use crate::message::{Expected, Message, values};
 use crate::task_group::{RuntimeKind, TaskGroup};
 use crate::thread_group::Timed;
 
+/// What the clones of mainspring's sender are. A peer has one kind of sender.
+#[derive(Clone, Copy)]
+pub(super) enum Clones {
+    /// A `Sender` with a lane of its own.
+    Lanes,
+    /// A `SharedSender`.
+    Shared,
+}
+
 /// Some tasks send to one task.
 pub(super) fn task_stream<C: Tasks, T: Message>(
     load: &Load,
@@ -21,22 +30,56 @@ pub(super) fn task_stream<C: Tasks, T: Message>(
     let contender = C::open(load)?;
     if senders == 1 {
         let (sender, receiver) = contender.spsc::<T>(load.capacity);
-        return stream(vec![sender], receiver, load, on);
+        return streams(vec![(vec![sender], receiver)], load, on);
     }
     let (sender, receiver) = contender.mpsc::<T>(load.capacity);
-    stream(vec![sender; senders], receiver, load, on)
+    streams(vec![(vec![sender; senders], receiver)], load, on)
 }
 
-fn stream<T: Message>(
-    senders: Vec<impl TaskSender<T>>,
-    mut receiver: impl TaskReceiver<T>,
+/// Fifty receivers with ten senders each. The setting gives the capacity.
+pub(super) fn funnels<C: Tasks, T: Message>(
+    load: &Load,
+    capacities: [usize; 4],
+    clones: Clones,
+    on: RuntimeKind,
+) -> Figures {
+    fn funnels_of<S: Clone, R>(channel: impl Fn() -> (S, R)) -> Vec<(Vec<S>, R)> {
+        (0..50).map(|_| channel()).map(|(sender, receiver)| (vec![sender; 10], receiver)).collect()
+    }
+
+    let capacity = capacities[load.setting];
+    let contender = C::open(&Load { capacity, ..*load })?;
+    match clones {
+        Clones::Lanes => streams(funnels_of(|| contender.mpsc::<T>(capacity)), load, on),
+        Clones::Shared => streams(funnels_of(|| contender.shared::<T>(capacity)), load, on),
+    }
+}
+
+fn streams<T: Message>(
+    channels: Vec<(Vec<impl TaskSender<T>>, impl TaskReceiver<T>)>,
     load: &Load,
     on: RuntimeKind,
 ) -> Figures {
+    let senders: usize = channels.iter().map(|(senders, _)| senders.len()).sum();
+    let each = load.messages_each(senders);
+    let mut tasks = TaskGroup::new(senders + channels.len(), load.spin_up, on)?;
+    for (senders, receiver) in channels {
+        spawn_stream(&mut tasks, senders, receiver, each);
+    }
+    let (took, _) = tasks.join(load.timeout())?;
+    Ok(vec![per(MESSAGE, took, each * senders as u64)])
+}
+
+/// Spawns the tasks of one channel. Each sender sends `each` messages.
+fn spawn_stream<T: Message>(
+    tasks: &mut TaskGroup<()>,
+    senders: Vec<impl TaskSender<T>>,
+    mut receiver: impl TaskReceiver<T>,
+    each: u64,
+) {
     let count = senders.len();
-    let ranges = (0..count).map(|index| values(index, load.messages_each(count)));
+    let ranges = (0..count).map(|index| values(index, each));
     let expected = Expected::of::<T>(ranges.clone());
-    let mut tasks = TaskGroup::new(count + 1, load.spin_up, on)?;
     for (mut sender, values) in senders.into_iter().zip(ranges) {
         tasks.spawn(async move |start| {
             sender.send(T::of(flow::WARM_UP)).await?;
@@ -59,8 +102,6 @@ fn stream<T: Message>(
         expected.check(sum)?;
         Ok(Timed::until_now(began, ()))
     });
-    let (took, _) = tasks.join(load.timeout())?;
-    Ok(vec![per(MESSAGE, took, expected.count)])
 }
 
 /// Measures round trips. `$client` asks and yields the answer, and `$server` answers once.

@@ -45,7 +45,10 @@ impl<T, R: Receiver<T>> Receiver<T> for ByEvents<R> {
     }
 }
 
-fn trips<T: Message>(pairs: [(impl Sender<T>, impl Receiver<T>); 2], load: &Load) -> Figures {
+pub(super) fn trips<T: Message>(
+    pairs: [(impl Sender<T>, impl Receiver<T>); 2],
+    load: &Load,
+) -> Figures {
     let [(mut ping, mut at_there), (mut pong, mut at_here)] = pairs;
     let batch = load.batch;
     let trips = (load.messages / batch as u64).max(1);
