@@ -1,8 +1,11 @@
 //! Senders that ring their receiver's doorbell: a silent lane costs nothing, and a send does no work for others.
 
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
-use mainspring::{Engine, Event, Merge, Notice, Receiver, Sender, Seq, TryRecvError, parts};
+use mainspring::{
+    Engine, Event, Merge, Notice, Receiver, RecvError, Sender, Seq, TryRecvError, parts,
+};
 
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
@@ -171,6 +174,21 @@ fn a_first_message_wakes_its_receiver_and_runs_no_pass() {
             Poll::Ready(Ok((Seq::new(value + 1), value)))
         );
     }
+}
+
+#[test]
+fn a_task_that_parks_without_a_pass_learns_of_a_closed_engine() {
+    let engine = small_engine();
+    let (mut tx, mut rx) = engine.channel();
+    for value in 0..3 {
+        poll_until_asleep(&mut rx.recv_async(), Waker::noop());
+        pass_on(&mut tx, &mut rx, value);
+    }
+    assert!(engine.close(Duration::ZERO).is_clean());
+
+    let mut receiving = rx.recv_async();
+    let ready = (0..3).map(|_| poll_once(&mut receiving, Waker::noop())).find(Poll::is_ready);
+    assert_eq!(ready, Some(Poll::Ready(Err(RecvError::Closed))));
 }
 
 #[test]

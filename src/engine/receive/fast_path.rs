@@ -120,8 +120,10 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     pub(super) fn park_without_pass(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
         let Waiter { parker, task_wait, .. } = waiter;
+        // The yield makes the same look as the park. One poll can come here twice, and must not yield after a look that
+        // has kept it from parking: the next poll would do the same.
         if task_wait.is_still_parked(cx)
-            || self.shard.yield_task_once(task_wait, cx, || self.runs.has_pending())
+            || self.shard.yield_task_once(task_wait, cx, || self.has_pending())
         {
             return true;
         }
