@@ -144,6 +144,16 @@ fn a_swept_message_keeps_its_number_when_its_shard_is_absorbed_or_closed() {
 
 /// The second source waits at the full inbox. The first has a clear flag, so only a sweep finds its next message.
 #[test]
+fn the_next_event_is_a_swept_message_and_not_the_clock_before_it() {
+    let engine = Engine::new();
+    let (mut tx, mut rx) = engine.channel();
+    engine.marker().mark().unwrap();
+    tx.send(7_u64).unwrap();
+    assert_eq!(sweep(&engine), 2);
+    assert!(matches!(rx.recv_event(), Ok(Event::Message(number, 7)) if number == seq(2)));
+}
+
+#[test]
 fn a_sweep_lets_no_message_overtake_at_a_full_inbox() {
     for has_several_receivers in [false, true] {
         let engine = Engine::builder().inbox(1).build().unwrap();

@@ -43,11 +43,13 @@ impl Shard {
         Reserved::Left
     }
 
-    /// Requests a pass if a sweep may have reserved numbers.
-    pub(crate) fn request_pass_for_reserved(&self) {
-        if self.live().board.reservations.is_open() {
+    /// Requests a pass if a sweep may have reserved numbers. True if it has requested one.
+    pub(crate) fn request_pass_for_reserved(&self) -> bool {
+        let is_open = self.live().board.reservations.is_open();
+        if is_open {
             self.request_pass();
         }
+        is_open
     }
 
     /// Reads the lane. None if each message has its number, or a pass is due for another reason.

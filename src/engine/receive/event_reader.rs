@@ -311,6 +311,10 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         let (now, closed) = self.cap_to_dependencies(now, closed);
         let joined = || self.runs.inbox().joined_at().map_or(now, Seq::new);
         let has_moved = now > self.last_seq && now > joined() && !self.last_clock_returned;
+        // A message that a sweep has numbered is the better answer than the clock before it.
+        if has_moved && self.shard.request_pass_for_reserved() && self.find_run() {
+            return Some(Next::Message);
+        }
         self.last_clock_returned = closed;
         if has_moved { Some(Next::Clock(now)) } else { closed.then_some(Next::Closed) }
     }
