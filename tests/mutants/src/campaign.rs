@@ -62,9 +62,10 @@ pub(crate) fn run<'a>(
     let display = Display::new(tests.len() + mutants.len());
     let mut times = BTreeMap::new();
     let mut results = Vec::new();
-    for batch in mutants.chunks(BATCH_PER_JOB * jobs) {
-        let tests = batch.iter().flat_map(|mutant| &mutant.killed_by);
-        let tests: BTreeSet<_> = tests.filter(|test| !times.contains_key(test)).collect();
+    for batch in by_test(mutants).chunks(BATCH_PER_JOB * jobs) {
+        let mut tests: BTreeSet<_> = batch.iter().flat_map(|mutant| &mutant.killed_by).collect();
+        workshops.iter().try_for_each(|workshop| workshop.tree.narrow(root, &tests))?;
+        tests.retain(|test| !times.contains_key(test));
         times.extend(time_unmutated(&workshops, tests.into_iter().collect(), &display)?);
 
         results.extend(in_parallel(&workshops, batch.to_vec(), |workshop, mutant| {
@@ -77,6 +78,13 @@ pub(crate) fn run<'a>(
         })?);
     }
     Ok(results)
+}
+
+/// Sorts mutants by their tests, so that a batch needs few files of few programs.
+fn by_test<'a>(mutants: &[&'a Mutant]) -> Vec<&'a Mutant> {
+    let mut sorted = mutants.to_vec();
+    sorted.sort_by_key(|mutant| &mutant.killed_by);
+    sorted
 }
 
 /// Returns how long each test takes without any mutant. Fails with all tests that do not pass.

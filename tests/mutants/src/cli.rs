@@ -16,7 +16,7 @@ Examples:
   cargo seeded gate slot            the mutants with one of these words in their names
   cargo seeded --layer node         the mutants in the files of one layer
   cargo seeded --sample 6           six of them, from all over the engine
-  cargo seeded --jobs 2             two at once, each in a copy of its own
+  cargo seeded --jobs 4             four at once, each in a copy of its own
 
 What a test has said is in target/seeded/logs afterwards.
 
@@ -54,9 +54,9 @@ struct What {
     /// Run only the mutants in the files of this layer.
     #[arg(long, value_parser = PossibleValuesParser::new(LAYERS), conflicts_with = "name")]
     layer: Option<String>,
-    /// How many are tried at once.
-    #[arg(long, value_name = "N", default_value = "1")]
-    jobs: NonZeroUsize,
+    /// How many are tried at once. By default two, or one on a single core.
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
     /// Run at most this many, spread evenly over the chosen mutants.
     #[arg(long, value_name = "N")]
     sample: Option<NonZeroUsize>,
@@ -64,7 +64,9 @@ struct What {
 
 impl Cli {
     pub(crate) fn jobs(&self) -> usize {
-        self.what.jobs.get()
+        // Each job has a folder of builds, and one build keeps little more than one core busy.
+        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        self.what.jobs.map_or(cores.min(2), NonZeroUsize::get)
     }
 
     /// What is asked for, in the order of the list.

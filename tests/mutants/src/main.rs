@@ -36,6 +36,7 @@ mod failure;
 #[path = "../../journal/mod.rs"]
 mod journal;
 mod list;
+mod narrowing;
 mod table;
 mod tree;
 mod trial;

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::failure::Failure;
-use crate::list::Mutant;
+use crate::list::{Mutant, Test};
+use crate::narrowing::PROGRAMS;
 
 /// The copy.
 #[derive(Debug)]
@@ -38,6 +39,17 @@ impl Tree {
 
     pub(crate) fn folder(&self) -> &Path {
         &self.folder
+    }
+
+    /// [Narrows](crate::narrowing) the copy's programs to these tests. `root` has the whole programs.
+    pub(crate) fn narrow(&self, root: &Path, tests: &BTreeSet<&Test>) -> Result<(), Failure> {
+        for program in PROGRAMS {
+            let main = Path::new(program.folder).join("main.rs");
+            let whole = fs::read_to_string(root.join(&main)).map_err(Failure::at(&main))?;
+            let narrowed = program.narrow(&whole, &self.folder, tests);
+            write_if_new(&self.folder.join(main), narrowed.as_bytes())?;
+        }
+        Ok(())
     }
 
     /// Does something while the mistake is in the copy.

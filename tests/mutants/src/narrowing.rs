@@ -1,0 +1,122 @@
+//! Leaves out the files of a test program that some tests do not need.
+//!
+//! The engine's tests and the models are two large programs, and each mutant has its program built again. Most of that
+//! time would go to tests that do not run. So the copy's `main.rs` gets an empty module in place of each such file.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use crate::list::{Suite, Test};
+
+/// A program of tests that can be narrowed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TestProgram {
+    suite: Suite,
+    /// The folder of its `main.rs`, from the root of the repository.
+    pub(crate) folder: &'static str,
+    /// The modules that `main` itself needs.
+    always: &'static [&'static str],
+    /// The body of a module that is left out.
+    empty_body: &'static str,
+}
+
+pub(crate) const PROGRAMS: [TestProgram; 2] = [
+    TestProgram { suite: Suite::Engine, folder: "tests/engine", always: &[], empty_body: "{}" },
+    TestProgram {
+        suite: Suite::Loom,
+        folder: "loom-tests",
+        always: &["command_line"],
+        empty_body: "{ pub(crate) const MODELS: &[crate::harness::Model] = &[]; }",
+    },
+];
+
+impl TestProgram {
+    /// Returns the text of `main.rs` with only the modules that have one of the tests, and those that they use.
+    pub(crate) fn narrow(&self, main: &str, root: &Path, tests: &BTreeSet<&Test>) -> String {
+        let folder = root.join(self.folder);
+        let modules = Vec::from_iter(main.lines().filter_map(declared_module));
+        let has_test = |module: &str| {
+            let text = text_of(&folder, module);
+            tests.iter().any(|test| test.suite == self.suite && test.is_in(module, &text))
+        };
+        let is_root = |module: &&str| self.always.contains(module) || has_test(module);
+
+        let mut needed = BTreeSet::new();
+        let mut found = Vec::from_iter(modules.iter().copied().filter(is_root));
+        while let Some(module) = found.pop() {
+            if needed.insert(module) {
+                let text = text_of(&folder, module);
+                found
+                    .extend(modules.iter().filter(|used| text.contains(&format!("crate::{used}"))));
+            }
+        }
+
+        let narrow_line = |line: &str| match declared_module(line) {
+            Some(module) if !needed.contains(module) => {
+                format!("mod {module} {}\n", self.empty_body)
+            }
+            _ => format!("{line}\n"),
+        };
+        main.lines().map(narrow_line).collect()
+    }
+}
+
+impl Test {
+    /// Whether the test stands in the module with this name and this text.
+    fn is_in(&self, module: &str, text: &str) -> bool {
+        match self.name.split_once("::") {
+            Some((first, _)) => first == module,
+            None => text.contains(&format!("fn {}()", self.name)),
+        }
+    }
+}
+
+fn declared_module(line: &str) -> Option<&str> {
+    line.strip_prefix("mod ")?.strip_suffix(';')
+}
+
+/// Returns the text of all files of a module.
+fn text_of(folder: &Path, module: &str) -> String {
+    fn append(path: &Path, text: &mut String) {
+        match fs::read_dir(path) {
+            Ok(entries) => entries.flatten().for_each(|entry| append(&entry.path(), text)),
+            Err(_) => text.extend(fs::read_to_string(path)),
+        }
+    }
+    let mut text = String::new();
+    append(&folder.join(format!("{module}.rs")), &mut text);
+    append(&folder.join(module), &mut text);
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::list::List;
+
+    fn modules_for(program: &TestProgram, test: &str) -> Vec<String> {
+        let root = List::load().unwrap().root;
+        let main = fs::read_to_string(root.join(program.folder).join("main.rs")).unwrap();
+        let test = Test::try_from(test.to_owned()).unwrap();
+        let narrowed = program.narrow(&main, &root, &BTreeSet::from([&test]));
+        narrowed.lines().filter_map(declared_module).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_test_keeps_its_module_and_those_that_it_uses() {
+        let [engine, loom] = &PROGRAMS;
+        assert_eq!(
+            modules_for(engine, "reservations::any"),
+            ["isolation", "reservations", "support"]
+        );
+        assert!(modules_for(engine, "loom::o1_dense").is_empty());
+
+        let modules = modules_for(loom, "loom::o1_dense");
+        let has = |module: &str| modules.iter().any(|kept| kept == module);
+        assert!(
+            has("promises") && has("harness") && has("journal") && !has("slots"),
+            "{modules:?}"
+        );
+    }
+}
