@@ -6,7 +6,7 @@ use std::pin::Pin;
 use futures_core::Stream;
 use loom::thread;
 use mainspring::parts::{idle_at_once, is_armed, pass_each_shard, passes_fences};
-use mainspring::{Engine, Receiver, Sender, Seq};
+use mainspring::{Engine, Notice, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
@@ -25,6 +25,7 @@ models! {
     a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
     a_waiter_learns_of_a_first_message, 2, 50;
     a_single_message_of_another_lane_wakes_its_stamping_sender, 2, 50;
+    a_single_message_passes_no_notice, 2, 20;
 }
 
 /// A receiver that knows all its lanes. The first one streams, the others ring. The last message was of the first.
@@ -191,4 +192,18 @@ fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
     let early = rx.try_recv();
     let (seq, _tx) = sender.join().unwrap();
     assert_eq!(early.or_else(|_| rx.try_recv()), Ok((seq, 1)));
+}
+
+/// The notice has its number, and no pass has followed it yet. So the fast path does not look into the inbox.
+fn a_single_message_passes_no_notice() {
+    must_reach(&["the message is first", "the notice is first"]);
+    let engine = engine(2, 2);
+    let ([mut tx], mut rx) = known_lanes(&engine);
+    tx.send(1).unwrap();
+    let address = rx.address();
+    let notifier = thread::spawn(move || engine.notify(&address, Notice::new(())).unwrap());
+    let message = rx.try_recv();
+    let notice_seq = notifier.join().unwrap().wait().unwrap();
+    assert!(message.iter().all(|(seq, _)| *seq < notice_seq), "{message:?} before {notice_seq}");
+    reach(if message.is_ok() { "the message is first" } else { "the notice is first" });
 }

@@ -8,7 +8,7 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_merge_keeps_the_order, 2, 8000;
+    a_merge_keeps_the_order, 3, 8000;
     a_merge_returns_no_clock_too_early, 2, 30;
     a_parked_merge_wakes_for_a_message, 2, 40;
     a_parked_merge_wakes_for_its_end, 2, 300;

@@ -156,7 +156,7 @@ fn o5_with_overflow() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut tx2 = tx.clone();
-    tx2.send(1).unwrap();
+    send_with_pass(&mut tx2, 1).unwrap();
     let sender = thread::spawn(move || {
         tx.send(2).unwrap();
         tx.send(3).unwrap();

@@ -21,7 +21,7 @@ models! {
     a_close_wakes_for_a_receiver_that_has_all, 2, 10_000;
     a_blocked_sender_wakes_for_a_close_before_the_drain, 2, 200;
     a_close_wakes_for_a_dropped_receiver, 2, 1000;
-    a_message_that_waits_for_a_shared_lane_arrives, 2, 3_500;
+    a_message_that_waits_for_a_shared_lane_arrives, 3, 3_500;
     a_number_behind_a_full_inbox_opens_a_shared_lane, 2, 1000;
 }
 

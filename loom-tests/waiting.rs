@@ -8,7 +8,7 @@ use crate::promises::engine;
 
 models! {
     a_parked_receiver_wakes_for_each_message, 2, 400;
-    a_parked_receiver_wakes_for_each_lane, 2, 8000;
+    a_parked_receiver_wakes_for_each_lane, 3, 8000;
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;
     a_stamping_sender_gets_its_number, 2, 400;

@@ -23,6 +23,8 @@ mod supervise;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
 use std::thread;
 
 use mainspring::{Drive, Engine, Event, Outbox, Receiver, Sender, Target, TryRecvError, parts};
@@ -267,6 +269,38 @@ fn blocked_senders_allocate_nothing() {
     (0..200).for_each(&mut round);
     assert_eq!(asked_by(|| (0..rounds).for_each(&mut round)), (0, 0), "sending");
     assert_eq!(receiving.join().unwrap().0, (0, 0), "receiving");
+}
+
+/// Goal: a task's call that waits in the queue of a shared sender allocates nothing. Method: a lane of one slot, and
+/// two calls that wait for it.
+#[test]
+fn queued_calls_of_a_shared_sender_allocate_nothing() {
+    let engine = Engine::builder().capacity(1).build().unwrap();
+    let (tx, mut rx) = engine.channel::<u64>();
+    let tx = tx.into_shared();
+    let cx = &mut Context::from_waker(Waker::noop());
+    assert_allocates_nothing("two queued calls", || {
+        tx.try_send(0).unwrap();
+        let mut calls = [tx.send_async(1), tx.send_async(2)];
+        assert!(calls.iter_mut().all(|call| Pin::new(call).poll(cx).is_pending()));
+        assert_eq!([(); 3].map(|()| rx.try_recv().unwrap().1), [0, 1, 2]);
+        assert!(calls.iter_mut().all(|call| Pin::new(call).poll(cx) == Poll::Ready(Ok(()))));
+    });
+}
+
+/// Goal: the sweeper's list keeps no pile of lanes that have ended. Method: channels that each run too few passes for a
+/// sweep of their own.
+#[test]
+fn channels_that_come_and_go_leave_few_lanes_behind() {
+    let engine = Engine::new();
+    let use_channel = |_| {
+        let (mut tx, mut rx) = engine.channel::<u64>();
+        tx.send(7).unwrap();
+        assert_eq!(rx.recv().unwrap().1, 7);
+    };
+    let few = kept_by(|| (0..100).for_each(use_channel));
+    let more = kept_by(|| (0..2_000).for_each(use_channel));
+    assert!(more < 64 << 10, "{few} bytes after 100 channels, and {more} more after 2,000");
 }
 
 /// Goal: an unused lane costs little. Method: lanes of four mebibytes; the first message requests all of the bytes, and

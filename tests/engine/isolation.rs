@@ -31,6 +31,20 @@ pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     (tx, rx)
 }
 
+/// Runs a test with a [used channel](used_channel), and with one whose receiver has parked. Only a task of the second
+/// parks without a pass.
+fn with_and_without_a_park(test: fn(Sender<u64>, Receiver<u64>)) {
+    for has_parked in [false, true] {
+        to_the_end(move || {
+            let (tx, mut rx) = used_channel(&Engine::new());
+            if has_parked {
+                assert_eq!(rx.recv_timeout(Duration::ZERO), Err(RecvTimeoutError::Timeout));
+            }
+            test(tx, rx);
+        });
+    }
+}
+
 /// Runs `work` on another thread, while this one stands for a thread that is suspended in a pass of a shard.
 fn while_held<R: Send>(held: &mainspring::Address<u64>, work: impl FnOnce() -> R + Send) -> R {
     parts::hold_shard(held, || thread::scope(|scope| scope.spawn(work).join().unwrap()))
@@ -121,9 +135,7 @@ fn a_close_in_a_callback_loses_no_other_callback() {
 
 #[test]
 fn a_time_limit_wins_against_a_held_shard() {
-    to_the_end(|| {
-        let engine = Engine::new();
-        let (mut tx, mut rx) = used_channel(&engine);
+    with_and_without_a_park(|mut tx, mut rx| {
         while_held(&rx.address(), || {
             tx.send(1).unwrap();
             assert_eq!(rx.recv_timeout(Duration::from_millis(1)), Err(RecvTimeoutError::Timeout));
@@ -134,9 +146,7 @@ fn a_time_limit_wins_against_a_held_shard() {
 
 #[test]
 fn a_shared_receiver_keeps_its_time_limit_and_polls_without_waiting() {
-    to_the_end(|| {
-        let engine = Engine::new();
-        let (mut tx, rx) = used_channel(&engine);
+    with_and_without_a_park(|mut tx, rx| {
         let (address, rx) = (rx.address(), rx.into_shared());
         while_held(&address, || {
             tx.send(1).unwrap();
@@ -150,20 +160,31 @@ fn a_shared_receiver_keeps_its_time_limit_and_polls_without_waiting() {
 }
 
 #[test]
+fn a_sender_that_wakes_a_shared_receiver_does_not_wait_for_the_shard() {
+    with_and_without_a_park(|mut tx, rx| {
+        let (address, rx) = (rx.address(), rx.into_shared());
+        let cx = &mut Context::from_waker(Waker::noop());
+        let mut receiving = pin!(rx.recv_async());
+        assert!((0..3).all(|_| receiving.as_mut().poll(cx).is_pending()));
+        while_held(&address, || tx.try_send(1).unwrap());
+        assert_eq!(receiving.poll(cx), Poll::Ready(Ok((seq(2), 1))));
+    });
+}
+
+#[test]
 fn a_poll_is_woken_when_its_shard_is_released() {
-    to_the_end(|| {
-        let engine = Engine::new();
-        let (mut tx, mut rx) = used_channel(&engine);
+    with_and_without_a_park(|mut tx, mut rx| {
         let (address, wake_ups) = (rx.address(), Arc::new(WakeUps::default()));
         let waker = Waker::from(wake_ups.clone());
         let mut receiving = pin!(rx.recv_async());
         while_held(&address, || {
             tx.send(1).unwrap();
             // A task first asks to be polled again.
-            while {
+            let parks = (0..2).any(|_| {
                 assert!(receiving.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-                wake_ups.0.swap(0, SeqCst) > 0
-            } {}
+                wake_ups.0.swap(0, SeqCst) == 0
+            });
+            assert!(parks, "the task keeps waking itself");
         });
         assert_eq!(wake_ups.0.load(SeqCst), 1);
         assert_eq!(receiving.poll(&mut Context::from_waker(&waker)), Poll::Ready(Ok((seq(2), 1))));

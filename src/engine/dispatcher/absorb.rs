@@ -49,8 +49,8 @@ impl Dispatcher {
     ///
     /// `lists` are the locked lists of changes of this shard and of the other.
     pub(crate) fn absorb(&mut self, other: &mut Self, lists: [&mut TopologyGuard<'_>; 2]) {
-        self.hand_out_reserved();
-        other.hand_out_reserved();
+        self.begin_hold();
+        other.begin_hold();
         self.has_lifted_floor |= other.has_lifted_floor;
         other.served.drain(..).for_each(|id| other.sources.wake_writer(id));
 

@@ -60,7 +60,7 @@ impl Shard {
         added: u64,
         is_drained: impl Fn() -> Option<D>,
     ) -> Option<D> {
-        all.iter_mut().for_each(|locked| locked.dispatcher.hand_out_reserved());
+        all.iter_mut().for_each(|locked| locked.dispatcher.begin_hold());
         let lanes = || all.iter().flat_map(|locked| locked.dispatcher.lanes());
         lanes().for_each(LaneState::suspend);
         // Pairs with the light barrier of each sender: this thread finds what the sender has published, or the sender

@@ -124,7 +124,7 @@ impl Shard {
         let mut watches = false;
         for passes in 0.. {
             if let Some(&shutdown) = self.engine.shutdown.get() {
-                held.dispatcher.hand_out_reserved();
+                held.dispatcher.begin_hold();
                 self.end_shards(&mut [held], shutdown);
                 break;
             }

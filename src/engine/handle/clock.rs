@@ -46,8 +46,9 @@ pub struct Reading {
 impl Clock {
     /// Returns the last sequence number that was assigned.
     ///
-    /// This is wait-free, and runs no pass. With [`Drive::Callers`](crate::Drive::Callers), messages get no numbers
-    /// while no thread or task waits for anything.
+    /// This is wait-free, and runs no pass. With [`Drive::Callers`](crate::Drive::Callers), a message that no
+    /// receiver reads gets its number when a thread waits for the clock or calls [`Engine::pass`](crate::Engine::pass),
+    /// or slowly while other receivers are in use.
     ///
     /// A message that is sent after this returned t has a number above t. A pass may still be handing out a message up
     /// to t: `try_recv` waits for that pass. With manual passes and in a follower, the clock moves only at the end of

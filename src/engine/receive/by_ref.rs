@@ -94,7 +94,7 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
+    /// Does not wait for a message. If there is none, the call may run a pass, and the passes that are requested
     /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors
@@ -187,7 +187,7 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
+    /// Does not wait for a message. If there is none, the call may run a pass, and the passes that are requested
     /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
     ///
     /// # Errors

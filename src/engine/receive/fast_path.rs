@@ -22,11 +22,11 @@ use crate::sync::{LINGER, Mechanism, SPIN_ROUNDS};
 
 /// A receiver with other lanes that neither ring nor request a pass runs a full pass in place of every 64th use of the
 /// fast path.
-const FULL_PASS_INTERVAL: u32 = 64;
+const USES_PER_FULL_PASS: u32 = 64;
 
 /// Each receiver sweeps after every 256th use. A round trip uses the fast path twice, once at each end. So less than
 /// one round trip in a hundred has a sweep, and the sweep does not show in the 99th percentile.
-const SWEEP_INTERVAL: u32 = 256;
+const USES_PER_SWEEP: u32 = 256;
 
 impl<T: Send + 'static> EventReader<T> {
     /// Finds a message of the current lane without waiting. False if there are dependencies, which need more checks.
@@ -62,7 +62,7 @@ impl<T: Send + 'static> EventReader<T> {
     fn count_plain_use(&mut self) -> Option<()> {
         let uses = self.fast_path_uses.as_mut().filter(|_| self.dependencies.is_none())?;
         let next = uses.wrapping_add(1);
-        (!next.is_multiple_of(FULL_PASS_INTERVAL)).then(|| *uses = next)
+        (!next.is_multiple_of(USES_PER_FULL_PASS)).then(|| *uses = next)
     }
 
     /// Finds a message in the inbox, or in any lane that allows the fast path. False if that takes a pass.
@@ -120,8 +120,6 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     pub(super) fn park_without_pass(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
         let Waiter { parker, task_wait, .. } = waiter;
-        // The yield makes the same look as the park. One poll can come here twice, and must not yield after a look that
-        // has kept it from parking: the next poll would do the same.
         if task_wait.is_still_parked(cx)
             || self.shard.yield_task_once(task_wait, cx, || self.has_pending())
         {
@@ -133,7 +131,7 @@ impl<T: Send + 'static> EventReader<T> {
         self.shard.park_without_pass(task_wait, parker, cx);
         let has_pending = self.has_pending();
         if has_pending {
-            task_wait.finish();
+            task_wait.unpark();
         }
         !has_pending
     }
@@ -188,13 +186,13 @@ impl<T: Send + 'static> EventReader<T> {
     fn assign_lane(&mut self, key: u32) {
         let Some(uses) = self.fast_path_uses.map(|uses| uses.wrapping_add(1)) else { return };
         self.fast_path_uses = Some(uses);
-        if uses.is_multiple_of(FULL_PASS_INTERVAL) && self.is_pass_due(key, uses) {
+        if uses.is_multiple_of(USES_PER_FULL_PASS) && self.is_pass_due(key, uses) {
             self.shard.try_pass();
         } else if self.runs.assign_lane(key) {
             // This overrides a wait, which otherwise counts as a look at all lanes.
             self.has_looked = self.runs.is_current_alone();
         }
-        if uses.is_multiple_of(SWEEP_INTERVAL) {
+        if uses.is_multiple_of(USES_PER_SWEEP) {
             self.shard.sweep_while_busy();
         }
     }
@@ -204,7 +202,7 @@ impl<T: Send + 'static> EventReader<T> {
     #[cold]
     fn is_pass_due(&self, key: u32, uses: u32) -> bool {
         !self.runs.are_others_heard()
-            || uses.is_multiple_of(SWEEP_INTERVAL) && self.runs.needs_pass(key)
+            || uses.is_multiple_of(USES_PER_SWEEP) && self.runs.needs_pass(key)
     }
 }
 

@@ -137,9 +137,9 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for the receiver. If the lane is full, the call runs one pass, and the passes that are requested
-    /// meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass. If the lane
-    /// is nearly full, the call may pause for a few spin-loop hints.
+    /// Does not wait for the receiver. If the lane is full, the call may run a pass, and the passes that are
+    /// requested meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass. If
+    /// the lane is nearly full, the call may pause for a few spin-loop hints.
     ///
     /// # Errors
     ///

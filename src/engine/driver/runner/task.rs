@@ -65,7 +65,7 @@ impl Shard {
 
     /// Parks a task that polls its lanes itself. Each of their senders rings, or requests a pass.
     ///
-    /// The caller then looks once more, and [finishes](TaskWait::finish) the wait if it finds something.
+    /// The caller then looks once more, and [unparks](TaskWait::unpark) the task if it finds something.
     #[inline(always)]
     pub(crate) fn park_without_pass(
         self: &Arc<Self>,
@@ -237,6 +237,14 @@ impl TaskWait {
         self.finish();
         let (shard, parker) = (shard.clone(), parker.cloned().unwrap_or_default());
         self.registration = Some(Registration { shard, parker, clock_id: None, trace: None });
+    }
+
+    /// Takes the task's waker back. The wait goes on, and does not yield again: a task that keeps finding something
+    /// that it cannot take would otherwise never park.
+    #[inline]
+    pub(crate) fn unpark(&mut self) {
+        self.finish();
+        self.stage = TASK_YIELDS;
     }
 
     /// Ends the wait. The registration is kept for the next wait at the same parker.

@@ -122,7 +122,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for a message. If there is none, the call runs one pass, and the passes that are requested
+    /// Does not wait for a message. If there is none, the call may run a pass, and the passes that are requested
     /// meanwhile; if another thread holds the same shard, or is taking a message, the call may wait for that.
     /// A waker that runs within a call of a shared receiver does not wait for that: it may find nothing.
     ///
