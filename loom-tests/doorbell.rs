@@ -5,10 +5,11 @@ use std::pin::Pin;
 
 use futures_core::Stream;
 use loom::thread;
-use mainspring::parts::{idle_at_once, is_armed, pass_each_shard, passes_fences};
+use mainspring::parts::{hold_shard, idle_at_once, is_armed, pass_each_shard, passes_fences};
 use mainspring::{Engine, Notice, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
+use crate::isolation::while_suspended;
 use crate::promises::engine;
 use crate::tasks::{ThreadWaker, block_on, poll};
 
@@ -17,9 +18,9 @@ models! {
     a_poll_finds_a_lane_with_a_high_key, 3, 5;
     a_poll_finds_a_message_from_before_the_rings, 2, 50;
     a_poll_finds_a_lane_that_has_ended, 2, 200;
-    a_poll_finds_what_the_clock_covers, 2, 50;
+    a_poll_finds_what_the_clock_covers, 3, 50;
     a_poll_finds_what_the_length_counts, 3, 10;
-    rings_last_while_a_stream_is_parked, 3, 500;
+    rings_last_while_a_stream_is_parked, 2, 500;
     a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
     a_waiter_learns_of_a_lane_that_lists_itself, 2, 80;
     a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
@@ -120,10 +121,15 @@ fn rings_last_while_a_stream_is_parked() {
         |rx: &mut Receiver<u64>| poll(&mut poll_fn(|cx| Pin::new(&mut *rx).poll_next(cx)), &waker);
     assert!(poll_next(&mut rx).is_pending());
 
-    let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
-    rx.try_recv().ok();
-    let ((), mut tx) = sender.join().unwrap();
+    let (give_back, sender) = std::sync::mpsc::channel();
+    let send = move || {
+        tx.send(1).unwrap();
+        give_back.send(tx).unwrap();
+    };
+    while_suspended(send, || _ = rx.try_recv());
+    let mut tx = sender.try_recv().unwrap();
     tx.send(2).unwrap();
+    waker.wait();
     assert!(poll_next(&mut rx).is_ready());
 }
 
@@ -184,12 +190,16 @@ fn a_waiter_learns_of_a_first_message() {
     assert_eq!(waiter.join().unwrap(), Ok(Seq::new(1)));
 }
 
-/// The receiver claims the number without a pass, and would need no run for the message.
+/// The receiver claims the number without a pass, and would need no run for the message. The sender has parked while a
+/// third thread held the shard, and that thread has yet to run the requested pass.
 fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
     let ([_first, mut tx], mut rx) = known_lanes(&engine(2, 2));
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
-    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
-    let early = rx.try_recv();
+    let (sender, receiver) = hold_shard(&rx.address(), || {
+        let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
+        (sender, thread::spawn(move || (rx.try_recv(), rx)))
+    });
+    let (early, mut rx) = receiver.join().unwrap();
     let (seq, _tx) = sender.join().unwrap();
     assert_eq!(early.or_else(|_| rx.try_recv()), Ok((seq, 1)));
 }

@@ -83,7 +83,7 @@ fn beside<W: FnOnce() + Send + 'static>(prepare: impl FnOnce(&Engine) -> W) {
 /// Runs `work` on a thread, and suspends that at one site until `meanwhile` has returned.
 ///
 /// The model fails unless loom has tried every site.
-fn while_suspended(work: impl FnOnce() + Send + 'static, meanwhile: impl FnOnce()) {
+pub(crate) fn while_suspended(work: impl FnOnce() + Send + 'static, meanwhile: impl FnOnce()) {
     must_reach(&["no site"]);
     at_each_site(suspend_if_asked);
     let suspension = Arc::new(Suspension::default());

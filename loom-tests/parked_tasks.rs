@@ -43,7 +43,8 @@ fn has_fences(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     (tx1, tx2, rx)
 }
 
-/// The same, after another wait and a message of the first lane. The receiver parks without a pass.
+/// The same, after another wait and a message of the first lane. The receiver parks without a pass. It reads the tail
+/// of the second lane itself, which has had the last run.
 fn may_nap(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     let (mut tx1, tx2, mut rx) = has_fences(engine);
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
@@ -214,13 +215,13 @@ fn a_thread_woken_by_one_lane_sees_the_other() {
 
 fn a_parked_task_wakes_for_a_message() {
     must_reach(&["slept"]);
-    let (mut tx, _other, rx) = may_nap(&engine(2, 2));
+    let (_other, mut tx, rx) = may_nap(&engine(2, 2));
     hears(rx, &mut tx);
 }
 
 fn a_parked_task_wakes_for_another_lane() {
     must_reach(&["slept"]);
-    let (_tx, mut other, rx) = may_nap(&engine(2, 2));
+    let (mut other, _tx, rx) = may_nap(&engine(2, 2));
     hears(rx, &mut other);
 }
 

@@ -42,6 +42,11 @@ impl ThreadWaker {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self(Notify::new()))
     }
+
+    /// Blocks the thread until the waker was woken.
+    pub(crate) fn wait(&self) {
+        self.0.wait();
+    }
 }
 
 impl Wake for ThreadWaker {
@@ -62,7 +67,7 @@ fn go_on<F: Future + Unpin>(mut future: F, waker: &Arc<ThreadWaker>) -> F::Outpu
             return output;
         }
         reach("slept");
-        waker.0.wait();
+        waker.wait();
     }
 }
 
