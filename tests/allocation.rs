@@ -27,7 +27,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::thread;
 
-use mainspring::{Drive, Engine, Event, Outbox, Receiver, Sender, Target, TryRecvError, parts};
+use mainspring::{
+    Drive, Engine, Event, Outbox, Receiver, Sender, SharedSending, Target, TryRecvError, parts,
+};
 
 /// Counts, and leaves the work to the system's allocator.
 struct Counting;
@@ -282,9 +284,13 @@ fn queued_calls_of_a_shared_sender_allocate_nothing() {
     assert_allocates_nothing("two queued calls", || {
         tx.try_send(0).unwrap();
         let mut calls = [tx.send_async(1), tx.send_async(2)];
-        assert!(calls.iter_mut().all(|call| Pin::new(call).poll(cx).is_pending()));
+        // A poll does nothing when the task's budget is spent.
+        let mut is_ready = |call: &mut SharedSending<'_, u64>| {
+            (0..2).any(|_| Pin::new(&mut *call).poll(cx) == Poll::Ready(Ok(())))
+        };
+        assert!(!calls.iter_mut().any(&mut is_ready));
         assert_eq!([(); 3].map(|()| rx.try_recv().unwrap().1), [0, 1, 2]);
-        assert!(calls.iter_mut().all(|call| Pin::new(call).poll(cx) == Poll::Ready(Ok(()))));
+        assert!(calls.iter_mut().all(is_ready));
     });
 }
 
