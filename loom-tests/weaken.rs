@@ -99,8 +99,8 @@ const ORDERS_CLAIMS: &str =
 const HIDDEN: &[(&str, &str, &str)] = &[
     // A light barrier is a fence here.
     ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
-    ("wait.nap.fence=AcqRel", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
-    ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_another_lane"),
+    ("wait.nap.fence=AcqRel", "close.receiver.light=none", "a_parked_task_wakes_for_a_message"),
+    ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_a_message"),
     ("lane.head.fence=AcqRel", "lane.head.light=none", SENDER_WAKES),
     ("lane.head.fence=none", "lane.head.light=none", SENDER_WAKES),
     ("progress.fence=AcqRel", "progress.light=none", PROGRESS_WAKES),
