@@ -66,7 +66,7 @@ impl Cli {
     pub(crate) fn jobs(&self) -> usize {
         // Each job has a folder of builds, and one build keeps little more than one core busy.
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        self.what.jobs.map_or(cores.min(2), NonZeroUsize::get)
+        self.what.jobs.map_or_else(|| cores.min(2), NonZeroUsize::get)
     }
 
     /// What is asked for, in the order of the list.
