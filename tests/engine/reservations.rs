@@ -154,6 +154,18 @@ fn the_next_event_is_a_swept_message_and_not_the_clock_before_it() {
 }
 
 #[test]
+fn a_value_that_has_returned_to_its_outbox_gets_no_number() {
+    let engine = Engine::new();
+    let (mut out, mut rx) = (engine.outbox(), engine.receiver());
+    let to = out.add(&rx.address()).unwrap();
+    out.send(to, 1_u64).unwrap();
+    assert_eq!(rx.try_recv(), Ok((seq(1), 1)));
+    drop(rx);
+    assert_eq!(out.send(to, 2).unwrap_err().value, 2);
+    assert_eq!(sweep(&engine), 1);
+}
+
+#[test]
 fn a_sweep_lets_no_message_overtake_at_a_full_inbox() {
     for has_several_receivers in [false, true] {
         let engine = Engine::builder().inbox(1).build().unwrap();

@@ -203,7 +203,13 @@ impl<'a, T: Send + 'static> TargetWriter<'a, T> {
                 return returned;
             }
         }
-        finish_publish(self.shard, &mut self.lane.producer, flags & !NEEDS_PASS, count)
+        let returned =
+            finish_publish(self.shard, &mut self.lane.producer, flags & !NEEDS_PASS, count);
+        if !returned.is_empty() && self.shard.is_sharded() {
+            // The log keeps the entries of these values. A pass skips them, but a sweep would reserve numbers for them.
+            self.shard.notify_dispatcher(self.log.state());
+        }
+        returned
     }
 
     /// The outbox was fenced at the position `end` of its log: takes back the values after that.
