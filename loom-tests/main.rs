@@ -40,6 +40,8 @@ mod groups;
 #[cfg(loom)]
 mod harness;
 #[cfg(loom)]
+mod hot;
+#[cfg(loom)]
 mod idle_lanes;
 #[cfg(loom)]
 mod isolation;
@@ -99,6 +101,7 @@ fn main() -> std::process::ExitCode {
         parked_tasks::MODELS,
         closing::MODELS,
         groups::MODELS,
+        hot::MODELS,
         progress::MODELS,
         merge::MODELS,
         follower::MODELS,

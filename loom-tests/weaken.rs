@@ -101,6 +101,8 @@ const HIDDEN: &[(&str, &str, &str)] = &[
     ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
     ("wait.nap.fence=AcqRel", "close.receiver.light=none", "a_parked_task_wakes_for_a_message"),
     ("wait.nap.fence=none", "close.receiver.light=none", "a_parked_task_wakes_for_a_message"),
+    ("skip.reader.fence=AcqRel", "tap.begin.light=none", SKIPS_SAFELY),
+    ("skip.reader.fence=none", "tap.begin.light=none", SKIPS_SAFELY),
     ("lane.head.fence=AcqRel", "lane.head.light=none", SENDER_WAKES),
     ("lane.head.fence=none", "lane.head.light=none", SENDER_WAKES),
     ("progress.fence=AcqRel", "progress.light=none", PROGRESS_WAKES),
@@ -113,6 +115,7 @@ const HIDDEN: &[(&str, &str, &str)] = &[
 ];
 
 const SENDER_WAKES: &str = "a_sender_on_fences_wakes_for_a_free_slot";
+const SKIPS_SAFELY: &str = "a_skipping_member_never_reads_a_slot_that_is_written";
 const PROGRESS_WAKES: &str = "a_waiter_on_fences_wakes_for_a_progress";
 const SUBSCRIBER_WAKES: &str = "a_subscriber_on_fences_wakes_for_a_message";
 

@@ -18,6 +18,9 @@ pub mod embedding {}
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/groups.md"))]
 pub mod groups {}
 
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/hot_threads.md"))]
+pub mod hot_threads {}
+
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/progress.md"))]
 pub mod progress {}
 

@@ -116,17 +116,17 @@ pub mod supervise;
 #[doc(hidden)]
 pub use engine::parts;
 pub use engine::{
-    Address, AddressError, AdvanceError, Answer, AnswerError, AnswerTimeoutError, BehindError,
-    Broadcaster, BuildError, Builder, Clock, Closing, Cut, CutError, Drive, Driver, Engine, Event,
-    Follower, FollowerBuilder, FollowerGroup, FollowerOptions, ForwardError, ForwardReason,
-    ForwardTimeoutError, Forwarder, Group, GroupTarget, HeldUp, Holder, Hook, Idle, LaneStats,
-    Latest, Left, Marker, Merge, MergeError, Messages, Notice, NotifyError, Options, Outbox,
-    OutboxStats, Part, Permit, Prepared, Progress, Publication, PublicationError, PublishError,
-    PublishReason, Publisher, Reading, Reason, Receiver, ReceiverStats, RecvError,
-    RecvTimeoutError, Ref, Reply, SendBatchError, SendError, SendTimeoutError, Sender, Sending,
-    SendingBatch, Seq, SharedMessages, SharedReceiver, SharedReceiving, SharedSender,
-    SharedSending, SharedStamping, Slot, Slowest, Snapshot, Source, StageEnded, StampedError,
-    Stamping, Stats, Target, Ticket, TryAnswerError, TryForwardError, TryRecvError, TrySendError,
-    WaitError, WaitTimeoutError, publish_all,
+    Address, AddressError, AdvanceError, Answer, AnswerError, AnswerTimeoutError, Arena,
+    BehindError, Broadcaster, BuildError, Builder, Claim, ClaimError, Clock, Closing, Cut,
+    CutError, Drive, Driver, Engine, Event, Follower, FollowerBuilder, FollowerGroup,
+    FollowerOptions, ForwardError, ForwardReason, ForwardTimeoutError, Forwarder, Frame, Group,
+    GroupTarget, HeldUp, Holder, Hook, Idle, LaneStats, Latest, Left, Marker, Merge, MergeError,
+    Messages, Notice, NotifyError, Options, Outbox, OutboxStats, Part, Permit, Prepared, Progress,
+    Publication, PublicationError, PublishError, PublishReason, Publisher, Reading, Reason,
+    Receiver, ReceiverStats, RecvError, RecvTimeoutError, Ref, Reply, SendBatchError, SendError,
+    SendTimeoutError, Sender, Sending, SendingBatch, Seq, SharedMessages, SharedReceiver,
+    SharedReceiving, SharedSender, SharedSending, SharedStamping, Skipped, Slot, Slowest, Snapshot,
+    Source, StageEnded, StampedError, Stamping, Stats, Target, Ticket, TryAnswerError,
+    TryForwardError, TryRecvError, TrySendError, WaitError, WaitTimeoutError, publish_all,
 };
 pub use guide::*;

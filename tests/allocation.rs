@@ -10,6 +10,11 @@
 mod cluster;
 #[path = "allocation/events.rs"]
 mod events;
+#[path = "allocation/frames.rs"]
+mod frames;
+#[cfg(target_os = "linux")]
+#[path = "allocation/hot.rs"]
+mod hot;
 #[cfg(feature = "net")]
 #[path = "allocation/node.rs"]
 mod node;

@@ -1,4 +1,4 @@
-//! The unsafe parts, in a few steps each: the ring, the slot, the combining lock.
+//! The unsafe parts, in a few steps each: the ring, the slot, the combining lock, frames.
 //!
 //! These tests are small enough for Miri, which finds what no other test can see: a pointer that may not be used as it
 //! is, a reference to what another one may change, memory read before it was written. `.ci/run` runs them there.
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::{ptr, thread};
 
 use mainspring::parts::{CombiningLock, Ring};
-use mainspring::{Engine, Group};
+use mainspring::{Arena, Engine, Frame, Group};
 
 /// Goal: messages move in and out of used slots, and the ring drops the rest. Method: more messages than slots.
 #[test]
@@ -117,4 +117,24 @@ fn a_combining_lock_passes_its_value_on() {
     let list = lock.try_lock().expect("both threads have released it");
     assert!((3..=6).contains(&list.len()), "{} passes", list.len());
     assert!(list.iter().zip(0..).all(|(value, index)| **value == index));
+}
+
+/// Goal: an arena writes beside frames that another thread reads, uses their memory again, and may go before them.
+/// Method: an arena of four blocks, and frames that take a part of one, several, and more than all.
+#[test]
+fn frames_are_read_while_their_arena_writes_and_after_it_has_gone() {
+    const LENS: [usize; 8] = [0, 5, 60, 130, 9, 300, 64, 3];
+    let (mut tx, mut rx) = Engine::new().options().capacity(2).prefault().channel().unwrap();
+    let writer = thread::spawn(move || {
+        let mut arena = Arena::with_capacity(256);
+        LENS.into_iter().try_for_each(|len| tx.send(arena.copy(&vec![len as u8; len])))
+    });
+    let mut last = None;
+    for len in LENS {
+        let frame: Frame = rx.recv().unwrap().1;
+        assert_eq!(frame, vec![len as u8; len]);
+        last = Some(frame.clone());
+    }
+    writer.join().unwrap().unwrap();
+    assert_eq!(last.unwrap(), [3; 3]);
 }

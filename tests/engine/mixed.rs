@@ -2,10 +2,12 @@
 //!
 //! ```text
 //!   authors ──┬─ senders, a shared sender, an outbox ──▶ audit ◀── desk is behind it
-//!             ├─ broadcasts ─▶ a group that audit joins and leaves, a group of workers
+//!             ├─ broadcasts ─▶ a group that audit joins and leaves, and a chart may skip in; a group of workers
 //!             ├─ new channels ─▶ a merge, which is read as a stream
 //!             └─ jobs ─▶ a shared receiver, whose futures are cancelled
 //! ```
+//!
+//! Each message has a frame. In some rounds, the ends of the audit spin.
 //!
 //! An author often waits, outside of the engine, until its last message was received. So a lost wake-up is a hang.
 //! `MAINSPRING_SEED=7` repeats the choices of one round; the order of the threads differs each time.
@@ -22,7 +24,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use mainspring::{
-    Address, Drive, Engine, Group, Idle, Progress, Receiver, Reply, Seq, SharedSender, Slot,
+    Address, Drive, Engine, Frame, Group, Idle, Progress, Receiver, Reply, Seq, SharedSender, Slot,
 };
 use parking_lot::Mutex;
 
@@ -40,8 +42,14 @@ struct Message {
     /// A number that its author knew before.
     after: u64,
     is_broadcast: bool,
+    /// Has [the bytes of the id](bytes_of).
+    frame: Frame,
     is_received: Arc<OnceLock<()>>,
     reply: Arc<Mutex<Option<Reply<u64>>>>,
+}
+
+fn bytes_of(id: u64) -> Vec<u8> {
+    vec![id as u8; id as usize * 37 % 300]
 }
 
 /// What the threads of a round share.
@@ -79,6 +87,7 @@ impl World {
     /// Checks a message against its author's knowledge, answers it, and tells the author.
     fn receive(&self, seq: Seq, message: &Message) {
         assert!(seq.get() > message.after, "O3: {seq} after {}", message.after);
+        assert_eq!(message.frame, bytes_of(message.id));
         self.learn(seq);
         let mut received = self.received.lock();
         let (first_seq, _, count) = received.entry(message.id).or_insert((seq, message.handle, 0));
@@ -126,7 +135,13 @@ fn round(seed: u64) {
     let drive = if rng.u8(..4) == 0 { Drive::thread(Idle::Park) } else { Drive::Callers };
     let builder = Engine::builder().capacity(1 << rng.u8(..5)).inbox(1 << rng.u8(..4));
     let engine = builder.drive(drive).build().unwrap();
-    let (keepers, mut receivers): (Vec<_>, Vec<_>) = (0..3).map(|_| engine.channel()).unzip();
+    let channel_of = |index| {
+        let spins = index == 0 && seed % 8 == 3;
+        // With a dispatcher thread, the ends cannot spin.
+        let spinning = spins.then(|| engine.options().spin().channel().ok()).flatten();
+        spinning.unwrap_or_else(|| engine.channel())
+    };
+    let (keepers, mut receivers): (Vec<_>, Vec<_>) = (0..3).map(channel_of).unzip();
     let world = Arc::new(World {
         addresses: std::array::from_fn(|index| receivers[index].address()),
         audited: receivers[0].progress(),
@@ -157,6 +172,10 @@ fn round(seed: u64) {
     spawn(Box::new(|world, rng| readers::read(world, rng, audit, None)));
     spawn(Box::new(|world, rng| readers::read(world, rng, desk, Some(&world.audited))));
     spawn(Box::new(|world, _| readers::read_merge(world, new_inputs)));
+    if seed % 2 == 1 {
+        let chart = world.quotes.subscribe_skipping();
+        spawn(Box::new(|world, rng| readers::read(world, rng, chart, None)));
+    }
     let jobs = jobs.into_shared();
     for jobs in [jobs.clone(), jobs] {
         spawn(Box::new(move |world, rng| readers::work(world, rng, &jobs)));

@@ -65,6 +65,9 @@ impl Dispatcher {
         for &id in destinations.0.iter().flatten() {
             self.destinations[id].renumber(id, &sources, tickets);
         }
+        if self.serves_spinning() {
+            self.reserve_for_passes();
+        }
     }
 }
 

@@ -71,7 +71,10 @@ impl Dispatcher {
             } {}
             if let Some(source) = sources.get_mut(id) {
                 source.is_reserved = false;
-                served.push(id);
+                // Each source once, if the list must not grow.
+                if !(sources.serves_spinning && served.contains(&id)) {
+                    served.push(id);
+                }
             }
         });
         sources.set_keeps_flags(keeps_flags);
@@ -146,7 +149,7 @@ fn run_lane_turn(
     }
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     let (ended, first_seq) = (source.ended, sequencer.assign(len));
-    let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
+    let run = Run { key: route.key, len: len as u32, first_seq, last: ended, ..Run::default() };
     destination.hand_out(run, never_waits, false);
     source.assigned += len;
     if len > 0 {

@@ -66,7 +66,7 @@ fn assign_run(
     // Before the entries are written: a receiver that reads one may park, and set the flag again.
     source.state().clear_needs_pass(keeps_flags || skips_member(members, start + len));
     let first_seq = sequencer.assign(len);
-    let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: source.ended };
+    let run = Run { len: len as u32, first_seq, last: source.ended, ..Run::default() };
     source.assigned += len;
     if len > 0 {
         source.state().set_assigned(source.assigned, sequencer.last());
@@ -235,7 +235,7 @@ pub(super) fn end_member(
     // A follower may have reached the highest sequence number, after which none comes.
     let is_forwarded = matches!(sources[id].kind, SourceKind::Forwarder(_));
     let first_seq = if is_forwarded { sequencer.last() } else { sequencer.next() };
-    let run = Run { key, len: 0, first_seq, mask: 0, last: true };
+    let run = Run { key, first_seq, last: true, ..Run::default() };
     destinations[destination].hand_out(run, true, true);
     destinations.wake_receiver(destination);
     destinations.end_broadcaster(destination, id);

@@ -152,6 +152,9 @@ impl Destination {
 
     /// Whether a broadcast of a source has to wait here.
     pub(super) fn must_broadcast_wait(&mut self, source: usize, sources: &Sources) -> bool {
+        if self.inbox().skips() {
+            return false;
+        }
         self.remove_stale(sources);
         let ticket = sources[source].ticket.unwrap_or(u64::MAX);
         let others_first = self.waiting.front().is_some_and(|first| first.ticket < ticket);
@@ -171,10 +174,11 @@ impl Destination {
     // Handing out.
 
     /// Hands out a run. If its lane has `ended`, it must not wait: it goes to the overflow queue if the inbox is full.
-    /// For other lanes, the caller has found a free entry.
+    /// So does a broadcast to a skipping member. For other runs, the caller has found a free entry.
     pub(super) fn hand_out(&mut self, run: Run, ended: bool, is_broadcast: bool) {
-        if ended && !self.has_entry_for(is_broadcast) {
-            self.writer.push_overflow(run);
+        let is_skippable = is_broadcast && self.inbox().skips();
+        if (ended || is_skippable) && !self.has_entry_for(is_broadcast) {
+            self.writer.push_overflow(Run { is_skippable, ..run });
         } else {
             self.writer.write(run);
         }

@@ -308,7 +308,7 @@ fn hand_out_run(
     source.assigned += len;
     let is_all = source.assigned == source.tail;
     let ends = is_all && source.ended;
-    let run = Run { key: 0, len: len as u32, first_seq: first, mask, last: ends };
+    let run = Run { len: len as u32, first_seq: first, mask, last: ends, ..Run::default() };
     forwarder.recipients.hand_out(run, start, source.ended, destinations);
     explicit.state().set_assigned(source.assigned, last);
     let next = (!is_all).then(|| explicit.seq(source.assigned));
@@ -334,7 +334,7 @@ fn finish(
     let SourceKind::Forwarder(forwarder) = &source.kind else { return };
     // The receiver does not know a forwarder that has had no message. The writer has withdrawn it.
     if source.assigned > 0 {
-        let run = Run { key: 0, len: 0, first_seq: sequencer.last(), mask: 0, last: true };
+        let run = Run { first_seq: sequencer.last(), last: true, ..Run::default() };
         forwarder.recipients.hand_out(run, source.assigned, true, destinations);
     }
     release(id, sources, destinations);

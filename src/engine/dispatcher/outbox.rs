@@ -181,7 +181,7 @@ impl OutboxTurn<'_> {
         target.clear_wakeup_flag(destination, keeps_flags);
         outbox.log.state().clear_needs_pass(keeps_flags);
         let first_seq = sequencer.assign(len);
-        let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: false };
+        let run = Run { key: route.key, len: len as u32, first_seq, ..Run::default() };
         destination.hand_out(run, ended, false);
         destinations.wake_receiver(route.destination);
         target.assigned += len;
@@ -213,7 +213,7 @@ impl OutboxTurn<'_> {
         let (start, first_seq) = (target.assigned, sequencer.assign(len));
         target.assigned += len;
         target.lane.set_assigned(target.assigned, sequencer.last());
-        let run = Run { key: 0, len: len as u32, first_seq, mask: 0, last: false };
+        let run = Run { len: len as u32, first_seq, ..Run::default() };
         match target.lane.tally.get() {
             Some(tally) => broadcast::hand_out_counted(&members, run, start, tally, destinations),
             None => broadcast::hand_out(&members, run, start, ended, destinations),
@@ -291,7 +291,7 @@ fn end_recipients(
         let destination = &mut destinations[to];
         // The receiver does not know a lane that has had no message. The writer has withdrawn it.
         if target.assigned > 0 && !destination.gone {
-            let run = Run { key, len: 0, first_seq: sequencer.next(), mask: 0, last: true };
+            let run = Run { key, first_seq: sequencer.next(), last: true, ..Run::default() };
             destination.hand_out(run, true, false);
         }
         destinations.wake_receiver(to);
@@ -357,7 +357,7 @@ impl OutboxTarget {
             len,
             first_seq: first_seq + u64::from(lowest),
             mask: if is_adjacent { 0 } else { mask },
-            last: false,
+            ..Run::default()
         };
         destination.hand_out(run, ended, false);
         destinations.wake_receiver(to);

@@ -33,11 +33,13 @@ pub(super) struct Sources {
     passes: u64,
     /// How many sources are broadcasters, outboxes or forwarders.
     branching: usize,
+    /// See [`Dispatcher::serves_spinning`](super::Dispatcher::serves_spinning).
+    pub(super) serves_spinning: bool,
     slab: Slab<SourceState>,
 }
 
 impl Sources {
-    pub(super) fn new(limits: ActivityLimits) -> Self {
+    pub(super) fn new(limits: ActivityLimits, serves_spinning: bool) -> Self {
         Self {
             slab: Slab::new(),
             active: ActiveSet::new(limits),
@@ -50,6 +52,7 @@ impl Sources {
             needs_pass: false,
             members_joined: false,
             branching: 0,
+            serves_spinning,
         }
     }
 
@@ -84,8 +87,10 @@ impl Sources {
     fn insert(&mut self, mut source: SourceState, ready: &ReadySet) -> usize {
         let entry = self.slab.vacant_entry();
         let id = entry.key();
-        source.can_idle =
-            self.active.may_idle(id) && ready.reserve(id) && Mechanism::IdleLanes.is_on();
+        source.can_idle = !self.serves_spinning
+            && self.active.may_idle(id)
+            && ready.reserve(id)
+            && Mechanism::IdleLanes.is_on();
         source.state().set_id(super::to_id(id));
         self.branching += usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         entry.insert(source);
@@ -104,6 +109,9 @@ impl Sources {
     ) -> (NewIds, u64) {
         let (gates, tickets) = (self.gates.absorb(&mut other.gates), self.last_ticket);
         self.last_ticket += other.last_ticket;
+        if other.serves_spinning && !std::mem::replace(&mut self.serves_spinning, true) {
+            self.iter_mut().for_each(|source| source.can_idle = false);
+        }
         let mut ids = NewIds::default();
         for (old, mut source) in std::mem::take(&mut other.slab) {
             source.renumber(destinations, &gates, tickets);

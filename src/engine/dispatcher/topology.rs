@@ -219,7 +219,20 @@ impl Dispatcher {
     }
 
     fn add_source(&mut self, kind: SourceKind) -> usize {
-        self.sources.add(kind, &self.board.ready)
+        let id = self.sources.add(kind, &self.board.ready);
+        if self.serves_spinning() {
+            // The sweeper learns of the source now, and not with its first message.
+            self.served.push(id);
+            self.reserve_for_passes();
+        }
+        id
+    }
+
+    /// Allocates the lists that a pass needs for its sources.
+    pub(super) fn reserve_for_passes(&mut self) {
+        self.work.reserve(self.sources.len());
+        // A source can be served for a reservation, and then in its turn.
+        self.served.reserve(2 * self.sources.len());
     }
 
     fn add_forwarder(&mut self, explicit: Arc<ExplicitSeqs>, recipients: Recipients) {

@@ -30,7 +30,7 @@ impl Deferred {
 
 /// The numbers that a receiver has claimed for one of its lanes.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Claim {
+pub(crate) struct SeqClaim {
     /// 0 if the messages need a pass.
     pub(crate) len: u64,
     pub(crate) first_seq: u64,
@@ -47,9 +47,11 @@ impl Shard {
         inbox: &Inbox,
         global: &Global,
         has_run: impl FnOnce() -> bool,
-    ) -> Claim {
+    ) -> SeqClaim {
         let shard = self.live();
-        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else { return Claim::default() };
+        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else {
+            return SeqClaim::default();
+        };
         let mut held = Locked { shard, dispatcher };
         let run = held.poison_on_panic(
             #[inline(always)]
@@ -58,7 +60,7 @@ impl Shard {
         let needs_pass = held.dispatcher.release();
         let deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
         let (len, first_seq) = run.unwrap_or_default();
-        Claim { len, first_seq, deferred: Deferred { needs_pass, ..deferred } }
+        SeqClaim { len, first_seq, deferred: Deferred { needs_pass, ..deferred } }
     }
 
     /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard, but for its board.

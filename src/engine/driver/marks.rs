@@ -121,7 +121,7 @@ impl Shard {
         deadline: Option<Deadline>,
     ) -> Option<Result<Seq, WaitError>> {
         let mut done = MarkDone { shard: self, mark, kind, outcome: None };
-        if !done.look() && self.wait(&mut done, deadline) == Err(Unfinished::Poisoned) {
+        if !done.look() && self.wait_parking(&mut done, deadline) == Err(Unfinished::Poisoned) {
             return Some(Err(WaitError));
         }
         done.outcome

@@ -21,7 +21,7 @@ use super::mode::Drive;
 use super::{Caller, Condition, Shard, WaitFor};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed, pause};
 
 /// The callers that wait for a pass.
 #[derive(Default)]
@@ -131,10 +131,24 @@ impl Shard {
     /// Returns when a pass has ended that has begun after the call, or when the engine is closed.
     #[cold]
     fn complete_pass(&self) {
+        if self.spins() {
+            return self.spin_for_pass();
+        }
         let mut shard = self.live();
         // A shard that is absorbed ends its tickets without a pass.
         while !shard.pass_or_wait() && shard.dispatcher.is_retired() {
             shard = shard.live();
+        }
+    }
+
+    /// Runs a pass as soon as the shard is free. A ticket would need memory.
+    fn spin_for_pass(&self) {
+        while !self.is_poisoned() {
+            if let Some(held) = self.try_lock() {
+                self.run_passes_and_callbacks(held);
+                return;
+            }
+            pause();
         }
     }
 

@@ -134,16 +134,19 @@ impl Shard {
             outcome.did_something |= effects.has_assigned || effects.needs_pass;
             outcome.has_callbacks |= effects.has_callbacks;
             let to_list = held.dispatcher.take_to_list();
+            let serves_spinning = held.dispatcher.serves_spinning();
             let is_requested = held.dispatcher.release();
             if let Some(last) = tickets {
                 shard.pass_tickets.end_pass(last);
             }
             let is_due = effects.needs_pass || is_requested;
             let has_waiters_left = shard.apply_effects(&mut effects);
-            if to_list.is_some_and(|sources| shard.list_sources(sources)) {
+            // A spinning end sweeps only when sources join, so that those that have ended do not pile up.
+            let may_sweep = !self.spins() || to_list.is_some() && shard.has_many_listings();
+            if to_list.is_some_and(|sources| shard.list_sources(sources, serves_spinning)) {
                 outcome.sweep = Some(Occasion::Waiting);
             }
-            if effects.is_sweep_due || shard.has_many_listings() {
+            if may_sweep && (effects.is_sweep_due || shard.has_many_listings()) {
                 outcome.sweep.get_or_insert(Occasion::Busy);
             }
             // Waiters that remain need a pass after the next message. So the lanes need their flags set. A pass that
@@ -153,7 +156,7 @@ impl Shard {
                 break;
             }
             watches = needs_flags && !is_due && passes >= EXTRA_PASSES;
-            if is_due && passes >= EXTRA_PASSES {
+            if is_due && passes >= EXTRA_PASSES && !self.spins() {
                 // Threads that keep requesting passes find the shard free meanwhile, and run them themselves.
                 sync::give_way();
             }

@@ -53,14 +53,14 @@ impl Drop for United {
 }
 
 impl Shard {
-    /// Returns the shard for a new receiver, group or outbox.
-    pub(crate) fn new_shard(self: &Arc<Self>) -> Arc<Self> {
-        if self.is_sharded() { Self::add_to(self.engine.clone()) } else { self.clone() }
+    /// Returns the shard for a new receiver, group or outbox. Only the ends of a sharded engine can spin.
+    pub(crate) fn new_shard(self: &Arc<Self>, spins: bool) -> Arc<Self> {
+        if self.is_sharded() { Self::add_to(self.engine.clone(), spins) } else { self.clone() }
     }
 
     /// Adds an empty shard to an engine.
-    pub(super) fn add_to(engine: Arc<EngineState>) -> Arc<Self> {
-        let shard = Arc::new_cyclic(|this| Self::new(engine, this.clone()));
+    pub(super) fn add_to(engine: Arc<EngineState>, spins: bool) -> Arc<Self> {
+        let shard = Arc::new_cyclic(|this| Self::new(engine, this.clone(), spins));
         shard.engine.shards.add(&shard);
         // The thread that ends the engine finds this shard in the list, or has set the flag before.
         if shard.engine.shutdown.get().is_some() {

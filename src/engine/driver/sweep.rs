@@ -80,6 +80,8 @@ struct Listed {
     was_behind: bool,
     /// The last round that found the source in use.
     active_round: u64,
+    /// The source's shard has spinning ends. The sweeper keeps it until it has ended, since a new listing allocates.
+    stays: bool,
     /// Whether this sweep tries to forget the source.
     is_leaving: bool,
 }
@@ -106,15 +108,15 @@ impl Sweeper {
 impl Shard {
     /// Lists sources of this shard, whose wake-up flags a pass may have cleared. True if a waiter needs a sweep now.
     #[cold]
-    pub(super) fn list_sources(&self, origins: Vec<Origin>) -> bool {
-        origins.into_iter().for_each(|origin| self.add_to_list(origin));
+    pub(super) fn list_sources(&self, origins: Vec<Origin>, stay: bool) -> bool {
+        origins.into_iter().for_each(|origin| self.add_to_list(origin, stay));
         self.has_waiter_after_listing()
     }
 
-    fn add_to_list(&self, origin: Origin) {
+    fn add_to_list(&self, origin: Origin, stays: bool) {
         let sweeper = &self.engine.sweeper;
         sweeper.listings.add(1);
-        sweeper.added.push(Node::new(Listed::new(origin, self.this.clone())));
+        sweeper.added.push(Node::new(Listed::new(origin, self.this.clone(), stays)));
     }
 
     /// Whether so many sources were listed since the last sweep that a pass has to be followed by one.
@@ -139,7 +141,7 @@ impl Shard {
             return false;
         }
         if source.set_listed() {
-            self.add_to_list(Origin::Lane(source.clone()));
+            self.add_to_list(Origin::Lane(source.clone()), self.spins());
         }
         !self.has_waiter_after_listing()
     }
@@ -151,7 +153,9 @@ impl Shard {
 
     /// Has numbers assigned to messages whose receivers have not read since the last sweep. Never waits.
     pub(crate) fn sweep_while_busy(&self) {
-        self.sweep(Occasion::Busy);
+        if !self.spins() {
+            self.sweep(Occasion::Busy);
+        }
     }
 
     /// True if numbers were claimed, or a pass did something.
@@ -253,7 +257,8 @@ impl List {
         let mut needs_barrier = false;
         for source in &mut self.sources[part] {
             let state = source.origin.state();
-            source.is_leaving = forgets && self.rounds - source.active_round >= silent_passes;
+            source.is_leaving =
+                forgets && !source.stays && self.rounds - source.active_round >= silent_passes;
             if source.is_leaving {
                 state.clear_listed();
                 needs_barrier = true;
@@ -288,9 +293,17 @@ impl List {
 }
 
 impl Listed {
-    fn new(origin: Origin, shard: Weak<Shard>) -> Self {
+    fn new(origin: Origin, shard: Weak<Shard>, stays: bool) -> Self {
         let assigned = origin.state().numbered();
-        Self { origin, shard, assigned, was_behind: false, active_round: 0, is_leaving: false }
+        Self {
+            origin,
+            shard,
+            assigned,
+            was_behind: false,
+            active_round: 0,
+            stays,
+            is_leaving: false,
+        }
     }
 
     /// Whether the sweep has to see to the source's messages.

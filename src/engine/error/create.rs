@@ -21,6 +21,8 @@ pub enum BuildError {
     SeqTooLarge(u64),
     /// The dispatcher thread could not be started: the system has no thread left, or the name contains a zero byte.
     NoThread,
+    /// The ends are to spin, but the engine's drive is not [`Drive::Callers`](crate::Drive::Callers).
+    SpinNeedsCallers,
 }
 
 /// Why a receiver cannot be reached by its address.
@@ -74,6 +76,7 @@ impl_error! {
         Self::ZeroInbox => "an inbox holds at least one entry",
         Self::TooLarge(size) => format_args!("{size} is more than the 2^31 that a lane or an inbox can hold"),
         Self::NoThread => "the dispatcher thread could not be started",
+        Self::SpinNeedsCallers => "spinning ends run their own passes, so they need Drive::Callers",
         Self::SeqTooLarge(seq) => format_args!("numbers after {seq} could run out; start below 2^63"),
     }
     AddressError {

@@ -9,7 +9,7 @@ use crate::engine::dispatcher::{ActivityLimits, SeqMode};
 use crate::engine::driver::{Drive, Shard, ThreadGuard};
 use crate::engine::error::BuildError;
 use crate::engine::lane::{CAPACITY_MAX, ENTRIES_MAX};
-use crate::engine::receive::Receiver;
+use crate::engine::receive::{Receiver, ReceiverSpec};
 use crate::engine::send::{Group, Sender};
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
@@ -150,14 +150,15 @@ fn check_sizes(capacity: usize, inbox: usize) -> Result<(), BuildError> {
 pub struct Options<'a, T> {
     engine: &'a Engine,
     name: Option<Box<str>>,
-    capacity: Option<usize>,
-    inbox: Option<usize>,
+    spec: ReceiverSpec,
+    spins: bool,
     message: PhantomData<fn(T)>,
 }
 
 impl<'a, T: Send + 'static> Options<'a, T> {
     pub(super) fn new(engine: &'a Engine) -> Self {
-        Self { engine, name: None, capacity: None, inbox: None, message: PhantomData }
+        let spec = ReceiverSpec::of_engine(&engine.shard);
+        Self { engine, name: None, spec, spins: false, message: PhantomData }
     }
 
     /// Sets a name, which appears in `Debug`, in statistics and in events.
@@ -168,31 +169,57 @@ impl<'a, T: Send + 'static> Options<'a, T> {
 
     /// Sets how many messages each lane to the receiver holds, rounded up to a power of two.
     pub fn capacity(mut self, messages: usize) -> Self {
-        self.capacity = Some(messages);
+        self.spec.capacity = messages;
         self
     }
 
     /// Sets how many entries the receiver's inbox holds, rounded up to a power of two.
     pub fn inbox(mut self, entries: usize) -> Self {
-        self.inbox = Some(entries);
+        self.spec.inbox = entries;
         self
+    }
+
+    /// Has each end allocate and touch its memory when it is made. Otherwise a lane gets it with its first message.
+    pub fn prefault(mut self) -> Self {
+        self.spec.prefaults = true;
+        self
+    }
+
+    /// Has the threads that wait at the ends spin for as long as it takes. Includes [`prefault`](Self::prefault).
+    ///
+    /// Sending and receiving then make no system call and no allocation, so each waiting thread needs a core of its
+    /// own. Time limits and closing still end a wait, and tasks park as always. A [merge](Receiver::merge) spins if one
+    /// of its receivers does. [Hot threads](crate::hot_threads#spinning) names the exceptions.
+    ///
+    /// ```
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let engine = mainspring::Engine::new();
+    /// let (mut tx, mut rx) = engine.options::<u64>().spin().channel()?;
+    /// let strategy = std::thread::spawn(move || rx.recv());
+    /// tx.send(7)?;
+    /// assert_eq!(strategy.join().unwrap()?.1, 7);
+    /// # Ok(()) }
+    /// ```
+    pub fn spin(mut self) -> Self {
+        self.spins = true;
+        self.prefault()
     }
 
     /// Creates a receiver with these properties.
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If a size is 0 or too large, or if the ends [spin](Self::spin) and the drive is not the default one.
     pub fn receiver(self) -> Result<Receiver<T>, BuildError> {
-        let (capacity, inbox) = self.sizes()?;
-        Ok(self.create_receiver(capacity, inbox))
+        self.check()?;
+        Ok(self.create_receiver())
     }
 
     /// Creates a receiver with these properties, and a sender to it.
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If a size is 0 or too large, or if the ends [spin](Self::spin) and the drive is not the default one.
     pub fn channel(self) -> Result<(Sender<T>, Receiver<T>), BuildError> {
         self.receiver().map(with_sender)
     }
@@ -201,36 +228,28 @@ impl<'a, T: Send + 'static> Options<'a, T> {
     ///
     /// # Errors
     ///
-    /// If a size is 0 or too large.
+    /// If a size is 0 or too large, or if the ends [spin](Self::spin) and the drive is not the default one.
     pub fn group(self) -> Result<Group<T>, BuildError> {
-        let (capacity, inbox) = self.sizes()?;
-        Ok(Group::new(self.engine.shard.new_shard(), self.name, capacity, inbox))
+        self.check()?;
+        Ok(Group::new(self.engine.shard.new_shard(self.spins), self.name, self.spec))
     }
 
-    /// Creates a receiver with the sizes of the engine, which are valid.
-    pub(super) fn default_receiver(self) -> Receiver<T> {
-        let (capacity, inbox) =
-            (self.engine.shard.engine.lane_capacity, self.engine.shard.engine.inbox_capacity);
-        self.create_receiver(capacity, inbox)
+    fn check(&self) -> Result<(), BuildError> {
+        if self.spins && !self.engine.shard.is_sharded() {
+            return Err(BuildError::SpinNeedsCallers);
+        }
+        check_sizes(self.spec.capacity, self.spec.inbox)
     }
 
-    pub(super) fn default_channel(self) -> (Sender<T>, Receiver<T>) {
-        with_sender(self.default_receiver())
+    /// Creates a channel. The properties were checked, or are those of the engine.
+    pub(super) fn create_channel(self) -> (Sender<T>, Receiver<T>) {
+        with_sender(self.create_receiver())
     }
 
-    fn sizes(&self) -> Result<(usize, usize), BuildError> {
-        let shard = &self.engine.shard;
-        let sizes = (
-            self.capacity.unwrap_or(shard.engine.lane_capacity),
-            self.inbox.unwrap_or(shard.engine.inbox_capacity),
-        );
-        check_sizes(sizes.0, sizes.1)?;
-        Ok(sizes)
-    }
-
-    fn create_receiver(self, capacity: usize, inbox: usize) -> Receiver<T> {
-        let shard = self.engine.shard.new_shard();
-        let (endpoint, receiver) = Receiver::create(shard.clone(), self.name, capacity, inbox);
+    /// Creates a receiver. The properties were checked, or are those of the engine.
+    pub(super) fn create_receiver(self) -> Receiver<T> {
+        let shard = self.engine.shard.new_shard(self.spins);
+        let (endpoint, receiver) = Receiver::create(shard.clone(), self.name, self.spec);
         let inbox = endpoint.inbox.clone();
         shard.submit_change(Change::AddReceiver { inbox, memberships: Vec::new() });
         trace::joined(Participant::Receiver(&endpoint.label));

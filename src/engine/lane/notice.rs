@@ -43,6 +43,12 @@ impl Notice {
         Self { missed: Some(missed), ..Self::new(value) }
     }
 
+    /// Makes the notice of a skipping member's gap. Uses the memory of `spare` again, unless a notice still has that.
+    pub(crate) fn skipped(count: u64, spare: &mut Arc<Skipped>) -> Self {
+        Arc::make_mut(spare).count = count;
+        Self { value: spare.clone(), type_name: type_name::<Skipped>(), missed: Some(count) }
+    }
+
     /// Returns the value, if it is a `V`.
     pub fn get<V: Any>(&self) -> Option<&V> {
         self.value.downcast_ref()
@@ -66,6 +72,27 @@ impl Eq for Notice {}
 impl fmt::Debug for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Notice").field(&self.type_name).finish()
+    }
+}
+
+/// The value of the [`Notice`] that stands for the messages which a skipping member has lost at this place.
+///
+/// The notice has the sequence number of one of them.
+/// [`Group::subscribe_skipping`](crate::Group::subscribe_skipping) has an example.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Skipped {
+    /// How many messages are lost. At least 1.
+    pub count: u64,
+}
+
+impl fmt::Display for Skipped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.count {
+            1 => f.write_str("1 message was skipped"),
+            count => write!(f, "{count} messages were skipped"),
+        }
     }
 }
 

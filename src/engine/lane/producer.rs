@@ -16,7 +16,10 @@ use super::keys::Keys;
 use super::ring::{Lane, LaneRef};
 use super::state::LaneState;
 use super::subscriber::{CursorCache, SubscriberCursor};
-use crate::sync::{Arc, Local, UnsafeCell, drop_catching, resume_panic};
+use crate::sync::{Arc, Local, PAGE_LEN, UnsafeCell, drop_catching, resume_panic};
+
+/// A producer that [prefaults](Producer::prefaulted_if) has memory for so many subscribers.
+const SUBSCRIBERS_RESERVED: usize = 64;
 
 /// The write end of a lane.
 pub(crate) struct Producer<T> {
@@ -147,7 +150,48 @@ impl<T> Producer<T> {
             self.lane.find_slots();
         }
         self.reclaim();
+        if !self.read_head() && self.skip_older_half() {
+            self.reclaim();
+        }
         self.read_head()
+    }
+
+    /// Has the skipping subscribers for which the lane is full lose its older half. False if there are none.
+    ///
+    /// Those messages need their numbers first, or the subscriber would report the one loss as two gaps.
+    fn skip_older_half(&self) -> bool {
+        let capacity = self.lane.capacity as u64;
+        let skip_to = self.tail - capacity / 2;
+        self.state().assigned() >= skip_to
+            && self.cursors.skip_behind(self.tail - capacity, skip_to)
+    }
+
+    /// Allocates the slots of a new lane, and writes to each of their pages, so that no message has to.
+    pub(crate) fn prefaulted_if(mut self, is_wanted: bool) -> Self {
+        if is_wanted {
+            self.prefault();
+        }
+        self
+    }
+
+    fn prefault(&mut self) {
+        assert!(self.tail == 0, "the lane has had a message");
+        self.cursors.reserve(if self.lane.subscribers.is_some() {
+            SUBSCRIBERS_RESERVED
+        } else {
+            0
+        });
+        if !self.has_free_slot() {
+            return;
+        }
+        for slot in self.lane.span(0, self.lane.capacity as u64) {
+            for offset in (0..size_of::<T>()).step_by(PAGE_LEN) {
+                // SAFETY: the byte lies within a slot, which holds no message (I1), and belongs to the producer.
+                slot.with_mut(|slot| unsafe {
+                    slot.cast::<u8>().wrapping_add(offset).write_volatile(0);
+                });
+            }
+        }
     }
 
     /// Returns how many slots are free, as far as the producer knows.

@@ -29,9 +29,19 @@
 //! again. The sender waits for a subscriber that is in the middle of a message: it may hold a reference, which cannot
 //! be revoked.
 //!
+//! **Skipping.** A sender that finds the lane full for a skipping subscriber removes it from the older half of the
+//! lane. That happens often, so each side passes a fence in place of its barrier:
+//!
+//! ```text
+//!   subscriber                       sender
+//!     head = position | READING        skip_to = tail - capacity / 2
+//!     fence                            fence
+//!     below skip_to? then it stops     reads the head: if not READING, the slots before skip_to are free
+//! ```
+//!
 //! **Reports.** How many messages the subscriber has received follows from its head and its start. At the end, the head
-//! itself has that number. The head does not move for messages that a removed subscriber skips. So the number never
-//! falls.
+//! itself has that number. The head does not move for messages that a removed subscriber loses, and a skipping one has
+//! a count of its own. So the number never falls.
 
 use crossbeam_utils::CachePadded;
 
@@ -68,10 +78,20 @@ pub(crate) struct SubscriberCursor {
     pub(crate) receiver_label: LabelCell,
 }
 
-/// Written by the subscriber, except for `revoked`.
+/// Written by the subscriber, except for `revoked` and `skip_to`.
 struct CursorLine {
     head: AtomicU64,
     revoked: AtomicBool,
+    skipping: Option<Skipping>,
+}
+
+#[derive(Default)]
+struct Skipping {
+    /// The subscriber must not begin to read below this position. Written by the sender.
+    skip_to: AtomicU64,
+    /// How many messages the subscriber has passed over, and how many it has received.
+    skipped: AtomicU64,
+    received: AtomicU64,
 }
 
 impl RemovalFlag {
@@ -85,12 +105,13 @@ impl RemovalFlag {
 }
 
 impl SubscriberCursor {
-    pub(crate) fn new(removal: Arc<RemovalFlag>) -> Arc<Self> {
+    pub(crate) fn new(removal: Arc<RemovalFlag>, skips: bool) -> Arc<Self> {
         Arc::new(Self {
             removal,
             line: CachePadded::new(CursorLine {
                 head: AtomicU64::new(JOINING),
                 revoked: AtomicBool::new(false),
+                skipping: skips.then(Skipping::default),
             }),
             start: AtomicU64::new(UNKNOWN),
             end: AtomicU64::new(u64::MAX),
@@ -124,7 +145,8 @@ impl SubscriberCursor {
         self.start.load(Relaxed)
     }
 
-    /// Marks the cursor as reading from `head` on. False if the subscriber was removed: then it must not read.
+    /// Marks the cursor as reading from `head` on. False if the subscriber was removed, or has to skip this message:
+    /// then it must not read.
     #[inline]
     pub(crate) fn begin_read(&self, head: u64) -> bool {
         // Release: replaces the store of `advance`, with the same partner. The barrier orders it before what follows.
@@ -132,7 +154,40 @@ impl SubscriberCursor {
         // Pairs with the heavy barrier in `RemovalFlag::remove`: that thread's sender sees READING, or we see
         // `removed`.
         light!("tap.begin.light");
-        !self.is_removed()
+        !self.is_removed() && (!self.skips() || self.is_kept(head))
+    }
+
+    /// Whether the sender keeps a message for a skipping subscriber whose cursor says READING.
+    #[inline(never)]
+    fn is_kept(&self, position: u64) -> bool {
+        // Pairs with the fence in `skip_if_behind`: the sender sees READING, or we see `skip_to`.
+        fence!("skip.reader.fence", SeqCst);
+        position >= self.skip_to()
+    }
+
+    /// Whether the subscriber loses messages instead of applying backpressure.
+    #[inline]
+    pub(crate) fn skips(&self) -> bool {
+        self.line.skipping.is_some()
+    }
+
+    /// Returns the position below which the subscriber has to skip. 0 unless it is a skipping one.
+    pub(crate) fn skip_to(&self) -> u64 {
+        // Relaxed: the fences order it for a subscriber that reads, and the sender reads its own store.
+        self.line.skipping.as_ref().map_or(0, |it| it.skip_to.load(Relaxed))
+    }
+
+    /// Notes that the subscriber's next head lies behind so many messages that it has not read.
+    pub(crate) fn add_skipped(&self, count: u64) {
+        // Relaxed: only the subscriber uses it.
+        self.line.skipping.as_ref().inspect(|it| _ = it.skipped.fetch_add(count, Relaxed));
+    }
+
+    /// Returns how many messages the subscriber has received, if its head is here. For the subscriber.
+    fn received_before(&self, head: u64) -> u64 {
+        // Relaxed: see `add_skipped`.
+        let skipped = self.line.skipping.as_ref().map_or(0, |it| it.skipped.load(Relaxed));
+        head.saturating_sub(self.start() + skipped)
     }
 
     /// Whether the subscriber was removed.
@@ -147,11 +202,15 @@ impl SubscriberCursor {
     pub(crate) fn advance(&self, head: u64) {
         // Release: pairs with `needed_from`: the messages were read before the sender drops them.
         self.line.head.store(head, ord!("tap.head.publish", Release));
+        if let Some(skipping) = &self.line.skipping {
+            // Relaxed: a report.
+            skipping.received.store(self.received_before(head), Relaxed);
+        }
     }
 
     /// Notes that the subscriber has read its last message, before `head`.
     pub(crate) fn finish_at(&self, head: u64) {
-        self.finish_with(head.saturating_sub(self.start()));
+        self.finish_with(self.received_before(head));
     }
 
     /// Notes that the subscriber reads no more, and is in no report.
@@ -168,6 +227,29 @@ impl SubscriberCursor {
 
     /// Returns the position from which on the subscriber may still read. None if it reads no more, which is final.
     pub(crate) fn needed_from(&self) -> Option<u64> {
+        self.needed_beyond(0)
+    }
+
+    /// Returns the position from which on the sender keeps the slots. Only the sender may call this.
+    fn kept_from(&self) -> Option<u64> {
+        self.needed_beyond(self.skip_to())
+    }
+
+    /// Has a skipping subscriber go on at `skip_to`, if it still needs the `oldest` message. True if it does.
+    fn skip_if_behind(&self, oldest: u64, skip_to: u64) -> bool {
+        let Some(skipping) = &self.line.skipping else { return false };
+        let is_behind = |head: u64| head.max(self.skip_to()) <= oldest;
+        let skips = !self.is_joining() && self.needed_from().is_some_and(is_behind);
+        if skips {
+            // Relaxed: the fence orders it.
+            skipping.skip_to.store(skip_to, Relaxed);
+            // Pairs with the fence in `is_kept`.
+            fence!("skip.sender.fence", SeqCst);
+        }
+        skips
+    }
+
+    fn needed_beyond(&self, skip_to: u64) -> Option<u64> {
         // Acquire: pairs with `revoke`: the head that is read next is not older than the barrier.
         let revoked = self.line.revoked.load(ord!("tap.revoked.read", Acquire));
         // Acquire: pairs with `advance` and `finish`.
@@ -177,7 +259,7 @@ impl SubscriberCursor {
             head if head & READING != 0 => Some(head & !READING),
             // Relaxed: see `end_at`.
             head if revoked || head >= self.end.load(Relaxed) => None,
-            head => Some(head),
+            head => Some(head.max(skip_to)),
         }
     }
 
@@ -198,7 +280,7 @@ impl SubscriberCursor {
         let is_joining = self.is_joining();
         // Relaxed: a report.
         let is_removed = self.removal.removed.load(Relaxed);
-        self.needed_from().filter(|_| !is_joining && !is_removed)
+        self.needed_beyond(self.skip_to()).filter(|_| !is_joining && !is_removed)
     }
 
     // ── the removing thread's side ─────────────────────────────────────────────────────────────────────────
@@ -218,18 +300,22 @@ impl SubscriberCursor {
         // Relaxed, both: a report.
         let (end, removed) = (self.end.load(Relaxed), self.removal.removed.load(Relaxed));
         // Relaxed: a report.
-        let received = match self.line.head.load(Relaxed) {
+        let head = match self.line.head.load(Relaxed) {
             JOINING => return LaneCounts { sent: 0, assigned: 0, received: 0 },
             head if head & DONE == DONE => {
                 let received = head & !DONE;
                 return LaneCounts { sent: received, assigned: received, received };
             }
-            head => (head & !READING).saturating_sub(start),
+            head => head & !READING,
         };
-        if removed {
-            return LaneCounts { sent: received, assigned: received, received };
-        }
-        let own = |position: u64| position.min(end).saturating_sub(start);
+        let received = match &self.line.skipping {
+            // Relaxed: a report.
+            Some(skipping) => skipping.received.load(Relaxed),
+            None => head.saturating_sub(start),
+        };
+        // Lost messages count neither as sent nor as received.
+        let next = if removed { u64::MAX } else { head.max(start).max(self.skip_to()) };
+        let own = |position: u64| received + position.min(end).saturating_sub(next);
         LaneCounts { sent: own(lane.sent), assigned: own(lane.assigned), received }
     }
 }
@@ -248,6 +334,18 @@ pub(super) struct CursorCache {
     cursors: Vec<Arc<SubscriberCursor>>,
     /// The generation of the list when it was copied.
     generation: u64,
+}
+
+impl CursorCache {
+    /// Allocates the memory for so many subscribers.
+    pub(super) fn reserve(&mut self, subscribers: usize) {
+        self.cursors.reserve(subscribers);
+    }
+
+    /// Has each skipping subscriber that still needs the `oldest` message go on at `skip_to`. False if there is none.
+    pub(super) fn skip_behind(&self, oldest: u64, skip_to: u64) -> bool {
+        self.cursors.iter().fold(false, |any, cursor| any | cursor.skip_if_behind(oldest, skip_to))
+    }
 }
 
 impl Subscribers {
@@ -280,7 +378,7 @@ impl Subscribers {
     /// number, since a new subscriber begins after those.
     pub(super) fn free_up_to(&self, lane: &LaneState, cache: &mut CursorCache) -> u64 {
         loop {
-            let heads = cache.cursors.iter().filter_map(|cursor| cursor.needed_from());
+            let heads = cache.cursors.iter().filter_map(|cursor| cursor.kept_from());
             let free = heads.fold(lane.assigned(), u64::min);
             // Read after the heads, which were read with Acquire. Relaxed: the dispatcher adds a new subscriber before
             // it assigns the sequence numbers that the subscriber may read. So the addition precedes every head and

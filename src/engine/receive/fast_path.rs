@@ -17,7 +17,7 @@ use super::Receiver;
 use super::event_reader::EventReader;
 use super::forms::Waiter;
 use crate::engine::clock::Seq;
-use crate::engine::driver::spin_until;
+use crate::engine::driver::{spin_until, spin_while};
 use crate::sync::{LINGER, Mechanism, SPIN_ROUNDS};
 
 /// A receiver with other lanes that neither ring nor request a pass runs a full pass in place of every 64th use of the
@@ -89,6 +89,17 @@ impl<T: Send + 'static> EventReader<T> {
             && !self.runs.inbox().is_closed()
             && self.shard.is_settled()
             && !self.runs.has_pending()
+    }
+
+    /// If the receiver spins: waits as a loop over `try_recv` does, which is the shortest way to a single message. True
+    /// if the fast path is worthwhile then.
+    #[inline(always)]
+    pub(super) fn spin_while_empty(&self) -> bool {
+        if !self.shard.spins() {
+            return false;
+        }
+        spin_while(|| !self.runs.has_other_rung() && self.is_plainly_empty());
+        self.runs.is_fast_path_worthwhile()
     }
 
     /// Whether the receiver waits for single messages, and reads the tails of their lanes itself.

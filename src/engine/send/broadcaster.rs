@@ -99,7 +99,7 @@ impl<T: Send + 'static> Group<T> {
             after: predecessor,
             members,
         });
-        let mut producer = Producer::new(lane);
+        let mut producer = Producer::new(lane).prefaulted_if(self.state.spec.prefaults);
         if self.shard().is_closing() || self.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();

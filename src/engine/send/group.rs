@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use super::members::{GroupState, Role};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::receive::{Address, Receiver};
+use crate::engine::receive::{Address, Receiver, ReceiverSpec};
 use crate::sync::Arc;
 
 /// A set of receivers of one type, the *members*.
@@ -43,7 +43,7 @@ use crate::sync::Arc;
 /// - A receiver that [joins](Self::join) gets each broadcast that gets its sequence number after that.
 /// - A receiver that [leaves](Self::leave) still gets each broadcast that had its sequence number before that.
 /// - A slow member applies backpressure to every broadcaster of the group, when its inbox or a broadcaster's lane is
-///   full. It can be [removed](Self::remove).
+///   full. It can be [removed](Self::remove). A [skipping member](Self::subscribe_skipping) loses messages instead.
 ///
 /// A group is no source of its members, so it keeps none of them open. Its broadcasters are sources, and so are the
 /// outboxes to which the group was [added](crate::Outbox::add_group).
@@ -54,13 +54,8 @@ pub struct Group<T: Send + 'static> {
 }
 
 impl<T: Send + 'static> Group<T> {
-    pub(crate) fn new(
-        shard: Arc<Shard>,
-        name: Option<Box<str>>,
-        capacity: usize,
-        inbox: usize,
-    ) -> Self {
-        Self { state: Arc::new(GroupState::new(shard, name, capacity, inbox)), of: PhantomData }
+    pub(crate) fn new(shard: Arc<Shard>, name: Option<Box<str>>, spec: ReceiverSpec) -> Self {
+        Self { state: Arc::new(GroupState::new(shard, name, spec)), of: PhantomData }
     }
 
     /// Creates a receiver that is a member from the beginning.
@@ -69,6 +64,34 @@ impl<T: Send + 'static> Group<T> {
     /// capacities, create it with [`Options`](crate::Options), and let it [`join`](Self::join).
     pub fn subscribe(&self) -> Receiver<T> {
         self.add_receiver(self.state.name.clone(), None, Role::Subscriber)
+    }
+
+    /// Creates a member that loses its oldest broadcasts when it falls behind, and so makes no broadcaster wait.
+    ///
+    /// When a broadcaster's lane or the member's inbox is full, the member keeps at least the newest half, and goes on
+    /// in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
+    /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
+    /// counts it.
+    ///
+    /// Only the one message that the member is cloning or borrowing can make a broadcaster wait. The member skips in
+    /// each group that it joins. An outbox selects it neither by key nor by turn. It cannot be a
+    /// [stage](Receiver::stage).
+    ///
+    /// ```
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// use mainspring::{Engine, Event, Skipped};
+    /// let quotes = Engine::new().options::<u32>().capacity(4).group()?;
+    /// let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    /// (1..=5).try_for_each(|quote| feed.send(quote))?;
+    ///
+    /// let Event::Notice(_, gap) = chart.recv_event()? else { panic!("the gap comes first") };
+    /// assert_eq!(gap.get::<Skipped>().map(|gap| gap.count), Some(2));
+    /// assert_eq!((chart.recv()?.1, chart.missed()), (3, 2));
+    /// # Ok(()) }
+    /// ```
+    pub fn subscribe_skipping(&self) -> Receiver<T> {
+        let spec = ReceiverSpec { skips: true, ..self.state.spec };
+        self.add_receiver_with(spec, self.state.name.clone(), None, Role::Subscriber)
     }
 
     /// Creates a receiver that is a member from the beginning, with a name and an id of the caller's choice.
@@ -104,8 +127,17 @@ impl<T: Send + 'static> Group<T> {
         id: Option<u64>,
         role: Role,
     ) -> Receiver<T> {
-        let GroupState { shard, capacity, inbox, .. } = &*self.state;
-        let (endpoint, receiver) = Receiver::create(shard.clone(), name, *capacity, *inbox);
+        self.add_receiver_with(self.state.spec, name, id, role)
+    }
+
+    fn add_receiver_with(
+        &self,
+        spec: ReceiverSpec,
+        name: Option<Box<str>>,
+        id: Option<u64>,
+        role: Role,
+    ) -> Receiver<T> {
+        let (endpoint, receiver) = Receiver::create(self.shard().clone(), name, spec);
         self.state.add_receiver(endpoint, id, role);
         receiver
     }
@@ -183,7 +215,7 @@ impl<T: Send + 'static> Group<T> {
     }
 
     pub(crate) fn capacity(&self) -> usize {
-        self.state.capacity
+        self.state.spec.capacity
     }
 }
 

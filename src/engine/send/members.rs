@@ -20,7 +20,7 @@ use crate::engine::board::{Change, Membership};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, RemovalFlag, SubscriberCursor, Tally};
-use crate::engine::receive::{Endpoint, IncomingLane};
+use crate::engine::receive::{Endpoint, IncomingLane, ReceiverSpec};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
@@ -30,10 +30,8 @@ use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 pub(crate) struct GroupState {
     pub(super) shard: Arc<Shard>,
     pub(super) name: Option<Box<str>>,
-    /// The capacity of each broadcaster's lane, and of the lanes to a receiver that the group has made.
-    pub(super) capacity: usize,
-    /// The capacity of such a receiver's inbox.
-    pub(super) inbox: usize,
+    /// For the lanes of broadcasters, and for the receivers that the group makes.
+    pub(super) spec: ReceiverSpec,
     /// How often the members have changed. Written under the lock.
     generation: AtomicU64,
     lists: Mutex<MemberLists>,
@@ -101,12 +99,7 @@ struct Member {
 }
 
 impl GroupState {
-    pub(super) fn new(
-        shard: Arc<Shard>,
-        name: Option<Box<str>>,
-        capacity: usize,
-        inbox: usize,
-    ) -> Self {
+    pub(super) fn new(shard: Arc<Shard>, name: Option<Box<str>>, spec: ReceiverSpec) -> Self {
         let lists = MemberLists {
             members: Vec::new(),
             former: Vec::new(),
@@ -115,7 +108,7 @@ impl GroupState {
             outbox_parkers: Vec::new(),
         };
         let (generation, lists) = (AtomicU64::new(0), Mutex::new(lists));
-        Self { shard, name, capacity, inbox, generation, lists, owner: OnceLock::new() }
+        Self { shard, name, spec, generation, lists, owner: OnceLock::new() }
     }
 
     /// Whether the owner refuses further broadcasts.
@@ -446,7 +439,7 @@ impl Member {
         GroupLane { lane, explicit_seqs }: &GroupLane,
         now: u64,
     ) -> Option<Membership> {
-        let cursor = SubscriberCursor::new(self.removal.clone());
+        let cursor = SubscriberCursor::new(self.removal.clone(), self.endpoint.inbox.skips());
         cursor.receiver_label.set(&self.endpoint.label);
         let incoming = IncomingLane { lane: lane.clone(), cursor: Some(cursor.clone()) };
         let key = self.endpoint.add_lane(incoming).ok()?;

@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::Duration;
 
-use mainspring::{Broadcaster, GroupTarget, Notice, Outbox, Sender, Seq, Target};
+use mainspring::{Arena, Broadcaster, GroupTarget, Notice, Outbox, Sender, Seq, Target};
 
-use super::{Ends, Message, World};
+use super::{Ends, Message, World, bytes_of};
 use crate::support::executors::block_on;
 
 const STEPS: u32 = 120;
@@ -17,6 +17,7 @@ struct Author<'a> {
     world: &'a World,
     rng: fastrand::Rng,
     ends: &'a Ends,
+    arena: Arena,
     /// To the audit, the desk and the shared receiver, each with the name of the handle.
     senders: [(u64, Sender<Message>); 3],
     outbox: (u64, Outbox),
@@ -52,6 +53,7 @@ pub(super) fn write(world: &World, rng: fastrand::Rng, ends: &Ends, is_leader: b
         outbox: (name(), outbox),
         feed: (name(), world.quotes.broadcaster()),
         targets,
+        arena: Arena::with_capacity(1 << 10),
         world,
         rng,
         ends,
@@ -76,9 +78,11 @@ pub(super) fn write(world: &World, rng: fastrand::Rng, ends: &Ends, is_leader: b
 }
 
 impl Author<'_> {
-    fn message(&self, handle: u64) -> Message {
+    fn message(&mut self, handle: u64) -> Message {
+        let id = self.world.ids.fetch_add(1, SeqCst);
         Message {
-            id: self.world.ids.fetch_add(1, SeqCst),
+            id,
+            frame: self.arena.copy(&bytes_of(id)),
             handle,
             after: self.world.known.load(SeqCst),
             is_broadcast: false,

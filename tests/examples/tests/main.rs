@@ -21,6 +21,7 @@ mod membership;
 mod node;
 #[cfg(all(feature = "net", feature = "object", unix))]
 mod orders;
+mod packets;
 mod replay;
 mod restarts;
 #[cfg(feature = "websocket")]

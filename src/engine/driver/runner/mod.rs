@@ -19,16 +19,19 @@
 //! - [`parking`]: the parking steps, which threads and tasks share.
 //! - [`backpressure`]: the count and the trace of a sender's wait.
 //! - [`thread`], [`task`]: how a thread waits, and how a task does.
+//! - [`spinning`]: how a thread waits at an end that spins.
 
 mod backpressure;
 mod kind;
 mod parking;
+mod spinning;
 mod task;
 mod thread;
 
 pub(crate) use backpressure::Backpressure;
 pub(crate) use kind::{Pace, WaitFor};
 pub(crate) use parking::reach_publishers;
+pub(crate) use spinning::spin_while;
 pub(crate) use task::TaskWait;
 pub(crate) use thread::{pause_after, spin_until};
 
@@ -58,6 +61,12 @@ pub(crate) trait Condition {
     /// Replaces [`look`](Self::look) when a thread was woken. It may do what its waker has left to it.
     fn look_after_wake_up(&mut self) -> bool {
         self.look()
+    }
+
+    /// Whether a pass can help. A thread that [only spins](spinning) runs one only then, and leaves the shard to
+    /// others.
+    fn needs_pass(&mut self) -> bool {
+        self.backpressure().is_none_or(Backpressure::needs_pass)
     }
 
     /// The parker that the publishers know. Without one, the runner makes a parker when it needs one.

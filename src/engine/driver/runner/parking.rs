@@ -51,7 +51,7 @@ impl Shard {
 
     /// The last look before the waiter sleeps. Fails if the shard's lock is poisoned, because then nothing would wake
     /// the waiter.
-    fn look_for_the_last_time(
+    pub(super) fn look_for_the_last_time(
         &self,
         condition: &mut dyn Condition,
         kind: WaitFor,

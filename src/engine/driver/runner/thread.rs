@@ -44,12 +44,28 @@ impl Spinning<'_> {
 }
 
 impl Shard {
-    /// Blocks the thread until a condition holds.
+    /// Blocks the thread of an end until a condition holds.
     ///
     /// # Errors
     ///
     /// If the deadline has passed, or the shard's lock is poisoned.
     pub(crate) fn wait(
+        &self,
+        condition: &mut dyn Condition,
+        deadline: Option<Deadline>,
+    ) -> Result<(), Unfinished> {
+        if self.spins() {
+            return self.spin_until_done(condition, deadline);
+        }
+        self.wait_parking(condition, deadline)
+    }
+
+    /// Blocks the thread until a condition holds, and parks it even if the ends of this shard spin.
+    ///
+    /// # Errors
+    ///
+    /// If the deadline has passed, or the shard's lock is poisoned.
+    pub(crate) fn wait_parking(
         &self,
         condition: &mut dyn Condition,
         deadline: Option<Deadline>,

@@ -42,7 +42,7 @@ pub(crate) struct Consumer<T> {
     owes_slots: bool,
     /// In the lane of a broadcaster: this subscriber's cursor.
     cursor: Option<Arc<SubscriberCursor>>,
-    /// Messages that were granted, and that the subscriber must not read since it was removed.
+    /// Messages that were granted, and that the subscriber must not read since it was removed, or has to skip.
     missed: u64,
     pub(crate) fences: SenderFences,
 }
@@ -188,8 +188,8 @@ impl<T> Consumer<T> {
         MessageRef { consumer: self, message: PhantomData }
     }
 
-    /// Skips the granted messages that are left, since the subscriber was removed. The head stays, because it says how
-    /// many messages were read.
+    /// Skips the granted messages that are left, since the subscriber was removed or has to skip. The head stays,
+    /// because it says how many messages were read.
     #[cold]
     fn skip_granted(&mut self) {
         self.missed += self.granted - self.head;
@@ -202,6 +202,27 @@ impl<T> Consumer<T> {
     /// Returns how many messages were skipped since the last call.
     pub(crate) fn take_missed(&mut self) -> u64 {
         std::mem::take(&mut self.missed)
+    }
+
+    /// Whether this is a skipping subscriber.
+    pub(crate) fn skips(&self) -> bool {
+        self.cursor.as_ref().is_some_and(|cursor| cursor.skips())
+    }
+
+    /// Returns the position below which a skipping subscriber has lost the messages, as a distance from its head. None
+    /// for any other receiver, and for one that was removed.
+    pub(crate) fn lost_ahead(&self) -> Option<u64> {
+        let cursor =
+            self.cursor.as_ref().filter(|cursor| cursor.skips() && !cursor.is_removed())?;
+        Some(cursor.skip_to().saturating_sub(self.head))
+    }
+
+    /// Has a skipping subscriber pass over messages that a run has named, and that were not granted.
+    pub(crate) fn pass_over(&mut self, count: u64) {
+        self.cursor.as_ref().expect("only a subscriber skips").add_skipped(count);
+        (self.head, self.granted) = (self.head + count, self.head + count);
+        self.owes_slots = true;
+        self.release_slots();
     }
 
     /// Begins a part of a batch: at most `max` granted messages, and a quarter of the lane. Returns how many. The
@@ -260,6 +281,8 @@ impl<T> Consumer<T> {
         if self.cursor.is_none() {
             return self.lend_and_drop_chunk(max, f);
         }
+        // A skipping subscriber keeps only the message that it is reading.
+        let max = if self.skips() { max.min(1) } else { max };
         let len = if self.begin_lending() { self.begin_chunk(max) } else { return 0 };
         let (slots, mut head) = (self.lane.span(self.head, len), Local::of(&mut self.head));
         let cursor = self.cursor.as_deref().expect("the lane has subscribers");

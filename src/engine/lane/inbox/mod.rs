@@ -33,9 +33,11 @@
 //! again. The receiver publishes its head, passes a fence, and reads `capacity_requested`. At least one of them sees
 //! what the other has written. A receiver that finds the request requests a pass.
 //!
-//! [`notices`] has the queue of notices, and [`stats`] what reports say.
+//! [`notices`] has the queue of notices, [`skipping`] the overflow of a skipping member, and [`stats`] what reports
+//! say.
 
 mod notices;
+mod skipping;
 mod stats;
 
 use std::collections::VecDeque;
@@ -46,6 +48,7 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, prefetch};
 use notices::NoticeQueue;
+use skipping::LossLimit;
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;
@@ -66,7 +69,7 @@ const NOT_JOINED: u64 = u64::MAX;
 const NO_DESTINATION: u32 = u32::MAX;
 
 /// Adjacent messages of one lane that were handed out together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Run {
     /// The receiver's key for the lane.
     pub(crate) key: u32,
@@ -77,6 +80,8 @@ pub(crate) struct Run {
     pub(crate) mask: u64,
     /// Whether the lane ends after this run.
     pub(crate) last: bool,
+    /// In the overflow queue: the run is a broadcast to a [skipping] member.
+    pub(crate) is_skippable: bool,
 }
 
 impl Run {
@@ -118,6 +123,8 @@ pub(crate) struct Inbox {
     parker: Arc<Parker>,
     /// The overflow queue, the oldest run first.
     overflow: Mutex<VecDeque<Run>>,
+    /// None unless the receiver is a skipping member.
+    loss_limit: Option<LossLimit>,
 }
 
 #[derive(Default)]
@@ -138,8 +145,8 @@ fn entry_at(entries: &[Entry], position: u64) -> (&Entry, u64) {
 }
 
 impl Inbox {
-    /// Makes an inbox of at least `capacity` entries.
-    pub(crate) fn new(capacity: usize) -> Arc<Self> {
+    /// Makes an inbox of at least `capacity` entries. With `skips`, it is that of a skipping member.
+    pub(crate) fn new(capacity: usize, skips: bool) -> Arc<Self> {
         assert!((1..=ENTRIES_MAX).contains(&capacity), "inbox of {capacity} entries");
         let capacity = capacity.next_power_of_two();
         Arc::new(Self {
@@ -148,7 +155,12 @@ impl Inbox {
             head: CachePadded::new(AtomicU64::new(0)),
             capacity_requested: AtomicBool::new(false),
             has_overflow: AtomicBool::new(false),
-            overflow: Mutex::new(VecDeque::new()),
+            overflow: Mutex::new(if skips {
+                skipping::new_queue(capacity)
+            } else {
+                VecDeque::new()
+            }),
+            loss_limit: skips.then(LossLimit::default),
             notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
@@ -247,12 +259,14 @@ pub(crate) struct InboxWriter {
     tail: u64,
     /// Entries below may be written. An old value is too low, never too high.
     limit: u64,
+    /// How many runs of the overflow queue are skippable, and not lost yet.
+    skippable: usize,
 }
 
 impl InboxWriter {
     pub(crate) fn new(inbox: Arc<Inbox>) -> Self {
         let limit = inbox.entries.len() as u64;
-        Self { inbox, tail: 0, limit }
+        Self { inbox, tail: 0, limit, skippable: 0 }
     }
 
     pub(crate) fn inbox(&self) -> &Arc<Inbox> {
@@ -305,8 +319,14 @@ impl InboxWriter {
 
     /// Appends a run to the overflow queue. From now on, no entry is [free](Self::free_entries) until the receiver has
     /// taken the queue.
-    pub(crate) fn push_overflow(&self, run: Run) {
+    pub(crate) fn push_overflow(&mut self, run: Run) {
         let mut overflow = self.inbox.overflow.lock();
+        if overflow.is_empty() {
+            self.skippable = 0;
+        }
+        if run.is_skippable {
+            self.skippable = self.inbox.lose_oldest(&mut overflow, self.skippable) + 1;
+        }
         if let Some(last) = run.last_seq() {
             self.inbox.set_last_seq(last);
         }
@@ -385,6 +405,7 @@ impl InboxReader {
             // Relaxed: see above.
             mask: if word & MASKED != 0 { entry.mask.load(Relaxed) } else { 0 },
             last: word & LAST != 0,
+            is_skippable: false,
         };
         self.head += 1;
         // Release: pairs with `InboxWriter::free_entries`: the entry was read before it is written again.
@@ -419,14 +440,15 @@ impl InboxReader {
         self.inbox.has_overflow.load(ord!("inbox.overflow.look", Acquire))
     }
 
-    /// Takes the overflow queue. Also returns whether a lane waited for that: then the caller has to request a pass.
-    pub(crate) fn take_overflow(&self) -> (VecDeque<Run>, bool) {
+    /// Exchanges the overflow queue for an empty one. Returns whether a lane waited for that: then the caller has to
+    /// request a pass.
+    pub(crate) fn take_overflow(&self, empty: &mut VecDeque<Run>) -> bool {
         let mut overflow = self.inbox.overflow.lock();
-        let runs = std::mem::take(&mut *overflow);
+        std::mem::swap(&mut *overflow, empty);
         // Relaxed: under the lock. A run that is pushed after the ring has free entries again is taken another time,
         // later than the entries that were written meanwhile.
         self.inbox.has_overflow.store(false, Relaxed);
         drop(overflow);
-        (runs, self.take_capacity_request())
+        self.take_capacity_request()
     }
 }

@@ -82,6 +82,16 @@ impl NoticeQueue {
         self.last_seq.load(Relaxed)
     }
 
+    /// Whether a notice has a number between two that the caller has seen.
+    pub(super) fn has_between(&self, low: u64, high: u64) -> bool {
+        self.has_any() && {
+            let notices = &self.queue.lock().notices;
+            notices
+                .get(notices.partition_point(|(seq, _)| *seq < low))
+                .is_some_and(|it| it.0 < high)
+        }
+    }
+
     /// Takes the first notice, if its number is at most `seq`. Returns its number and its key.
     pub(crate) fn pop_up_to(&self, seq: u64) -> Option<(u64, u32)> {
         let notices = &mut self.queue.lock().notices;

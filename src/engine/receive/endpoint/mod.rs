@@ -42,6 +42,26 @@ fn free_if_empty<E>(table: &mut Slab<E>) {
     }
 }
 
+/// What a receiver is made with. A group keeps that for its subscribers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReceiverSpec {
+    /// The capacity of each lane to the receiver, and that of its inbox.
+    pub(crate) capacity: usize,
+    pub(crate) inbox: usize,
+    /// Each end gets its memory when it is made.
+    pub(crate) prefaults: bool,
+    /// The receiver loses broadcasts instead of applying backpressure.
+    pub(crate) skips: bool,
+}
+
+impl ReceiverSpec {
+    /// Returns the sizes of the engine, without any option.
+    pub(crate) fn of_engine(shard: &Shard) -> Self {
+        let (capacity, inbox) = (shard.engine.lane_capacity, shard.engine.inbox_capacity);
+        Self { capacity, inbox, prefaults: false, skips: false }
+    }
+}
+
 /// What a receiver shares with its senders. See the module's documentation.
 pub(crate) struct Endpoint {
     pub(crate) inbox: Arc<Inbox>,
@@ -52,6 +72,8 @@ pub(crate) struct Endpoint {
     pub(crate) label: Label,
     /// The capacity of each lane to the receiver.
     pub(crate) capacity: usize,
+    /// Each lane to the receiver gets its memory when it is opened.
+    pub(crate) prefaults: bool,
     /// In a follower: which sequence numbers the receiver is to get.
     pub(crate) forwarded: ForwardedSeqs,
     /// For reports. The receiver owns it.
@@ -135,8 +157,7 @@ impl Endpoint {
     pub(crate) fn new(
         shard: Weak<Shard>,
         name: Option<Box<str>>,
-        capacity: usize,
-        inbox: usize,
+        ReceiverSpec { capacity, inbox, prefaults, skips }: ReceiverSpec,
     ) -> Arc<Self> {
         let state = Mutex::new(EndpointState {
             has_left: false,
@@ -149,7 +170,7 @@ impl Endpoint {
             progress: None,
             is_stage: false,
         });
-        let (inbox, forwarded) = (Inbox::new(inbox), ForwardedSeqs::default());
+        let (inbox, forwarded) = (Inbox::new(inbox, skips), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
         let label = Label::new(name.as_deref(), id);
         let passed_on = AtomicU64::new(NOT_SHARED);
@@ -159,6 +180,7 @@ impl Endpoint {
             id,
             label,
             capacity,
+            prefaults,
             forwarded,
             shard,
             state,
@@ -201,7 +223,7 @@ impl Endpoint {
             self.remove_lane(key);
             return Err(AddressError::Closed);
         }
-        Ok(OutgoingLane { producer: Producer::new(lane), key })
+        Ok(OutgoingLane { producer: Producer::new(lane).prefaulted_if(self.prefaults), key })
     }
 
     pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {

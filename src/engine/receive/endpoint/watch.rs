@@ -33,6 +33,11 @@ struct WatchedLane {
 }
 
 impl Watch {
+    /// Allocates the memory for so many lanes.
+    pub(in crate::engine::receive) fn reserve(&mut self, lanes: usize) {
+        self.lanes.reserve(lanes);
+    }
+
     /// Whether it is certain that a pass would find nothing for the receiver, but in lanes with a bell.
     #[inline]
     pub(in crate::engine::receive) fn is_quiet(&mut self, endpoint: &Endpoint) -> bool {

@@ -183,6 +183,7 @@ struct Found<'a, R> {
     find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
     kind: WaitFor,
     caller: Caller,
+    shard: &'a Shard,
     parker: &'a Arc<Parker>,
     /// What the last look has found. The end, if the engine has ended before that.
     next: Next,
@@ -214,6 +215,12 @@ impl<R: Reader> Condition for Found<'_, R> {
             self.reader.find_ready();
         }
         self.look()
+    }
+
+    fn needs_pass(&mut self) -> bool {
+        let is_quiet = self.reader.is_quiet() && self.shard.may_skip_pass();
+        // The fast path may spare the pass.
+        !is_quiet && !self.reader.find_ready()
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {

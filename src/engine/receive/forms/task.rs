@@ -192,7 +192,7 @@ impl Waiter {
             return Poll::Ready(Next::Closed);
         };
         let (caller, next) = (Caller::Task, Next::Closed);
-        let mut found = Found { reader, find, kind, caller, parker, next };
+        let mut found = Found { reader, find, kind, caller, shard, parker, next };
         shard.poll(&mut found, task_wait, cx).map(|_| found.next)
     }
 }

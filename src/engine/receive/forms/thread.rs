@@ -94,7 +94,7 @@ impl Waiter {
             let found = reader.find_event().or_else(|| self.find_after_pass(reader, R::find_event));
             let next = found.or_else(|| {
                 // The messages of other shards move the clock, too.
-                self.shard.as_ref().filter(|shard| shard.is_sharded())?.sweep_for_waiter();
+                self.shard.as_ref().filter(|it| it.is_sharded() && !it.spins())?.sweep_for_waiter();
                 reader.find_event()
             });
             if let Some(event) = reader.take_event(next.ok_or(TryRecvError::Empty)?) {
@@ -187,7 +187,7 @@ impl Waiter {
     ) -> Result<Next, RecvTimeoutError> {
         let Self { shard: Some(shard), parker, .. } = self else { return Ok(Next::Closed) };
         let (caller, next) = (Caller::Thread, Next::Closed);
-        let mut found = Found { reader, find, kind, caller, parker, next };
+        let mut found = Found { reader, find, kind, caller, shard, parker, next };
         match shard.wait(&mut found, deadline) {
             Ok(()) | Err(Unfinished::Poisoned) => Ok(found.next),
             Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),

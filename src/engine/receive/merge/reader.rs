@@ -38,7 +38,9 @@ impl<M: 'static> MergeReader<M> {
         if let (Some(own), Some(other)) = (&self.shard, &other.shard) {
             drop(own.unite(other));
         }
-        self.shard = self.shard.take().or(other.shard);
+        // The merge spins if one of its inputs does.
+        let shards = [other.shard, self.shard.take()];
+        self.shard = shards.into_iter().flatten().max_by_key(|shard| shard.spins());
         self.inputs.append(other.inputs);
         self.last_seq = self.last_seq.max(other.last_seq);
         self.caught_up = self.caught_up.max(other.caught_up);

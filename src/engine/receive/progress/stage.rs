@@ -36,7 +36,15 @@ impl<T: Send + 'static> Receiver<T> {
     /// [shared](Self::into_shared), what is behind it gets nothing more.
     ///
     /// What was received before the first call counts as handled. A second call changes nothing.
+    ///
+    /// # Panics
+    ///
+    /// If the receiver is a [skipping member](crate::Group::subscribe_skipping): a stage has to handle each message.
     pub fn stage(&mut self) -> Progress {
+        assert!(
+            !self.endpoint.inbox.skips(),
+            "a skipping member cannot be a stage: use `subscribe`"
+        );
         let (progress, last_seq) = (self.progress(), self.events.last_seq());
         if let Some(dependencies) = &mut self.events.dependencies {
             if !dependencies.is_stage() {

@@ -5,8 +5,9 @@
 //!
 //! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
 //! a lane with new messages without a pass, and [`own_runs`] numbers them. [`wake_ups`] prepares the lanes for a park.
-//! [`key_set`] is a set of lanes.
+//! [`gaps`] passes over what a skipping member has lost. [`key_set`] is a set of lanes.
 
+mod gaps;
 mod key_set;
 mod news;
 mod next_run;
@@ -21,11 +22,12 @@ use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, NoticeKeys, PendingNotice,
-    Run, SenderFences,
+    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, PendingNotice, Run,
+    SenderFences,
 };
 use crate::engine::wait::{Parker, RungKeys};
 use crate::sync::{Arc, Local, Mechanism};
+use gaps::Gap;
 use key_set::KeySet;
 use run_seqs::RunSeqs;
 
@@ -37,6 +39,9 @@ const ONE_BY_ONE_MAX: u64 = 8;
 /// lane takes the cache line of its sender. But a receiver that waits for more messages than come stays behind by that
 /// many.
 const BURST_THRESHOLD_MAX: u64 = 32;
+
+/// A receiver that prefaults has the memory for so many lanes from the beginning.
+const LANES_RESERVED: usize = 63;
 
 /// In `fast_path_tail`: the fast path is never worthwhile.
 const NEVER: u64 = u64::MAX;
@@ -62,7 +67,7 @@ pub(super) struct RunReader<T> {
     /// The parker of the inbox, with the doorbell.
     parker: Arc<Parker>,
     /// The notice that comes next, and its sequence number.
-    notice: Option<(u64, Arc<PendingNotice>)>,
+    notice: Option<(u64, NextNotice)>,
     /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
     overflow: VecDeque<Run>,
     rung: RungKeys,
@@ -87,6 +92,13 @@ pub(super) struct RunReader<T> {
     pub(super) first_lost: Option<Seq>,
     /// The highest number that the receiver has read as handed out.
     handed_out: u64,
+    /// None unless the receiver is a skipping member.
+    gap: Option<Box<Gap>>,
+}
+
+enum NextNotice {
+    Sent(Arc<PendingNotice>),
+    Gap(Notice),
 }
 
 /// A lane and its current run. The consumer knows how much of the run is left.
@@ -101,7 +113,9 @@ impl<T: Send + 'static> RunReader<T> {
     pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
         let inbox = InboxReader::new(endpoint.inbox.clone());
         let parker = endpoint.inbox.parker().clone();
-        Self {
+        let mut reader = Self {
+            overflow: endpoint.inbox.new_spare_queue(),
+            gap: endpoint.inbox.skips().then(Gap::new),
             board: shard.board().clone(),
             global: shard.global.clone(),
             shard,
@@ -117,7 +131,6 @@ impl<T: Send + 'static> RunReader<T> {
             first_lost: None,
             has_unblocked_lane: false,
             handed_out: 0,
-            overflow: VecDeque::new(),
             notice: None,
             lanes_to_rearm: KeySet::default(),
             streaming: KeySet::default(),
@@ -126,7 +139,14 @@ impl<T: Send + 'static> RunReader<T> {
             was_parked: false,
             parker,
             watch: Watch::default(),
+        };
+        if reader.endpoint.prefaults {
+            reader.other_lanes.resize_with(LANES_RESERVED, || None);
+            reader.streaming.reserve(LANES_RESERVED as u32 - 1);
+            reader.lanes_to_rearm.reserve(LANES_RESERVED as u32 - 1);
+            reader.watch.reserve(LANES_RESERVED);
         }
+        reader
     }
 
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
@@ -235,7 +255,9 @@ impl<T: Send + 'static> RunReader<T> {
                 if current.lane.has_more() {
                     return true;
                 }
-                current.finish_run(&self.endpoint, &mut self.first_lost);
+                if let Some(rest) = current.finish_run(&self.endpoint, &mut self.first_lost) {
+                    self.overflow.push_front(rest);
+                }
                 self.consumed_up_to = self.consumed_up_to.max(current.seqs.passed);
                 if current.last {
                     self.finish_lane();
@@ -250,27 +272,6 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether there is a message or a notice.
     pub(super) fn find_next(&mut self) -> bool {
         self.find_run() || self.notice.is_some()
-    }
-
-    /// The sequence number of the notice that comes next, as of the last look.
-    pub(super) fn notice_seq(&self) -> Option<u64> {
-        self.notice.as_ref().map(|(seq, _)| *seq)
-    }
-
-    /// Whether the notice that comes next is a gap.
-    pub(super) fn has_gap(&self) -> bool {
-        self.notice.as_ref().is_some_and(|(_, notice)| notice.missed.is_some())
-    }
-
-    /// Takes the notice that comes next.
-    pub(super) fn take_notice(&mut self) -> Option<(Seq, Notice)> {
-        let (seq, pending_notice) = self.notice.take()?;
-        self.consumed_up_to = self.consumed_up_to.max(seq);
-        if let Some(missed) = pending_notice.missed {
-            self.endpoint.add_missed(missed);
-        }
-        self.endpoint.release_notice_key(pending_notice.key);
-        Some((Seq::new(seq), pending_notice.take_notice()?))
     }
 
     /// Drops the current lane, whose last run is consumed.
@@ -289,7 +290,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Begins a run, which may be its lane's first.
     #[inline]
-    fn begin_run(&mut self, Run { key, len, first_seq, mask, last }: Run) {
+    fn begin_run(&mut self, Run { key, len, first_seq, mask, last, .. }: Run) {
         if self.current.as_ref().is_none_or(|current| current.key != key) {
             self.switch_lane(key);
         }
@@ -419,18 +420,22 @@ impl<T: Send + 'static> RunReader<T> {
 }
 
 impl<T: Send + 'static> CurrentLane<T> {
-    /// Ends the run: frees the slot of a message that was lent and forgotten, and counts the messages that were
-    /// skipped.
-    fn finish_run(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) {
+    /// Ends the run: frees the slot of a message that was lent and forgotten, and counts the messages that a removal
+    /// has taken away. Returns the rest of the run if a skipping member has lost its next message.
+    fn finish_run(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) -> Option<Run> {
         self.lane.release_slots();
-        let missed = self.lane.take_missed();
-        if missed > 0 {
-            first_lost.get_or_insert(Seq::new(self.seqs.peek()));
-            for _ in 0..missed {
-                self.seqs.next();
-            }
-            endpoint.add_missed(missed);
+        let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
+        let first_seq = self.seqs.peek();
+        if self.lane.lost_ahead().is_some() {
+            let (key, len, last) = (self.key, missed as u32, std::mem::take(&mut self.last));
+            return Some(Run { key, len, first_seq, last, ..Run::default() });
         }
+        first_lost.get_or_insert(Seq::new(first_seq));
+        for _ in 0..missed {
+            self.seqs.next();
+        }
+        endpoint.add_missed(missed);
+        None
     }
 }
 

@@ -80,7 +80,8 @@ impl<T: Send + 'static> RunReader<T> {
     /// Returns the key of a lane that has news. None if no lane with a bell has.
     #[inline]
     pub(in crate::engine::receive) fn find_news(&mut self) -> Option<u32> {
-        if self.vain_reads > VAIN_READS_MAX {
+        // The barrier is a system call.
+        if self.vain_reads > VAIN_READS_MAX && !self.shard.spins() {
             self.end_streams();
         }
         if let found @ Some(_) = self.find_rung() {
@@ -115,7 +116,8 @@ impl<T: Send + 'static> RunReader<T> {
         let keys = self.streaming.keys();
         let found =
             keys.iter().position(|&key| self.known_lane(key).is_some_and(Consumer::has_news));
-        self.vain_reads += found.unwrap_or(keys.len()).saturating_sub(FREE_READS);
+        let vain = found.unwrap_or(keys.len()).saturating_sub(FREE_READS);
+        self.vain_reads = self.vain_reads.saturating_add(vain);
         found.map(|at| keys[at])
     }
 

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use super::RunReader;
+use super::{NextNotice, RunReader};
 use crate::engine::board::AnyReceiver;
-use crate::engine::lane::Run;
+use crate::engine::clock::Seq;
+use crate::engine::lane::{Notice, NoticeKeys, Run};
 
 impl<T: Send + 'static> RunReader<T> {
     /// Begins the next run, or finds the notice that comes before it. False if there is neither.
@@ -17,8 +18,10 @@ impl<T: Send + 'static> RunReader<T> {
         if self.inbox().notices.has_any() {
             run = self.find_notice_before(run, &mut needs_pass);
         }
-        if let Some(run) = run {
-            self.begin_run(run);
+        match run {
+            Some(run) if self.gap.is_none() => self.begin_run(run),
+            Some(run) => self.begin_or_pass_over(run),
+            None => _ = self.end_gap(),
         }
         // Last, because it can call a hook, which can panic.
         if needs_pass {
@@ -38,9 +41,7 @@ impl<T: Send + 'static> RunReader<T> {
                 // An entry in the inbox is older than the overflow queue.
                 entry = self.inbox.next();
                 if entry.is_none() {
-                    let (overflow, waited) = self.inbox.take_overflow();
-                    self.overflow = overflow;
-                    *needs_pass |= waited;
+                    *needs_pass |= self.inbox.take_overflow(&mut self.overflow);
                 }
             }
             if let Some((run, waited)) = entry {
@@ -49,8 +50,8 @@ impl<T: Send + 'static> RunReader<T> {
             }
         }
         let run = self.overflow.pop_front()?;
-        if self.overflow.is_empty() {
-            // Frees the memory, which can be large.
+        if self.overflow.is_empty() && self.gap.is_none() {
+            // Frees the memory, which can be large. A skipping member needs it again.
             self.overflow = VecDeque::new();
         }
         Some(run)
@@ -59,6 +60,11 @@ impl<T: Send + 'static> RunReader<T> {
     /// Finds the notice that comes before a run, or before all runs that can follow. Returns the run if it is first.
     #[cold]
     fn find_notice_before(&mut self, run: Option<Run>, needs_pass: &mut bool) -> Option<Run> {
+        if self.end_gap() {
+            run.into_iter().for_each(|run| self.overflow.push_front(run));
+            return None;
+        }
+
         // First how far runs are handed out, then the look that finds none.
         let is_closed = self.inbox().is_closed() || self.shard.is_poisoned();
         let handed_out = if is_closed { u64::MAX } else { self.handed_out() };
@@ -67,9 +73,36 @@ impl<T: Send + 'static> RunReader<T> {
         // The end of a lane has no number of its own.
         let limit = run.map_or(handed_out, |run| if run.len == 0 { 0 } else { run.first_seq });
         let Some((seq, key)) = self.inbox().notices.pop_up_to(limit) else { return run };
-        self.notice = Some((seq, self.endpoint.pending_notice(key)));
+        self.notice = Some((seq, NextNotice::Sent(self.endpoint.pending_notice(key))));
         run.into_iter().for_each(|run| self.overflow.push_front(run));
         None
+    }
+
+    /// The sequence number of the notice that comes next, as of the last look.
+    pub(in crate::engine::receive) fn notice_seq(&self) -> Option<u64> {
+        self.notice.as_ref().map(|(seq, _)| *seq)
+    }
+
+    /// Whether the notice that comes next is a gap.
+    pub(in crate::engine::receive) fn has_gap(&self) -> bool {
+        self.notice.as_ref().is_some_and(|(_, notice)| notice.missed().is_some())
+    }
+
+    /// Takes the notice that comes next.
+    pub(in crate::engine::receive) fn take_notice(&mut self) -> Option<(Seq, Notice)> {
+        let (seq, notice) = self.notice.take()?;
+        self.consumed_up_to = self.consumed_up_to.max(seq);
+        if let Some(missed) = notice.missed() {
+            self.endpoint.add_missed(missed);
+        }
+        let notice = match notice {
+            NextNotice::Gap(notice) => notice,
+            NextNotice::Sent(pending) => {
+                self.endpoint.release_notice_key(pending.key);
+                pending.take_notice()?
+            }
+        };
+        Some((Seq::new(seq), notice))
     }
 
     /// Returns the number up to which everything for the receiver is handed out, and no less than before. The
@@ -82,5 +115,15 @@ impl<T: Send + 'static> RunReader<T> {
     /// Notes that the caller has read this number as handed out.
     pub(in crate::engine::receive) fn note_handed_out(&mut self, seq: u64) {
         self.handed_out = self.handed_out.max(seq);
+    }
+}
+
+impl NextNotice {
+    /// For how many missing messages the notice stands, if it is a gap.
+    fn missed(&self) -> Option<u64> {
+        match self {
+            Self::Sent(pending) => pending.missed,
+            Self::Gap(notice) => notice.missed,
+        }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::RunReader;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Claim;
+use crate::engine::driver::SeqClaim;
 use crate::engine::lane::{Consumer, Run, SenderFences};
 
 impl<T: Send + 'static> RunReader<T> {
@@ -81,10 +81,10 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Locks the shard, and claims the numbers of a lane's new messages.
     #[inline(always)]
-    fn claim(&self, lane: &Consumer<T>) -> Claim {
+    fn claim(&self, lane: &Consumer<T>) -> SeqClaim {
         debug_assert!(!self.has_more(), "the current run comes first");
         if !self.overflow.is_empty() || self.notice.is_some() {
-            return Claim::default();
+            return SeqClaim::default();
         }
         lane.prefetch();
         self.shard
@@ -93,7 +93,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Whether a claim is for one message, and [`begin_own_run`](Self::begin_own_run) would only grant that.
     #[inline(always)]
-    fn needs_no_run(&self, lane: &Consumer<T>, claim: Claim) -> bool {
+    fn needs_no_run(&self, lane: &Consumer<T>, claim: SeqClaim) -> bool {
         claim.len == 1
             && claim.deferred.is_empty()
             && !self.inbox().notices.has_any()
@@ -102,14 +102,14 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     #[inline(always)]
-    fn begin_own_run_and_take(&mut self, key: u32, claim: Claim) -> Option<(Seq, T)> {
+    fn begin_own_run_and_take(&mut self, key: u32, claim: SeqClaim) -> Option<(Seq, T)> {
         self.begin_own_run(key, claim);
         self.take_plain()
     }
 
     /// Begins the run of a claim, and does what the claim has left to do. False if it has no numbers.
     #[inline(never)]
-    fn begin_own_run(&mut self, key: u32, Claim { len, first_seq, deferred }: Claim) -> bool {
+    fn begin_own_run(&mut self, key: u32, SeqClaim { len, first_seq, deferred }: SeqClaim) -> bool {
         if len > 0 {
             if self.rung.first() == Some(key) {
                 self.rung.remove_first();
@@ -118,7 +118,7 @@ impl<T: Send + 'static> RunReader<T> {
             self.consumed_up_to = self.consumed_up_to();
 
             // Both reads follow the fence of the claim. A notice may have got a lower number just now.
-            let run = Run { key, len: len as u32, first_seq, mask: 0, last: false };
+            let run = Run { key, len: len as u32, first_seq, ..Run::default() };
             if self.inbox().notices.has_any() {
                 self.overflow.push_back(run);
             } else {

@@ -358,7 +358,7 @@ impl Outbox {
             lane: state,
             members,
         });
-        let mut producer = Producer::new(lane);
+        let mut producer = Producer::new(lane).prefaulted_if(to.state.spec.prefaults);
         if self.shard.is_closing() || to.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();
@@ -418,7 +418,8 @@ impl Outbox {
         let mut known = VecDeque::from(std::mem::take(&mut routes.members));
         let mut members = Vec::with_capacity(current.len());
         let mut result = Ok(());
-        for (id, role, endpoint) in &current {
+        // A lane to a skipping member alone would apply backpressure.
+        for (id, role, endpoint) in current.iter().filter(|(.., it)| !it.inbox.skips()) {
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
             let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
             // A receiver whose lane was retired may have joined again.

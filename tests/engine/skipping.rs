@@ -1,0 +1,265 @@
+//! A skipping member makes no broadcaster wait, keeps its newest messages, and reports each gap at its place.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::task::Poll;
+use std::thread;
+use std::time::Duration;
+
+use mainspring::{
+    Broadcaster, Engine, Event, Group, Merge, Notice, Receiver, Seq, Skipped, TryRecvError,
+    TrySendError,
+};
+
+use crate::support::executors::{counter, poll_once, poll_until_asleep};
+use crate::support::{Drops, repeats, seq, to_the_end};
+
+fn group_of(capacity: usize, inbox: usize) -> (Engine, Group<u64>) {
+    let engine = Engine::builder().capacity(capacity).inbox(inbox).build().unwrap();
+    let group = engine.group();
+    (engine, group)
+}
+
+fn send_all(feed: &mut Broadcaster<u64>, values: std::ops::Range<u64>) {
+    values.for_each(|value| feed.try_send(value).unwrap());
+}
+
+/// Returns the values that the member has now.
+fn read_all(rx: &mut Receiver<u64>) -> Vec<u64> {
+    std::iter::from_fn(|| Some(rx.try_recv().ok()?.1)).collect()
+}
+
+#[track_caller]
+fn expect_gap(event: Result<Event<u64>, TryRecvError>) -> (Seq, u64) {
+    let Ok(Event::Notice(seq, notice)) = event else { panic!("{event:?} is no gap") };
+    (seq, notice.get::<Skipped>().unwrap().count)
+}
+
+#[test]
+fn a_member_that_does_not_read_keeps_the_newest_half() {
+    for (capacity, inbox) in [(1, 1), (2, 64), (64, 1), (64, 8), (64, 1_024)] {
+        for has_desk in [false, true] {
+            let (_, quotes) = group_of(capacity, inbox);
+            let (mut chart, mut desk) =
+                (quotes.subscribe_skipping(), has_desk.then(|| quotes.subscribe()));
+            let mut feed = quotes.broadcaster();
+            for quote in 0..1_000 {
+                feed.try_send(quote).unwrap();
+                desk.iter_mut().for_each(|desk| assert_eq!(desk.try_recv().unwrap().1, quote));
+            }
+            drop(feed);
+
+            let (_, lost) = expect_gap(chart.try_recv_event());
+            assert_eq!(read_all(&mut chart), Vec::from_iter(lost..1_000));
+            assert!(1_000 - lost >= capacity.min(inbox).div_ceil(2) as u64, "{lost} are lost");
+            assert_eq!((chart.missed(), chart.try_recv()), (lost, Err(TryRecvError::Closed)));
+        }
+    }
+}
+
+#[test]
+fn a_member_that_keeps_up_loses_nothing() {
+    let (_, quotes) = group_of(8, 8);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    for start in (0..80).step_by(8) {
+        send_all(&mut feed, start..start + 8);
+        assert_eq!(read_all(&mut chart), Vec::from_iter(start..start + 8));
+    }
+    assert_eq!(chart.missed(), 0);
+}
+
+#[test]
+fn a_gap_within_a_run_stands_at_its_place() {
+    let (engine, quotes) = group_of(8, 8);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    send_all(&mut feed, 0..8);
+    assert_eq!(chart.try_recv(), Ok((seq(1), 0)));
+    send_all(&mut feed, 8..10);
+    assert_eq!(chart.len(), 5);
+
+    assert_eq!(expect_gap(chart.try_recv_event()), (seq(5), 4));
+    assert_eq!(read_all(&mut chart), [5, 6, 7, 8, 9]);
+    let stats = &engine.stats().receivers[0];
+    assert_eq!((stats.received, stats.missed, chart.len()), (6, 4, 0));
+}
+
+#[test]
+fn only_the_message_that_is_being_read_makes_a_broadcaster_wait() {
+    let (_, quotes) = group_of(16, 8);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    send_all(&mut feed, 0..16);
+    let lent = chart.try_recv_ref().unwrap();
+    assert_eq!((feed.try_send(16), *lent), (Err(TrySendError::Full(16)), 0));
+    drop(lent);
+    feed.try_send(16).unwrap();
+
+    // A batch by reference keeps no message but the one that it lends.
+    let mut lent = Vec::new();
+    let lend = |_, quote: &u64| {
+        lent.push(*quote);
+        while feed.try_send(0).is_ok() {}
+    };
+    assert_eq!(chart.try_recv_batch_ref(4, lend), Ok(1));
+    assert_eq!((lent, feed.try_send(0)), (vec![8], Ok(())));
+}
+
+#[test]
+fn notices_and_the_members_own_senders_lose_nothing() {
+    let (engine, quotes) = group_of(64, 2);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    let mut control = engine.sender(&chart.address()).unwrap();
+    let mut flood = || (0..20).for_each(|_| _ = feed.send_stamped(0).unwrap());
+    control.send_stamped(7).unwrap();
+    flood();
+    engine.notify(&chart.address(), Notice::new(())).unwrap().wait().unwrap();
+    flood();
+    control.send(8).unwrap();
+
+    assert_eq!(chart.try_recv(), Ok((seq(1), 7)));
+    assert_eq!(chart.try_recv(), Err(TryRecvError::Notice));
+    assert_eq!(chart.missed(), 20);
+    assert!(matches!(chart.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq(22)));
+    let rest = read_all(&mut chart);
+    assert_eq!((rest.last(), rest.len() as u64 - 1 + chart.missed()), (Some(&8), 40));
+}
+
+#[test]
+fn an_outbox_broadcasts_to_it_and_never_selects_it() {
+    let (engine, quotes) = group_of(4, 4);
+    let (mut chart, mut desk) = (quotes.subscribe_skipping(), quotes.subscribe());
+    let mut out = engine.outbox();
+    let to = out.add_group(&quotes).unwrap();
+    for value in 0..100 {
+        out.try_send_all(to, value).unwrap();
+        out.try_send_next(to, 1_000).unwrap();
+        out.try_send_keyed(to, &value, 1_001).unwrap();
+        assert_eq!(read_all(&mut desk), [value, 1_000, 1_001]);
+    }
+    let seen = read_all(&mut chart);
+    assert_eq!(seen, Vec::from_iter(chart.missed()..100));
+}
+
+#[test]
+fn a_merge_passes_over_a_gap_and_a_task_is_woken_after_one() {
+    let (_, quotes) = group_of(4, 4);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    let mut merge = Merge::from(quotes.subscribe_skipping());
+    send_all(&mut feed, 0..5);
+    assert_eq!((merge.try_recv(), read_all(&mut chart)), (Ok((seq(3), 2)), vec![2, 3, 4]));
+
+    let (waker, wakes) = counter();
+    let mut receiving = chart.recv_async();
+    poll_until_asleep(&mut receiving, &waker);
+    let before = wakes.count();
+    send_all(&mut feed, 5..10);
+    assert_eq!(wakes.count(), before + 1);
+    assert_eq!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((seq(8), 7))));
+}
+
+#[test]
+fn a_removed_member_counts_all_that_it_has_lost() {
+    let (_, quotes) = group_of(8, 2);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    (0..50).for_each(|quote| _ = feed.send_stamped(quote).unwrap());
+    assert!(quotes.remove(&chart.address()));
+    assert_eq!((chart.try_recv(), chart.missed()), (Err(TryRecvError::Closed), 50));
+    assert!(chart.caught_up_to() <= seq(50));
+}
+
+#[test]
+fn each_value_is_dropped_once_and_a_close_waits_for_no_lost_one() {
+    let (engine, drops) = (Engine::builder().capacity(4).build().unwrap(), Drops::default());
+    let quotes = engine.group();
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    (0..21).for_each(|_| assert!(feed.try_send(std::sync::Arc::new(drops.value())).is_ok()));
+    assert_eq!(chart.try_recv_batch(9, |_, _| ()), Ok(3));
+    assert!(engine.close(Duration::ZERO).is_clean());
+    drop((chart, feed, quotes, engine));
+    assert_eq!(drops.count(), 21);
+}
+
+#[test]
+fn a_stage_cannot_skip() {
+    let mut chart = group_of(4, 4).1.subscribe_skipping();
+    assert!(catch_unwind(AssertUnwindSafe(|| chart.stage())).is_err());
+}
+
+/// Checks the events of a skipping member against the numbers of all broadcasts, which a plain member has seen.
+#[track_caller]
+fn assert_gaps_are_exact(events: &[Event<u64>], all: &[(Seq, u64)]) {
+    let (mut next, mut told) = (0, Seq::ZERO);
+    for event in events {
+        let (Event::Message(at, _) | Event::Notice(at, _) | Event::Clock(at)) = *event else {
+            unreachable!("there is no other event")
+        };
+        assert!(at > std::mem::replace(&mut told, at), "{event:?} is late");
+        match event {
+            Event::Message(_, value) => assert_eq!((at, *value), all[next]),
+            Event::Notice(_, notice) => {
+                let lost = &all[next..][..notice.get::<Skipped>().unwrap().count as usize];
+                assert!(lost.iter().any(|(seq, _)| *seq == at), "{event:?} is not among {lost:?}");
+                next += lost.len() - 1;
+            }
+            _ => {
+                assert!(
+                    all.get(next).is_none_or(|(seq, _)| *seq > at),
+                    "{event:?} passes a message"
+                );
+                continue;
+            }
+        }
+        next += 1;
+    }
+    assert_eq!(next, all.len());
+}
+
+/// Goal: O4 and O5, and exact counts. Method: broadcasters that come and go, in random steps of one thread.
+#[test]
+fn random_schedules_report_each_gap_exactly() {
+    for seed in 0..repeats(4_000) {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let (engine, quotes) = group_of(1 << random.u8(..5), 1 << random.u8(..4));
+        let (mut chart, mut desk) = (quotes.subscribe_skipping(), quotes.subscribe());
+        let mut feeds = [(); 3].map(|()| quotes.broadcaster());
+        let (mut events, mut all, rarity) = (Vec::new(), Vec::new(), random.u8(2..30));
+        for value in 0..200 {
+            let feed = &mut feeds[random.usize(..3)];
+            while feed.try_send(value).is_err() {
+                all.push(desk.try_recv().expect("only the desk applies backpressure"));
+            }
+            match random.u8(..20) {
+                0 => *feed = quotes.broadcaster(),
+                1 => _ = engine.marker().mark(),
+                2..12 => all.extend(desk.try_recv()),
+                _ => {}
+            }
+            if random.u8(..rarity) == 0 {
+                events.extend((0..random.u8(..8)).flat_map(|_| chart.try_recv_event()));
+            }
+        }
+        drop(feeds);
+        all.extend(desk.messages());
+        events.extend(std::iter::from_fn(|| chart.recv_event().ok()));
+        assert_eq!(all.len(), 200);
+        assert_gaps_are_exact(&events, &all);
+    }
+}
+
+#[test]
+fn threads_report_each_gap_exactly() {
+    for (capacity, inbox) in [(2, 2), (64, 2), (16, 1_024)] {
+        to_the_end(move || {
+            let quotes = group_of(capacity, inbox).1;
+            let (mut chart, mut desk) = (quotes.subscribe_skipping(), quotes.subscribe());
+            let feeds = [quotes.broadcaster(), quotes.broadcaster()].map(|mut feed| {
+                thread::spawn(move || (0..repeats(20_000)).try_for_each(|quote| feed.send(quote)))
+            });
+            let chart = thread::spawn(move || {
+                let events = std::iter::from_fn(|| chart.recv_event().ok());
+                events.inspect(|_| thread::yield_now()).collect::<Vec<_>>()
+            });
+            let all = Vec::from_iter(desk.messages());
+            feeds.into_iter().for_each(|feed| feed.join().unwrap().unwrap());
+            assert_gaps_are_exact(&chart.join().unwrap(), &all);
+        });
+    }
+}

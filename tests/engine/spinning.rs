@@ -1,0 +1,152 @@
+//! Ends that spin: each wait ends as it does for ends that park, and those that park beside them are still woken.
+//!
+//! `tests/allocation/hot.rs` shows that they make no system call and no allocation.
+
+use std::task::Poll;
+use std::thread;
+use std::time::Duration;
+
+use mainspring::{
+    BuildError, Drive, Engine, Idle, Receiver, RecvError, RecvTimeoutError, SendTimeoutError,
+    Sender, TryRecvError, parts,
+};
+
+use crate::support::executors::{counter, poll_once, poll_until_asleep};
+use crate::support::{seq, to_the_end};
+
+const MOMENT: Duration = Duration::from_millis(1);
+
+fn spinning(engine: &Engine, capacity: usize) -> (Sender<u64>, Receiver<u64>) {
+    engine.options().capacity(capacity).spin().channel().unwrap()
+}
+
+#[test]
+fn only_the_default_drive_can_spin_and_each_can_prefault() {
+    for drive in [Drive::thread(Idle::Park), Drive::manual(|| {})] {
+        let engine = Engine::builder().drive(drive).build().unwrap();
+        let options = || engine.options::<u64>();
+        assert_eq!(options().spin().channel().unwrap_err(), BuildError::SpinNeedsCallers);
+        assert_eq!(options().spin().group().unwrap_err(), BuildError::SpinNeedsCallers);
+
+        let (mut tx, mut rx) = options().prefault().channel().unwrap();
+        tx.send(7).unwrap();
+        engine.run_until_idle();
+        assert_eq!(rx.try_recv(), Ok((seq(1), 7)));
+    }
+}
+
+#[test]
+fn time_limits_end_a_wait() {
+    to_the_end(|| {
+        let (mut tx, mut rx) = spinning(&Engine::new(), 1);
+        assert_eq!(rx.recv_timeout(MOMENT), Err(RecvTimeoutError::Timeout));
+        assert_eq!(rx.recv_event_timeout(MOMENT), Err(RecvTimeoutError::Timeout));
+        tx.send(1).unwrap();
+        assert_eq!(tx.send_timeout(2, MOMENT), Err(SendTimeoutError::Timeout(2)));
+        parts::hold_shard(&rx.address(), || {
+            assert_eq!(rx.recv_timeout(MOMENT), Err(RecvTimeoutError::Timeout));
+        });
+        assert_eq!(rx.recv_timeout(Duration::ZERO), Ok((seq(1), 1)));
+    });
+}
+
+#[test]
+fn the_end_of_the_other_side_or_of_the_engine_ends_a_wait() {
+    for closes_engine in [false, true] {
+        to_the_end(move || {
+            let engine = Engine::new();
+            let ((silent, mut rx), (mut tx, deaf)) = (spinning(&engine, 1), spinning(&engine, 1));
+            tx.send(1).unwrap();
+            let receiver = thread::spawn(move || rx.recv());
+            let sender = thread::spawn(move || tx.send(2));
+            if closes_engine {
+                assert!(!engine.close(MOMENT).is_clean());
+            } else {
+                drop((silent, deaf));
+            }
+            assert_eq!(receiver.join().unwrap(), Err(RecvError::Closed));
+            assert_eq!(sender.join().unwrap().unwrap_err().value, 2);
+        });
+    }
+}
+
+#[test]
+fn many_senders_and_shared_handles_lose_nothing() {
+    to_the_end(|| {
+        let (tx, rx) = spinning(&Engine::new(), 256);
+        let (rx, shared) = (rx.into_shared(), tx.clone().into_shared());
+        let own =
+            [tx.clone(), tx].map(|mut tx| thread::spawn(move || tx.send_batch(0..1_000).unwrap()));
+        let shared = thread::spawn(move || (0..1_000).try_for_each(|value| shared.send(value)));
+        assert_eq!(rx.messages().map(|(_, value)| value).sum::<u64>(), 3 * 499_500);
+        assert_eq!(own.map(|sender| sender.join().unwrap()), [1_000; 2]);
+        shared.join().unwrap().unwrap();
+    });
+}
+
+#[test]
+fn a_try_finds_what_was_sent_while_another_thread_holds_the_shard() {
+    to_the_end(|| {
+        let (mut tx, mut rx) = spinning(&Engine::new(), 4);
+        let receiver = parts::hold_shard(&rx.address(), || {
+            tx.send(1).unwrap();
+            thread::spawn(move || rx.try_recv())
+        });
+        assert_eq!(receiver.join().unwrap(), Ok((seq(1), 1)));
+    });
+}
+
+#[test]
+fn a_spinning_end_sweeps_no_other_channel() {
+    let engine = Engine::new();
+    let ((mut tx, mut rx), (mut other, _unread)) = (spinning(&engine, 64), engine.channel());
+    other.send(0_u8).unwrap();
+    for round in 0..2_000 {
+        let count = if round % 3 == 0 { 20 } else { 1 };
+        tx.send_batch(0..count).unwrap();
+        (0..count).for_each(|value| assert_eq!(rx.recv().unwrap().1, value));
+    }
+    assert_eq!(rx.try_recv_event(), Err(TryRecvError::Empty));
+    assert!((0..2_000).all(|_| rx.try_recv() == Err(TryRecvError::Empty)));
+    assert_eq!(engine.clock().now(), seq(667 * 20 + 1_333));
+}
+
+#[test]
+fn tasks_park_and_are_woken_beside_spinning_ends() {
+    let engine = Engine::new();
+    let (mut tx, mut rx) = spinning(&engine, 4);
+    let (clock, progress, (waker, wakes)) = (engine.clock(), rx.progress(), counter());
+    let mut receiving = rx.recv_async();
+    poll_until_asleep(&mut receiving, &waker);
+    let before = wakes.count();
+    tx.send(1).unwrap();
+    assert_eq!(wakes.count(), before + 1);
+    assert_eq!(poll_once(&mut receiving, &waker), Poll::Ready(Ok((seq(1), 1))));
+    drop(receiving);
+
+    let mut reached = Box::pin(clock.reached(seq(2)));
+    poll_until_asleep(&mut reached, &waker);
+    let before = wakes.count();
+    tx.send(2).unwrap();
+    assert_eq!(wakes.count(), before + 1);
+
+    let waiter = thread::spawn(move || progress.wait_for(seq(2)));
+    assert_eq!((rx.recv(), rx.try_recv()), (Ok((seq(2), 2)), Err(TryRecvError::Empty)));
+    assert_eq!(to_the_end(|| waiter.join().unwrap()), Ok(seq(2)));
+}
+
+#[test]
+fn a_member_that_parks_is_woken_by_a_spinning_broadcaster() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let quotes = engine.options::<u64>().capacity(64).spin().group().unwrap();
+        let recorder = engine.receiver();
+        quotes.join(&recorder.address()).unwrap();
+        let mut feed = quotes.broadcaster();
+        let members = [quotes.subscribe(), recorder]
+            .map(|mut rx| thread::spawn(move || rx.messages().map(|(_, it)| it).eq(0..1_000)));
+        (0..1_000).for_each(|quote| feed.send(quote).unwrap());
+        drop(feed);
+        assert!(members.into_iter().all(|member| member.join().unwrap()));
+    });
+}
