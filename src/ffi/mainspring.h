@@ -692,6 +692,23 @@ enum mainspring_status mainspring_sender_send_batch(const struct mainspring_send
                                                     size_t *sent);
 
 /**
+ * Returns `len` bytes, up to 1 GiB, into which the caller writes a message in place. `mainspring_sender_commit` sends
+ * it. The sender keeps the bytes. They may hold its earlier messages, and are valid until it next claims, commits,
+ * sends or is freed. A claim that is not committed costs nothing. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_sender_claim(const struct mainspring_sender *sender, size_t len, void **out);
+
+/**
+ * Sends the first `len` bytes of the last claim. The caller must not write to them any more. After MAINSPRING_TIMEOUT
+ * or MAINSPRING_CANCELLED the sender keeps the message, and the same call tries again. Blocks as
+ * `mainspring_sender_send` does. One thread.
+ */
+enum mainspring_status mainspring_sender_commit(const struct mainspring_sender *sender,
+                                                size_t len,
+                                                int64_t timeout_ms,
+                                                const struct mainspring_waiter *waiter);
+
+/**
  * Returns the sequence number of the last message into a channel. The caller keeps the sender. Blocks until that
  * message has its number. One thread.
  */

@@ -5,12 +5,14 @@
 
 use std::mem::ManuallyDrop;
 
-/// A message with so many bytes needs no allocation.
+use crate::{Arena, Frame};
+
+/// A message with so many bytes stands in its lane. A longer one is a frame.
 const INLINE_MAX: usize = 64;
 
 #[repr(C)]
 pub(super) struct Payload {
-    /// `boxed` if `len` is above [`INLINE_MAX`], and otherwise `inline`.
+    /// `frame` if `len` is above [`INLINE_MAX`], and otherwise `inline`.
     place: Place,
     len: usize,
 }
@@ -18,15 +20,17 @@ pub(super) struct Payload {
 #[repr(C)]
 union Place {
     inline: [u8; INLINE_MAX],
-    boxed: ManuallyDrop<Box<[u8]>>,
+    frame: ManuallyDrop<Frame>,
 }
 
 impl Payload {
+    /// Copies the bytes. The first long message makes the arena.
     #[inline]
-    pub(super) fn new(data: &[u8]) -> Self {
+    pub(super) fn new(data: &[u8], arena: &mut Option<Arena>) -> Self {
         match <&[u8; INLINE_MAX]>::try_from(data) {
             Ok(full) => Self::of_array(full),
-            Err(_) => Self::of_other_len(data),
+            Err(_) if data.len() < INLINE_MAX => Self::of_short(data),
+            Err(_) => arena.get_or_insert_default().copy(data).into(),
         }
     }
 
@@ -40,26 +44,30 @@ impl Payload {
     }
 
     #[inline]
-    fn of_other_len(data: &[u8]) -> Self {
+    fn of_short(data: &[u8]) -> Self {
         let mut inline = [0; INLINE_MAX];
-        let place = match inline.get_mut(..data.len()) {
-            Some(used) => {
-                used.copy_from_slice(data);
-                Place { inline }
-            }
-            None => Place { boxed: ManuallyDrop::new(data.into()) },
-        };
-        Self { place, len: data.len() }
+        inline[..data.len()].copy_from_slice(data);
+        Self { place: Place { inline }, len: data.len() }
     }
 
     #[inline]
     pub(super) fn bytes(&self) -> &[u8] {
         if self.len > INLINE_MAX {
-            // SAFETY: with this length, the place is boxed.
-            unsafe { &self.place.boxed }
+            // SAFETY: with this length, the place is a frame.
+            unsafe { &self.place.frame }
         } else {
             // SAFETY: with this length, the place is inline.
             unsafe { &self.place.inline[..self.len] }
+        }
+    }
+}
+
+impl From<Frame> for Payload {
+    #[inline]
+    fn from(frame: Frame) -> Self {
+        match frame.len() {
+            ..=INLINE_MAX => Self::of_short(&frame),
+            len => Self { place: Place { frame: ManuallyDrop::new(frame) }, len },
         }
     }
 }
@@ -68,10 +76,10 @@ impl Drop for Payload {
     #[inline]
     fn drop(&mut self) {
         if self.len > INLINE_MAX {
-            // SAFETY: with this length, the place is boxed.
-            let boxed = unsafe { &mut self.place.boxed };
-            // SAFETY: nothing uses the box after the drop of its payload.
-            unsafe { ManuallyDrop::drop(boxed) };
+            // SAFETY: with this length, the place is a frame.
+            let frame = unsafe { &mut self.place.frame };
+            // SAFETY: nothing uses the frame after the drop of its payload.
+            unsafe { ManuallyDrop::drop(frame) };
         }
     }
 }

@@ -13,25 +13,49 @@ use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
 use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
 use crate::node::Publisher;
-use crate::{Sender, StampedError, TrySendError};
+use crate::{Arena, Frame, Sender, StampedError, TrySendError};
 
 /// Sends bytes into a channel, or to all subscribers of a topic. Each sender has a lane of its own.
-pub(super) struct mainspring_sender(CachePadded<RefCell<End>>);
+pub(super) struct mainspring_sender(CachePadded<RefCell<Sending>>);
+
+/// A failed allocation would abort the process.
+const CLAIM_MAX: usize = 1 << 30;
+
+struct Sending {
+    end: End,
+    /// Made by the first claim, or the first long message into a channel.
+    arena: Option<Arena>,
+    draft: Option<Draft>,
+}
 
 enum End {
     Channel(Waitable<Sender<Payload>>),
     Topic(Waitable<Publisher<Bytes>>),
 }
 
+/// A message that the caller writes in place.
+enum Draft {
+    /// So many bytes are claimed. The arena gives the same bytes to the same claim, until it has made a frame.
+    Claimed(usize),
+    /// A commit has not sent it, and can be repeated.
+    Unsent(Frame),
+}
+
+impl From<End> for mainspring_sender {
+    fn from(end: End) -> Self {
+        Self(RefCell::new(Sending { end, arena: None, draft: None }).into())
+    }
+}
+
 impl From<Sender<Payload>> for mainspring_sender {
     fn from(sender: Sender<Payload>) -> Self {
-        Self(RefCell::new(End::Channel(Waitable::new(sender))).into())
+        End::Channel(Waitable::new(sender)).into()
     }
 }
 
 impl From<Publisher<Bytes>> for mainspring_sender {
     fn from(publisher: Publisher<Bytes>) -> Self {
-        Self(RefCell::new(End::Topic(Waitable::new(publisher))).into())
+        End::Topic(Waitable::new(publisher)).into()
     }
 }
 
@@ -62,13 +86,41 @@ macro_rules! send {
     };
 }
 
-impl End {
+impl Sending {
     #[inline]
     fn send(&mut self, data: &[u8], wait: Wait<'_>) -> Outcome {
-        match self {
-            Self::Channel(sender) => send!(sender, Payload::new(data), wait),
-            Self::Topic(publisher) => send!(publisher, Bytes::copy_from_slice(data), wait),
+        self.draft = None;
+        match &mut self.end {
+            End::Channel(sender) => send!(sender, Payload::new(data, &mut self.arena), wait),
+            End::Topic(publisher) => send!(publisher, Bytes::copy_from_slice(data), wait),
         }
+    }
+
+    fn claim(&mut self, len: usize) -> Outcome<*mut c_void> {
+        if len > CLAIM_MAX {
+            return Err(invalid(format_args!("a claim has up to {CLAIM_MAX} bytes")));
+        }
+        self.draft = Some(Draft::Claimed(len));
+        Ok(self.arena.get_or_insert_default().claim(len).as_mut_ptr().cast())
+    }
+
+    fn commit(&mut self, len: usize, wait: Wait<'_>) -> Outcome {
+        let frame = match &self.draft {
+            Some(Draft::Claimed(claimed)) if len <= *claimed => {
+                self.arena.get_or_insert_default().claim(*claimed).commit(len)
+            }
+            Some(Draft::Unsent(frame)) if len == frame.len() => frame.clone(),
+            Some(Draft::Claimed(claimed)) => {
+                return Err(invalid(format_args!("only {claimed} bytes are claimed")));
+            }
+            Some(Draft::Unsent(frame)) => {
+                return Err(invalid(format_args!("the first commit had {} bytes", frame.len())));
+            }
+            None => return Err(invalid("no bytes are claimed")),
+        };
+        // A call without a time limit or a waiter fails only if the sender is closed.
+        self.draft = (!wait.is_plain()).then(|| Draft::Unsent(frame.clone()));
+        self.end.send_frame(frame, wait).inspect(|()| self.draft = None)
     }
 
     fn send_batch(
@@ -77,10 +129,11 @@ impl End {
         wait: Wait<'_>,
         sent: &mut usize,
     ) -> Outcome {
-        if let Self::Channel(sender) = self
+        self.draft = None;
+        if let End::Channel(sender) = &mut self.end
             && wait.is_plain()
         {
-            return send_together(sender.get(), messages, sent);
+            return send_together(sender.get(), &mut self.arena, messages, sent);
         }
 
         // Only a message that has to wait reads the clock.
@@ -95,9 +148,19 @@ impl End {
     }
 }
 
+impl End {
+    fn send_frame(&mut self, frame: Frame, wait: Wait<'_>) -> Outcome {
+        match self {
+            Self::Channel(sender) => send!(sender, Payload::from(frame), wait),
+            Self::Topic(publisher) => send!(publisher, Bytes::from(frame), wait),
+        }
+    }
+}
+
 /// Stops at the first invalid message.
 fn send_together(
     sender: &mut Sender<Payload>,
+    arena: &mut Option<Arena>,
     messages: &[mainspring_bytes],
     sent: &mut usize,
 ) -> Outcome {
@@ -110,7 +173,7 @@ fn send_together(
     }
     if *sent < messages.len() {
         let valid = messages[*sent..].iter().map_while(|message| message.get().ok());
-        send_payloads(sender, valid.map(Payload::new), sent)?;
+        send_payloads(sender, valid.map(|data| Payload::new(data, arena)), sent)?;
     }
     messages.get(*sent).map_or(Ok(()), |invalid| invalid.get().map(drop))
 }
@@ -169,6 +232,35 @@ extern "C" fn mainspring_sender_send_batch(
     })
 }
 
+/// Returns `len` bytes, up to 1 GiB, into which the caller writes a message in place. `mainspring_sender_commit` sends
+/// it. The sender keeps the bytes. They may hold its earlier messages, and are valid until it next claims, commits,
+/// sends or is freed. A claim that is not committed costs nothing. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_claim(
+    sender: Option<&mainspring_sender>,
+    len: usize,
+    out: Option<&mut MaybeUninit<*mut c_void>>,
+) -> mainspring_status {
+    call(|| {
+        let out = required(out)?.write(std::ptr::null_mut());
+        *out = exclusive(&required(sender)?.0)?.claim(len)?;
+        Ok(())
+    })
+}
+
+/// Sends the first `len` bytes of the last claim. The caller must not write to them any more. After MAINSPRING_TIMEOUT
+/// or MAINSPRING_CANCELLED the sender keeps the message, and the same call tries again. Blocks as
+/// `mainspring_sender_send` does. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_commit(
+    sender: Option<&mainspring_sender>,
+    len: usize,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+) -> mainspring_status {
+    call(|| exclusive(&required(sender)?.0)?.commit(len, Wait::new(timeout_ms, waiter)))
+}
+
 /// Returns the sequence number of the last message into a channel. The caller keeps the sender. Blocks until that
 /// message has its number. One thread.
 #[unsafe(no_mangle)]
@@ -180,7 +272,7 @@ extern "C" fn mainspring_sender_stamped(
 ) -> mainspring_status {
     call(|| {
         let out = required(out)?;
-        let End::Channel(sender) = &mut *exclusive(&required(sender)?.0)? else {
+        let End::Channel(sender) = &mut exclusive(&required(sender)?.0)?.end else {
             return Err(invalid("the sender of a topic does not know its numbers"));
         };
         match sender.wait(Wait::new(timeout_ms, waiter), async |it| it.stamped_async().await)? {
@@ -198,7 +290,7 @@ extern "C" fn mainspring_sender_clone(
     sender: Option<&mainspring_sender>,
     out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
 ) -> mainspring_status {
-    create(out, || match &mut *exclusive(&required(sender)?.0)? {
+    create(out, || match &mut exclusive(&required(sender)?.0)?.end {
         End::Channel(sender) => Ok(sender.get().clone().into()),
         End::Topic(publisher) => Ok(publisher.get().clone().into()),
     })

@@ -148,6 +148,44 @@ static void channels(void) {
     OK(mainspring_receiver_free(NULL));
 }
 
+static void write_in_place(void) {
+    mainspring_engine *engine;
+    mainspring_sender *sender;
+    mainspring_receiver *receiver;
+    mainspring_event event;
+    void *bytes;
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_engine_channel(engine, 1, &sender, &receiver));
+    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 0, 0, NULL));
+    IS(INVALID_ARGUMENT, mainspring_sender_claim(sender, SIZE_MAX, &bytes));
+    IS(NULL_POINTER, mainspring_sender_claim(sender, 1, NULL));
+
+    for (size_t len = 0; len < 3000000; len = 4 * len + 16) {
+        OK(mainspring_sender_send(sender, "full", 4, 0, NULL));
+        OK(mainspring_sender_claim(sender, len + 10, &bytes));
+        memset(bytes, (int)(len % 251), len);
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 11, 0, NULL));
+        IS(TIMEOUT, mainspring_sender_commit(sender, len, 0, NULL));
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 1, 0, NULL));
+        expect_message(receiver, "full");
+        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+        OK(mainspring_sender_commit(sender, len, MAINSPRING_FOREVER, NULL));
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len, 0, NULL));
+        OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
+        ASSERT(event.len == len);
+        for (size_t at = 0; at < len; at++) ASSERT(((const unsigned char *)event.data)[at] == len % 251);
+        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+    }
+
+    /* A send ends the claim. */
+    OK(mainspring_sender_claim(sender, 8, &bytes));
+    OK(mainspring_sender_send(sender, "last", 4, 0, NULL));
+    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 8, 0, NULL));
+    OK(mainspring_sender_free(sender));
+    OK(mainspring_receiver_free(receiver));
+    OK(mainspring_engine_free(engine));
+}
+
 /* ── waiters ──────────────────────────────────────────────────────────────────────────────────────────────── */
 
 #define STREAM 20000
@@ -433,6 +471,7 @@ static void objects(void) {
 
 int main(void) {
     channels();
+    write_in_place();
     waiters();
     nodes();
     objects();
