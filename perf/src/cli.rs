@@ -98,6 +98,12 @@ pub(crate) enum Command {
     Engine(Effort),
     /// Measures the latencies at equal offered rates that the manual plots.
     Latency(Effort),
+    /// Compares frames with a ring of bytes and with vectors, and ends that spin with a plain ring.
+    Bytes {
+        /// How often each contender has its turn.
+        #[arg(long, value_name = "N", default_value_t = 21, value_parser = value_parser!(u32).range(1..=1000))]
+        rounds: u32,
+    },
     /// Compares the membership of clusters with foca's, on a simulated network.
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.

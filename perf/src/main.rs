@@ -22,8 +22,8 @@
 //! 4. [`suite`], [`progress`] and [`failure`]: all trials.
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
 //! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
-//! 7. The parts of the manual: [`engine`], [`latency`], [`mod@node`], [`feed`], [`supervise`],
-//!    [`route`], and [`membership`], whose clusters are simulated.
+//! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
+//!    [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
 
 mod ablation;
 mod child;
@@ -34,6 +34,7 @@ mod engine;
 mod failure;
 mod feed;
 mod format;
+mod hot;
 mod latency;
 mod load;
 mod membership;
@@ -102,6 +103,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
         }
         Command::Engine(effort) => engine::run(effort, out)?,
         Command::Latency(effort) => latency::run(effort, out)?,
+        Command::Bytes { rounds } => hot::run(rounds as usize, out)?,
         Command::Route(args) => route::run(&args, out)?,
         Command::Membership(args) => membership::run(args.seeds, out)?,
         Command::Node(args) if args.distance => node::run_distance(out)?,

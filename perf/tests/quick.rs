@@ -192,6 +192,15 @@ fn each_type_of_message_is_compared_with_both_plain_connections() {
     }
 }
 
+/// The program fails if a contender loses bytes.
+#[test]
+fn each_stream_of_bytes_and_the_latency_have_their_peers() {
+    let record = record_of(&["bytes"]);
+    let peers = Vec::from_iter(record.iter().filter_map(|it| it["peer"].as_str()));
+    assert_eq!(peers[..6], ["nexus-logbuf", "crossbeam-channel"].repeat(3));
+    assert_eq!(peers[6..], ["rtrb"]);
+}
+
 /// The program fails if the feed stalls, or if a stopped subscriber is not skipped.
 #[test]
 fn the_feed_passes_each_stopped_subscriber_and_has_a_delay_for_each_case() {

@@ -20,6 +20,7 @@ impl Repository {
         let parts = [
             "engine",
             "latency",
+            "bytes",
             "node",
             "brokers",
             "services",
