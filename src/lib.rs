@@ -94,6 +94,10 @@ struct Readme;
 mod sync;
 
 mod base;
+#[cfg_attr(
+    not(feature = "net"),
+    expect(dead_code, unused_imports, reason = "only nodes use some of the engine's hooks")
+)]
 mod engine;
 // The exported functions would make the unit tests compile every layer that they reach. `tests/header.rs` runs the unit
 // test of this module.

@@ -107,6 +107,16 @@ pub fn version_count<T: Send + Sync + 'static>(latest: &crate::Latest<T>) -> usi
     latest.slot().version_count()
 }
 
+/// Lets the senders of a new receiver [`recall`] messages.
+pub fn allow_recalls<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
+    receiver.allow_recalls();
+}
+
+/// Withdraws the messages of a sender that its receiver has not begun. Returns their indices.
+pub fn recall<T: Send + 'static>(sender: &crate::Sender<T>) -> std::ops::Range<u64> {
+    sender.recall()
+}
+
 /// Ends the engine as if a pass had panicked.
 pub fn poison(engine: &Engine) {
     engine.shard.poison();

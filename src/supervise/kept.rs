@@ -128,6 +128,7 @@ impl<T: Send + 'static> Queue<T> {
         match outcome {
             Outcome::Handled => self.stats.handled += 1,
             Outcome::GivenUp => self.stats.set_aside += 1,
+            Outcome::Recalled => unreachable!("a recalled message is not lent"),
         }
         if let Some(open) = &mut self.open
             && let Ok(index) = open.binary_search(&seq)

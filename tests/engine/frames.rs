@@ -172,3 +172,29 @@ fn the_members_of_a_group_read_frames_while_the_arena_writes_on() {
         assert_eq!(members.map(|member| member.join().unwrap()), [count; 2]);
     });
 }
+
+/// `docs/hot_threads.md` has the rule.
+#[test]
+fn the_manuals_capacity_is_enough() {
+    for seed in 0..repeats(200) {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let (slots, kept_max) = (1 << rng.u32(..8), rng.usize(..4));
+        let mut random_len = || rng.usize(1..=1 << 16) >> rng.u32(..16);
+        let (first, second) = (random_len(), random_len());
+        let (frame, claim) = (first.min(second), first.max(second));
+        let in_flight = 2 * (slots * frame.next_multiple_of(8) + 2 * claim);
+        let for_kept = kept_max * (2 * claim + (96 << 10));
+        let mut arena = Arena::with_capacity(in_flight.max(1 << 10) + for_kept);
+
+        let (mut lane, mut kept) = (VecDeque::new(), VecDeque::new());
+        for _ in 0..2_000 {
+            let claimed = arena.try_claim(claim).unwrap_or_else(|it| panic!("seed {seed}: {it}"));
+            lane.push_back(claimed.commit(frame));
+            // The receiver works on one frame beyond those in the lane.
+            if lane.len() > slots + 1 {
+                kept.extend(lane.pop_front().filter(|_| rng.u8(..) == 0));
+                kept.drain(..kept.len().saturating_sub(kept_max));
+            }
+        }
+    }
+}

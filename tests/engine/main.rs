@@ -34,6 +34,7 @@ mod parking;
 mod polling;
 mod progress;
 mod promises;
+mod recalls;
 mod regressions;
 mod replies;
 mod reported_numbers;

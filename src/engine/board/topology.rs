@@ -54,7 +54,6 @@ pub(crate) enum Change {
     /// An outbox has removed a target, as the tail of that lane says.
     RemoveTarget { log: Arc<TargetLog>, target: u16 },
     /// The owner of a group ends this lane of an outbox: its member has left, or the group is closed.
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only topics own groups"))]
     RetireTarget { log: Arc<TargetLog>, lane: Arc<LaneState> },
     /// A receiver has left.
     RemoveReceiver { inbox: Arc<Inbox> },

@@ -19,7 +19,8 @@ use crate::sync::Arc;
 /// A **mark** gets the next sequence number, as a message does, but no receiver gets it.
 ///
 /// - A message that is sent after a mark was submitted has a higher number than the mark. That holds on every thread
-///   that knows of the submission.
+///   that knows of the submission. A message that was sent before can have a higher number, too, unless its sender has
+///   waited for that number ([`Sender::stamped`](crate::Sender::stamped)).
 /// - A thread that reads t from the clock can read the number of every mark up to t ([`Ticket::seq`]), and sees what
 ///   was done before the mark was submitted.
 ///
@@ -330,7 +331,6 @@ impl Marker {
     }
 
     /// Submits a mark that gets its number at the end of the next pass of the marker's shard.
-    #[cfg(feature = "net")]
     pub(crate) fn after_pass(&self, callback: Option<Callback>) -> Ticket {
         Prepared::new(self.shard.clone(), Mark::new(callback, MarkKind::Gate(Vec::new()))).fire()
     }

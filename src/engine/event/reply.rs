@@ -287,7 +287,6 @@ impl<R> Answer<R> {
     }
 
     /// Drops the answer. `witness` is dropped, or woken, when the [`Reply`] has been sent or dropped, too.
-    #[cfg(feature = "net")]
     pub(crate) fn abandon(self, witness: Waker) {
         let oneshot = self.oneshot.clone();
         drop(self);

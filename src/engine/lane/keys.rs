@@ -1,4 +1,4 @@
-//! `Keys`: the hashes of the keys of a lane's messages, for a receiver that selects a worker by them.
+//! `Keys`: the hashes of the keys of a lane's messages, for a receiver that passes the messages on by key.
 
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicU64;
@@ -32,7 +32,6 @@ impl Keys {
         entry.end.store(key.map_or(0, |_| position + 1), Relaxed);
     }
 
-    #[cfg(feature = "net")]
     pub(super) fn get(&self, position: u64) -> Option<u64> {
         let entry = self.entry(position);
         // Relaxed, both: see the type.

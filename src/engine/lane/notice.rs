@@ -38,7 +38,6 @@ impl Notice {
     }
 
     /// Makes a notice that stands for missing messages. Calls that receive only messages pass over it.
-    #[cfg(feature = "net")]
     pub(crate) fn gap<V: Any + Send + Sync>(value: V, missed: u64) -> Self {
         Self { missed: Some(missed), ..Self::new(value) }
     }

@@ -58,8 +58,10 @@ pub(crate) struct LaneState {
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
     pub(crate) tally: OnceLock<Arc<Tally>>,
-    /// Made with the first message that has a key for a pool.
+    /// Made with the first message that has a key for its receiver.
     pub(super) keys: OnceLock<Keys>,
+    /// The messages below this position were begun or recalled: see `consumer/recall.rs`.
+    pub(super) decided: AtomicU64,
 }
 
 /// The words that a sender writes and reads for each message.
@@ -123,6 +125,7 @@ impl LaneState {
             receiver_label: LabelCell::default(),
             tally: OnceLock::new(),
             keys: OnceLock::new(),
+            decided: AtomicU64::new(0),
         }
     }
 

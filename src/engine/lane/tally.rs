@@ -19,10 +19,7 @@ impl Tally {
             self.unheard.fetch_add(unheard, Relaxed);
         }
     }
-}
 
-#[cfg(feature = "net")]
-impl Tally {
     /// How many broadcasts have found no member.
     pub(crate) fn unheard(&self) -> u64 {
         // Relaxed: see `add_run`.

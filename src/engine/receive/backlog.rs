@@ -1,4 +1,4 @@
-//! What a receiver has yet to read, as other threads see it. Topics keep their accounts with this.
+//! What a receiver has yet to read, as other threads see it.
 
 use super::address::Address;
 use super::endpoint::IncomingLane;

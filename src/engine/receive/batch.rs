@@ -30,15 +30,16 @@ impl<T: Send + 'static> EventReader<T> {
     fn lend_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
         let mut taken = 0;
         while taken < max && self.find_run() {
+            let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             let mut last_seq = Local::of(&mut self.last_seq);
             let mut lend = |seq, value: &T| {
                 last_seq.value = seq;
                 f(seq, value);
             };
             taken += match self.dependencies.as_deref_mut() {
-                None => self.runs.lend_chunk(max - taken, None, lend),
+                None => self.runs.lend_chunk(count, None, lend),
                 Some(dependencies) => {
-                    self.runs.lend_chunk(max - taken, Some(dependencies.limit()), |seq, value| {
+                    self.runs.lend_chunk(count, Some(dependencies.limit()), |seq, value| {
                         dependencies.begin_message(seq.get());
                         lend(seq, value);
                     })
@@ -97,16 +98,17 @@ impl<T: Send + 'static> EventReader<T> {
     ) -> usize {
         let mut taken = 0;
         while taken < max && self.find_run() && self.runs.seq_at_hand() <= Some(until) {
+            let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             let mut last_seq = Local::of(&mut self.last_seq);
             let mut take = |seq, value| {
                 last_seq.value = seq;
                 f(seq, value);
             };
             taken += match self.dependencies.as_deref_mut() {
-                None => self.runs.take_chunk(max - taken, until, take),
+                None => self.runs.take_chunk(count, until, take),
                 Some(dependencies) => {
                     let until = until.min(dependencies.limit());
-                    self.runs.take_chunk(max - taken, until, |seq, value| {
+                    self.runs.take_chunk(count, until, |seq, value| {
                         dependencies.begin_message(seq.get());
                         take(seq, value);
                     })

@@ -42,13 +42,11 @@ impl<T> Ref<'_, T> {
     }
 
     /// Returns the hash of the message's key, if it was sent with one for a pool.
-    #[cfg(feature = "net")]
     pub(crate) fn key_hash(&self) -> Option<u64> {
         self.lent.key()
     }
 
     /// Returns how many of the receiver's next messages surely have no key.
-    #[cfg(feature = "net")]
     pub(crate) fn followers_without_key(&self) -> usize {
         self.lent.followers_without_key()
     }

@@ -49,7 +49,10 @@ impl<T: Send + 'static> Receiver<T> {
         let forgotten = self.events.runs.forgotten();
         let mut take_unread = |lane: Arc<dyn AnyLane>| {
             let forgotten = forgotten.filter(|(state, _)| *state == Arc::as_ptr(lane.state()));
-            let received = forgotten.map_or(0, |(_, count)| count);
+            // The sender can still recall what is discarded, but not what the caller gets.
+            let decided = lane.state().decide_below(if are_discarded { 0 } else { u64::MAX });
+            let recalled = decided.start.saturating_sub(lane.state().head());
+            let received = forgotten.map_or(0, |(_, count)| count).max(recalled);
             let mut position = 0;
             let drained = drain(&Lane::of(lane), &mut |value| {
                 position += 1;

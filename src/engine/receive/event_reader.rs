@@ -9,13 +9,13 @@ use std::task::{Context, Poll};
 
 use super::endpoint::Endpoint;
 use super::forms::{CallStep, Next, Reader, Waiter};
-use super::progress::{Dependencies, LastNotice};
+use super::progress::{Dependencies, LastNotice, Outcome};
 use super::reader::RunReader;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, WaitFor};
 use crate::engine::lane::{MessageRef, Notice};
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, drop_catching};
 
 /// See the module's documentation. What each message needs is next to the first fields of `runs`.
 #[repr(C)]
@@ -226,7 +226,26 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(never)]
     fn check_dependencies(&mut self) -> bool {
         self.publish_handled();
-        self.runs.has_more() && self.find_run()
+        self.runs.has_more() && self.find_run() && self.limit_for_recalls(1) > 0
+    }
+
+    /// Returns how many of the next `max` messages the caller may take, which it has to do at once. It has found one.
+    #[inline(always)]
+    pub(super) fn limit_for_recalls(&mut self, max: usize) -> usize {
+        match &self.dependencies {
+            Some(dependencies) if dependencies.allows_recalls => usize::from(!self.drop_recalled()),
+            _ => max,
+        }
+    }
+
+    /// Drops the next message if it was recalled, and returns whether it was.
+    #[inline(never)]
+    fn drop_recalled(&mut self) -> bool {
+        let Some((seq, value)) = self.runs.take_if_recalled() else { return false };
+        // The caller has not asked for this value, so a panic of its destructor is not the caller's.
+        drop_catching(value, &mut None);
+        self.dependencies.as_ref().inspect(|it| it.tell_observer(seq, Outcome::Recalled));
+        true
     }
 
     /// How much of the clock, and whether the end, may be returned while dependencies hold back a message.

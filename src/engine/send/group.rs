@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use super::members::{GroupState, Role};
+use super::members::{GroupState, MemberOptions, Selectable};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::receive::{Address, Receiver, ReceiverSpec};
@@ -63,7 +63,7 @@ impl<T: Send + 'static> Group<T> {
     /// So [`Receiver::joined_at`] also tells when the receiver joined the group. To choose the receiver's name or its
     /// capacities, create it with [`Options`](crate::Options), and let it [`join`](Self::join).
     pub fn subscribe(&self) -> Receiver<T> {
-        self.add_receiver(self.state.name.clone(), None, Role::Subscriber)
+        self.add_receiver(self.state.name.clone(), None, MemberOptions::default())
     }
 
     /// Creates a member that loses its oldest broadcasts when it falls behind, and so makes no broadcaster wait.
@@ -91,7 +91,7 @@ impl<T: Send + 'static> Group<T> {
     /// ```
     pub fn subscribe_skipping(&self) -> Receiver<T> {
         let spec = ReceiverSpec { skips: true, ..self.state.spec };
-        self.add_receiver_with(spec, self.state.name.clone(), None, Role::Subscriber)
+        self.add_receiver_with(spec, self.state.name.clone(), None, MemberOptions::default())
     }
 
     /// Creates a receiver that is a member from the beginning, with a name and an id of the caller's choice.
@@ -118,16 +118,16 @@ impl<T: Send + 'static> Group<T> {
     /// # Ok(()) }
     /// ```
     pub fn subscribe_as(&self, name: impl Into<String>, id: u64) -> Receiver<T> {
-        self.add_receiver(Some(name.into().into_boxed_str()), Some(id), Role::Subscriber)
+        self.add_receiver(Some(name.into().into_boxed_str()), Some(id), MemberOptions::default())
     }
 
     pub(super) fn add_receiver(
         &self,
         name: Option<Box<str>>,
         id: Option<u64>,
-        role: Role,
+        options: MemberOptions,
     ) -> Receiver<T> {
-        self.add_receiver_with(self.state.spec, name, id, role)
+        self.add_receiver_with(self.state.spec, name, id, options)
     }
 
     fn add_receiver_with(
@@ -135,10 +135,10 @@ impl<T: Send + 'static> Group<T> {
         spec: ReceiverSpec,
         name: Option<Box<str>>,
         id: Option<u64>,
-        role: Role,
+        options: MemberOptions,
     ) -> Receiver<T> {
         let (endpoint, receiver) = Receiver::create(self.shard().clone(), name, spec);
-        self.state.add_receiver(endpoint, id, role);
+        self.state.add_receiver(endpoint, id, options);
         receiver
     }
 
@@ -197,7 +197,7 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns how many members there are.
     pub fn len(&self) -> usize {
-        self.state.count(|role| role != Role::Recorder)
+        self.state.count(|member| member.selectable != Selectable::Never)
     }
 
     /// Returns whether there is no member.

@@ -45,7 +45,6 @@ pub(super) struct Owner {
     is_closed: AtomicBool,
 }
 
-#[cfg(feature = "net")]
 impl Owner {
     pub(super) fn new(end_member: Box<dyn Fn(u64, bool) -> bool + Send + Sync>) -> Self {
         Self { tally: Arc::default(), end_member, is_closed: AtomicBool::new(false) }
@@ -57,16 +56,25 @@ impl Owner {
     }
 }
 
-/// What a member is to the group's owner. A group without an owner has only subscribers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
-    Subscriber,
-    /// A subscriber that goes on from the recorder's messages. It gets all that have no sequence numbers yet.
-    Latecomer,
-    /// Stands for several workers. An outbox passes its keys on.
-    Pool,
-    /// Gets the broadcasts, and counts as a member for nothing else.
-    Recorder,
+/// How a group treats a member. Only the owner of a group chooses other options than the default.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemberOptions {
+    /// The member also gets the broadcasts that were sent before it joined, and have no sequence numbers yet.
+    pub(crate) gets_unnumbered: bool,
+    /// An outbox passes the key of each message on.
+    pub(crate) gets_keys: bool,
+    pub(crate) selectable: Selectable,
+}
+
+/// Whether an outbox selects a member by key or by turn. Each member gets the broadcasts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Selectable {
+    #[default]
+    Always,
+    /// Only while no member is always selectable.
+    AsFallback,
+    /// The group does not list or count the member either.
+    Never,
 }
 
 struct MemberLists {
@@ -92,7 +100,7 @@ struct Member {
     ordinal: u64,
     /// Names the member when a key selects one.
     id: u64,
-    role: Role,
+    options: MemberOptions,
     removal: Arc<RemovalFlag>,
     /// One for each lane.
     memberships: Vec<Membership>,
@@ -122,17 +130,20 @@ impl GroupState {
         self.owner.get().is_some_and(|owner| (owner.end_member)(member.id, at_once))
     }
 
-    #[cfg(feature = "net")]
     pub(super) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
         self.lists.lock().lanes.iter().map(|known| known.lane.clone()).collect()
     }
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
-    pub(super) fn add_receiver(&self, endpoint: Arc<Endpoint>, id: Option<u64>, role: Role) {
+    pub(super) fn add_receiver(
+        &self,
+        endpoint: Arc<Endpoint>,
+        id: Option<u64>,
+        options: MemberOptions,
+    ) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
-        self.add_member(self.lists.lock(), endpoint, id, role, |memberships| Change::AddReceiver {
-            inbox,
-            memberships,
+        self.add_member(self.lists.lock(), endpoint, id, options, |memberships| {
+            Change::AddReceiver { inbox, memberships }
         });
         trace::joined(Participant::Receiver(&label));
         trace::joined(Participant::Member(self.name.as_deref(), &label));
@@ -146,9 +157,13 @@ impl GroupState {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {
-            self.add_member(lists, endpoint.clone(), None, Role::Subscriber, |memberships| {
-                Change::AddMembers { memberships }
-            });
+            self.add_member(
+                lists,
+                endpoint.clone(),
+                None,
+                MemberOptions::default(),
+                |memberships| Change::AddMembers { memberships },
+            );
             trace::joined(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
         Ok(())
@@ -160,10 +175,10 @@ impl GroupState {
         mut lists: Guard<'_, MemberLists>,
         endpoint: Arc<Endpoint>,
         id: Option<u64>,
-        role: Role,
+        options: MemberOptions,
         make_change: impl FnOnce(Vec<Membership>) -> Change,
     ) {
-        let memberships = lists.add_member(endpoint, id, role, self.shard.clock().now());
+        let memberships = lists.add_member(endpoint, id, options, self.shard.clock().now());
         self.increment_generation();
         let listed = self.push_change(&mut lists, memberships, make_change);
         unlock_and_wake_outboxes(lists);
@@ -293,20 +308,28 @@ impl GroupState {
         }
     }
 
-    /// Returns the members in the order in which they joined, each with its id and its role.
-    pub(crate) fn members_in_order(&self) -> Vec<(u64, Role, Arc<Endpoint>)> {
+    /// Returns the members in the order in which they joined, each with its id and its options.
+    pub(crate) fn members_in_order(&self) -> Vec<(u64, MemberOptions, Arc<Endpoint>)> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         // The lists have no other order to keep.
         lists.members.sort_unstable_by_key(|member| member.ordinal);
-        let members = lists.members.iter().filter(|member| member.role != Role::Recorder);
-        members.map(|member| (member.id, member.role, member.endpoint.clone())).collect()
+        let members = lists.members.iter().filter(|it| it.options.selectable != Selectable::Never);
+        members.map(|member| (member.id, member.options, member.endpoint.clone())).collect()
     }
 
-    pub(super) fn count(&self, counts: impl Fn(Role) -> bool) -> usize {
+    pub(super) fn count(&self, counts: impl Fn(MemberOptions) -> bool) -> usize {
         let mut lists = self.lists.lock();
         lists.remove_closed();
-        lists.members.iter().filter(|member| counts(member.role)).count()
+        lists.members.iter().filter(|member| counts(member.options)).count()
+    }
+
+    pub(super) fn set_selectable(&self, endpoint: &Arc<Endpoint>, selectable: Selectable) {
+        let mut lists = self.lists.lock();
+        let Some(position) = lists.position(endpoint) else { return };
+        lists.members[position].options.selectable = selectable;
+        self.increment_generation();
+        unlock_and_wake_outboxes(lists);
     }
 
     /// How often the members have changed.
@@ -332,7 +355,6 @@ impl GroupState {
     }
 
     /// Whether an outbox has opened this lane because its receiver was a member.
-    #[cfg(feature = "net")]
     pub(super) fn is_member_lane(&self, lane: &dyn AnyLane) -> bool {
         let parker = Arc::as_ptr(lane.state().parker());
         self.lists.lock().outbox_parkers.iter().any(|known| known.as_ptr() == parker)
@@ -382,7 +404,7 @@ impl MemberLists {
         &mut self,
         endpoint: Arc<Endpoint>,
         id: Option<u64>,
-        role: Role,
+        options: MemberOptions,
         now: u64,
     ) -> Vec<Membership> {
         if self.members.len() == self.members.capacity() {
@@ -393,7 +415,7 @@ impl MemberLists {
             endpoint,
             ordinal: self.joined,
             id: id.unwrap_or(self.joined + 1),
-            role,
+            options,
             removal: Arc::default(),
             memberships: Vec::new(),
         };
@@ -450,7 +472,7 @@ impl Member {
             self.endpoint.forwarded.add(seqs, from, now);
             (seqs.clone(), from)
         });
-        let begins_at_tail = lane.state().tally.get().is_some() && self.role != Role::Latecomer;
+        let begins_at_tail = lane.state().tally.get().is_some() && !self.options.gets_unnumbered;
         let membership = Membership {
             lane: lane.state().clone(),
             target_log: lane.target_log().cloned(),

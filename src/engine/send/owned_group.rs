@@ -1,4 +1,4 @@
-//! A group whose owner accounts for each broadcast: the group of a topic.
+//! A group whose owner accounts for each broadcast.
 //!
 //! In a plain group, the members of the moment at which a broadcast gets its sequence number receive it. That moment
 //! can be long after the send. In an owned group, the moment of the send counts:
@@ -10,7 +10,7 @@
 //! - An outbox stops being a source of a former member without having to send again.
 
 use super::group::Group;
-use super::members::{Owner, Role};
+use super::members::{MemberOptions, Owner, Selectable};
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
@@ -65,25 +65,34 @@ impl<T: Send + 'static> Group<T> {
     }
 
     /// Creates a member. Also returns a sequence number: the member gets the later broadcasts, and no earlier one.
-    pub(crate) fn admit(&self, name: String, id: u64, role: Role) -> (Receiver<T>, Seq) {
+    pub(crate) fn admit(
+        &self,
+        name: String,
+        id: u64,
+        options: MemberOptions,
+    ) -> (Receiver<T>, Seq) {
         self.assign_sent();
         let before = Seq::new(self.shard().clock().now());
-        let receiver = self.add_receiver(Some(name.into()), Some(id), role);
+        let receiver = self.add_receiver(Some(name.into()), Some(id), options);
         self.shard().pass_for_try(|| true);
         let joined_at = receiver.joined_at().unwrap_or(before);
         (receiver, joined_at)
     }
 
-    /// Counts the members that stand for one subscriber each.
-    pub(crate) fn count_subscribers(&self) -> usize {
-        self.state.count(|role| matches!(role, Role::Subscriber | Role::Latecomer))
+    /// Counts the members whose options pass a test.
+    pub(crate) fn count_members(&self, test: impl Fn(MemberOptions) -> bool) -> usize {
+        self.state.count(test)
     }
 
-    /// Returns the members that stand for one subscriber each.
-    pub(crate) fn subscribers(&self) -> impl Iterator<Item = Address<T>> + use<T> {
-        let (shard, members) = (self.shard().clone(), self.state.members_in_order().into_iter());
-        let subscribers = members.filter(|(_, role, _)| *role != Role::Pool);
-        subscribers.map(move |(.., endpoint)| Address::new(&shard, &endpoint))
+    /// Returns the listed members whose options pass a test.
+    pub(crate) fn find_members(&self, test: impl Fn(MemberOptions) -> bool) -> Vec<Address<T>> {
+        let found = self.state.members_in_order().into_iter().filter(|(_, it, _)| test(*it));
+        found.map(|(.., endpoint)| Address::new(self.shard(), &endpoint)).collect()
+    }
+
+    /// Changes whether outboxes select a member, from their next message on.
+    pub(crate) fn set_selectable(&self, member: &Address<T>, selectable: Selectable) {
+        self.state.set_selectable(&member.endpoint, selectable);
     }
 
     /// Ends a membership, and calls `then`. The receiver still gets what was sent before the call.

@@ -45,8 +45,7 @@ impl<T: Send + 'static> Permit<'_, T> {
         self.writer.send(value)
     }
 
-    /// Sets the hash of the value's key, for the pools of a topic.
-    #[cfg(feature = "net")]
+    /// Sets the hash of the value's key, for the members that read keys.
     pub(crate) fn set_key(&self, hash: u64) {
         self.writer.producer.set_key(Some(hash));
     }
@@ -54,7 +53,6 @@ impl<T: Send + 'static> Permit<'_, T> {
     /// Sends as many values as fit into the lane and into one run. Returns how many; none if the lane has closed.
     ///
     /// They get adjacent sequence numbers if all earlier messages of the lane have theirs.
-    #[cfg(feature = "net")]
     #[inline]
     pub(crate) fn send_run(self, values: impl Iterator<Item = T>) -> Option<u64> {
         let mut values = values.take(crate::engine::dispatcher::TURN_MAX as usize);

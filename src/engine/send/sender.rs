@@ -327,6 +327,12 @@ impl<T: Send + 'static> Sender<T> {
         self.writer.stamped_async().await
     }
 
+    /// Withdraws the messages that the receiver has not begun, if it [allows](crate::Receiver::allow_recalls) that.
+    /// Returns their indices among all messages of this sender.
+    pub(crate) fn recall(&self) -> std::ops::Range<u64> {
+        self.writer.producer.state().decide_below(self.writer.producer.tail())
+    }
+
     /// Returns the address of the receiver.
     pub fn address(&self) -> Address<T> {
         Address::new(&self.writer.shard, &self.endpoint)

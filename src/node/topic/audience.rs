@@ -6,6 +6,12 @@ use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 use tokio::sync::watch;
 
 use crate::Group;
+use crate::engine::{MemberOptions, Selectable};
+
+/// Whether a member of the topic's group stands for one subscriber: it is no pool, and records no retained messages.
+pub(super) fn is_subscriber(member: MemberOptions) -> bool {
+    !member.gets_keys && member.selectable == Selectable::Always
+}
 
 /// Counts the subscribers that have joined the topic's group, and have not begun to leave it.
 #[derive(Debug, Default)]
@@ -88,7 +94,9 @@ impl Census {
     pub(super) fn recount<T: Send + 'static>(&self, group: &Group<T>) {
         // Counted under the lock, so that the last change wins.
         self.count.send_modify(|count| {
-            *count = group.count_subscribers().saturating_add_signed(self.workers.load(Relaxed));
+            *count = group
+                .count_members(is_subscriber)
+                .saturating_add_signed(self.workers.load(Relaxed));
         });
     }
 

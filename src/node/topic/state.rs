@@ -15,7 +15,7 @@ use super::pool::{AskError, Job, Orphans, Pool};
 use super::remote::{Command, Remote};
 use super::reports::Reports;
 use super::subscription::Phase;
-use crate::engine::Role;
+use crate::engine::MemberOptions;
 use crate::node::codec::{Agreed, AnyEncoding, Encoding, Message, Mismatch};
 use crate::node::core::Core;
 use crate::node::event::Event;
@@ -128,7 +128,7 @@ impl<T: Message> TopicState<T> {
         if let Some(after) = after {
             return self.retained.admit(&self.group, (name, share), after);
         }
-        let (member, joined_at) = self.group.admit(name, share, Role::Subscriber);
+        let (member, joined_at) = self.group.admit(name, share, MemberOptions::default());
         let lacks = self.group.last_broadcast().min(joined_at);
         (member, Replay { begins_after: joined_at, lacks, messages: VecDeque::new() })
     }

@@ -11,12 +11,14 @@
 //! A single receiver moves each message out of its slot. A subscriber clones it, and marks its cursor as reading
 //! meanwhile ([`subscriber`](super::subscriber)). Either can borrow the message in its slot instead.
 //!
-//! [`fences`] says for how long the sender rings, or passes fences, for this receiver.
+//! [`fences`] says for how long the sender rings, or passes fences, for this receiver. [`recall`] lets the sender
+//! withdraw messages.
 //!
 //! *Panics.* A message counts as read before any user code runs (`clone`, a closure, a destructor). So no message is
 //! read twice if that code panics.
 
 mod fences;
+mod recall;
 
 pub(crate) use fences::SenderFences;
 
@@ -413,7 +415,6 @@ pub(crate) struct MessageRef<'a, T> {
     message: PhantomData<&'a T>,
 }
 
-#[cfg(feature = "net")]
 impl<T> MessageRef<'_, T> {
     /// Returns the hash of the message's key, if the sender has set one.
     pub(crate) fn key(&self) -> Option<u64> {

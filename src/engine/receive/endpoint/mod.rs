@@ -278,7 +278,6 @@ impl Endpoint {
         self.state.lock().lanes[key as usize].clone()
     }
 
-    #[cfg(feature = "net")]
     pub(crate) fn lanes(&self) -> Vec<IncomingLane> {
         self.state.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
     }

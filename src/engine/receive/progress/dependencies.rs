@@ -30,6 +30,8 @@ use crate::sync::Arc;
 pub(crate) enum Outcome {
     Handled,
     GivenUp,
+    /// The receiver has passed over the message, because its sender has recalled it.
+    Recalled,
 }
 
 /// The first message that a stage was given and has never returned, or can have missed since a group has removed it.
@@ -81,6 +83,8 @@ pub(crate) struct Dependencies {
     never_ends_early: bool,
     /// See [`outcome`](super::outcome).
     pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
+    /// Senders may recall messages, so the receiver checks each one.
+    pub(crate) allows_recalls: bool,
 }
 
 impl Dependencies {
@@ -298,7 +302,8 @@ impl Dependencies {
         self.publish(seq - 1);
         let allowed = self.cap(seq) == seq;
         self.blocked |= !allowed;
-        self.limit_at_once = if self.is_stage() || self.reports_next { 0 } else { self.limit() };
+        let checks_each = self.is_stage() | self.reports_next | self.allows_recalls;
+        self.limit_at_once = if checks_each { 0 } else { self.limit() };
         allowed
     }
 

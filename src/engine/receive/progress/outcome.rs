@@ -1,20 +1,24 @@
 //! Receivers whose messages several workers finish, in any order.
 //!
 //! Progress is one number, so it stays before the oldest message that a worker still has. What that number cannot say
-//! goes to the receiver's observer: a message that was finished ahead of it, or that was given up.
+//! goes to the receiver's observer: a message that was finished ahead of it, given up, or recalled.
 
-use super::dependencies::Outcome;
+use super::dependencies::{Dependencies, Outcome};
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Sets the observer. It runs on the worker's thread, before the progress passes the message.
-    #[cfg(feature = "net")]
     pub(crate) fn observe_outcomes(
         &mut self,
         observer: impl Fn(Seq, Outcome) + Send + Sync + 'static,
     ) {
         self.events.dependencies.get_or_insert_default().observer = Some(Box::new(observer));
+    }
+
+    /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
+    pub(crate) fn allow_recalls(&mut self) {
+        self.events.dependencies.get_or_insert_default().allows_recalls = true;
     }
 
     /// From now on only [`finish`](Self::finish) moves the progress. Returns false if the receiver publishes none.
@@ -28,10 +32,15 @@ impl<T: Send + 'static> Receiver<T> {
         let is_ahead = oldest_open.is_some_and(|open| open < seq);
         if (is_ahead || outcome == Outcome::GivenUp)
             && let Some(dependencies) = &self.events.dependencies
-            && let Some(observer) = &dependencies.observer
         {
-            observer(seq, outcome);
+            dependencies.tell_observer(seq, outcome);
         }
         self.handled(oldest_open.map_or(Seq::MAX, |open| Seq::new(open.get() - 1)));
+    }
+}
+
+impl Dependencies {
+    pub(crate) fn tell_observer(&self, seq: Seq, outcome: Outcome) {
+        self.observer.as_ref().inspect(|observer| observer(seq, outcome));
     }
 }

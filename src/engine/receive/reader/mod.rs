@@ -176,6 +176,11 @@ impl<T: Send + 'static> RunReader<T> {
         lane.pop_moved_and(|| Seq::new(seqs.next_after_gap()), note_parker)
     }
 
+    /// Takes the next message of the current run if it was recalled. Otherwise the caller has to begin it at once.
+    pub(super) fn take_if_recalled(&mut self) -> Option<(Seq, T)> {
+        if self.current.as_ref()?.lane.begin_unless_recalled() { None } else { self.take_plain() }
+    }
+
     /// Whether the current run has a message left. If so, the caller has to [lend](Self::lend) it at once.
     #[inline]
     pub(super) fn begin_lending(&mut self) -> bool {

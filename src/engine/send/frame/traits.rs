@@ -51,12 +51,3 @@ impl fmt::Debug for Frame {
         write!(f, "b\"{}\"", self.escape_ascii())
     }
 }
-
-#[cfg(feature = "net")]
-#[cfg_attr(docsrs, doc(cfg(feature = "net")))]
-impl From<Frame> for bytes::Bytes {
-    /// Wraps the frame, without a copy of its bytes. Allocates a small header.
-    fn from(frame: Frame) -> Self {
-        Self::from_owner(frame)
-    }
-}

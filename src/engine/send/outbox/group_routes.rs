@@ -31,7 +31,6 @@ use crate::engine::lane::{Lane, LaneState, Producer};
 use crate::engine::receive::Endpoint;
 use crate::engine::send::group::Group;
 use crate::engine::send::lane_protocol::detect_close;
-use crate::engine::send::members::Role;
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, unique_id};
 
@@ -83,8 +82,8 @@ struct MemberRoute<T> {
     lane: Arc<LaneState>,
     /// The head of the lane, if the lane was full when the outbox last looked at it in turn.
     full_at: Option<u64>,
-    /// The member selects a worker by the same key.
-    is_pool: bool,
+    /// The member is told the key of each message.
+    gets_keys: bool,
     target: Target<T>,
 }
 
@@ -185,8 +184,8 @@ impl<T: Send + 'static> GroupRoutes<T> {
         targets: &mut [TargetEntry],
     ) -> Target<T> {
         self.end_turn(index, selection);
-        let MemberRoute { target, is_pool, .. } = self.members[index];
-        if is_pool && let Some(lane) = find_lane(targets, target) {
+        let MemberRoute { target, gets_keys, .. } = self.members[index];
+        if gets_keys && let Some(lane) = find_lane(targets, target) {
             lane.producer.set_key(match selection {
                 Selection::Key(key) => Some(key),
                 Selection::Next => None,
@@ -264,7 +263,7 @@ impl Outbox {
     }
 
     /// Selects a member without waiting, if the members are known, the log has a free entry, and the member's lane has
-    /// a free slot. A pool takes the long way.
+    /// a free slot. A member that gets the keys takes the long way.
     #[inline(always)]
     pub(super) fn select_at_once<T: Send + 'static>(
         &mut self,
@@ -284,7 +283,9 @@ impl Outbox {
             Selection::Key(_) => routes.candidates(selection).start,
             Selection::Next => routes.find_in_turn(targets)?,
         };
-        let MemberRoute { target, is_pool: false, .. } = routes.members[first] else { return None };
+        let MemberRoute { target, gets_keys: false, .. } = routes.members[first] else {
+            return None;
+        };
         let lane = find_lane(targets, target)?;
         if !lane.producer.has_free_slot() {
             return None;
@@ -414,12 +415,17 @@ impl Outbox {
     #[cold]
     fn update_members<T: Send + 'static>(&mut self, group: GroupTarget<T>) -> Result<(), Reason> {
         let routes = self.routes(group)?;
-        let (parker, current) = (routes.parker.clone(), routes.group.state.members_in_order());
+        let parker = routes.parker.clone();
+        let mut current = routes.group.state.members_in_order();
+        // A lane to a skipping member alone would apply backpressure.
+        current.retain(|(.., endpoint)| !endpoint.inbox.skips());
+        let preferred = current.iter().map(|(_, options, _)| options.selectable).min();
+        current.retain(|(_, options, _)| Some(options.selectable) == preferred);
+
         let mut known = VecDeque::from(std::mem::take(&mut routes.members));
         let mut members = Vec::with_capacity(current.len());
         let mut result = Ok(());
-        // A lane to a skipping member alone would apply backpressure.
-        for (id, role, endpoint) in current.iter().filter(|(.., it)| !it.inbox.skips()) {
+        for (id, options, endpoint) in &current {
             // Both lists have the order of joining. So a known member is at the front, behind those that have left.
             let index = known.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint));
             // A receiver whose lane was retired may have joined again.
@@ -441,13 +447,12 @@ impl Outbox {
                 },
             };
             // A receiver that has left and joined again can have another id, and so another seed.
-            let is_pool = *role == Role::Pool;
             members.push(MemberRoute {
                 endpoint: endpoint.clone(),
                 seed: begin_mix(mix(*id)),
                 lane: self.targets[usize::from(target.index)].state().clone(),
                 full_at: None,
-                is_pool,
+                gets_keys: options.gets_keys,
                 target,
             });
         }

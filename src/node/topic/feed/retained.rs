@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use parking_lot::Mutex;
 
-use crate::engine::Role;
+use crate::engine::{MemberOptions, Selectable};
 use crate::node::codec::Message;
 use crate::node::topic::reports::discard;
 use crate::{Group, Receiver, RecvError, Seq};
@@ -40,7 +40,8 @@ pub(in crate::node::topic) struct Replay<T> {
 
 impl<T: Message> Retained<T> {
     pub(in crate::node::topic) fn new(group: &Group<T>, name: &str, messages_max: usize) -> Self {
-        let admit = || group.admit(format!("{name}, retained"), 0, Role::Recorder).0;
+        let options = MemberOptions { selectable: Selectable::Never, ..MemberOptions::default() };
+        let admit = || group.admit(format!("{name}, retained"), 0, options).0;
         Self(Mutex::new(Log {
             recorder: (messages_max > 0).then(admit),
             waker: None,
@@ -68,7 +69,11 @@ impl<T: Message> Retained<T> {
     ) -> (Receiver<T>, Replay<T>) {
         // Under the lock, so that the recorder does not get ahead.
         let mut log = self.0.lock();
-        let (member, joined_at) = group.admit(name, share, Role::Latecomer);
+        let (member, joined_at) = group.admit(
+            name,
+            share,
+            MemberOptions { gets_unnumbered: true, ..MemberOptions::default() },
+        );
         let ahead = log.catch_up(joined_at);
 
         let mut lacks = match log.recorder {

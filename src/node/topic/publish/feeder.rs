@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::engine::Role;
+use crate::engine::MemberOptions;
 use crate::node::codec::Message;
 use crate::node::topic::feed::{Slow, Visit};
 use crate::node::topic::loss::{Undeliverable, Undelivered};
@@ -41,8 +41,11 @@ pub(super) fn open_inlet<T: Message>(
     inlets: &mut Inlets<T>,
 ) {
     let share = share(Some(name), &topic.core.id, 0);
-    let (mut member, _) =
-        topic.group.admit(format!("{}, pool {name}", topic.name), share, Role::Pool);
+    let (mut member, _) = topic.group.admit(
+        format!("{}, pool {name}", topic.name),
+        share,
+        MemberOptions { gets_keys: true, ..MemberOptions::default() },
+    );
     inlets.member = Some(member.address());
     inlets.receivers.retain(|(address, _)| !address.has_left());
     inlets.receivers.push((member.address(), member.stage()));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::engine::Role;
+use crate::engine::MemberOptions;
 use crate::node::codec::Message;
 use crate::node::identity::{NodeId, random};
 use crate::node::link::Label;
@@ -40,7 +40,8 @@ impl<T: Message> TopicState<T> {
         }
         let id = random();
         let share = share(plan.id.as_deref(), &self.core.id, id);
-        let (mut receiver, _) = self.group.admit(self.name.clone(), share, Role::Subscriber);
+        let (mut receiver, _) =
+            self.group.admit(self.name.clone(), share, MemberOptions::default());
         let subscription = Subscription::of(id, plan, &mut receiver);
         let member = receiver.address();
         self.add_local(subscription, receiver, member, Route::Member)

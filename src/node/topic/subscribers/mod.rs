@@ -7,6 +7,7 @@ mod there;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use super::audience::is_subscriber;
 use super::local::Local;
 use super::pool::Post;
 use super::remote::{Command, Remote};
@@ -38,7 +39,7 @@ impl<T: Message> TopicState<T> {
     /// Returns the subscribers that take new messages.
     pub(super) fn subscribers(&self) -> Vec<Subscriber<T>> {
         let (remotes, locals) = (self.remotes.lock().clone(), self.locals.lock().clone());
-        let members = self.group.subscribers().map(|address| {
+        let members = self.group.find_members(is_subscriber).into_iter().map(|address| {
             let remote = remotes.iter().find(|remote| remote.address == address);
             let node = remote.map_or(&self.core.id, |remote| &remote.peer.id).clone();
             let (sent, handled) = remote.map_or((0, 0), |remote| remote.counts());

@@ -86,7 +86,7 @@ impl Receipts {
         };
         let index = run.index + (seq.get() - run.seq);
         match outcome {
-            Outcome::Handled => _ = self.finished.insert(index),
+            Outcome::Handled | Outcome::Recalled => _ = self.finished.insert(index),
             Outcome::GivenUp => _ = self.rejected.insert(index, Undeliverable::SetAside.to_wire()),
         }
         self.untold.push(index);

@@ -1,0 +1,26 @@
+//! A sender *recalls* the messages that its receiver has not begun, if the receiver allows that.
+//!
+//! One word of the lane says up to which position the messages are decided. The receiver raises it by one before it
+//! begins a message, and the sender raises it to its tail. Each message belongs to the side that has raised the word
+//! past it. A recalled message stays in its slot until the receiver comes to it, and drops it.
+
+use std::ops::Range;
+
+use super::Consumer;
+use crate::engine::lane::state::LaneState;
+use crate::sync::Ordering::Relaxed;
+
+impl LaneState {
+    /// Decides all messages below `end`. Returns the positions that the other side had not decided before.
+    pub(crate) fn decide_below(&self, end: u64) -> Range<u64> {
+        // Relaxed: the order of the writes to this word decides, and no other data depends on it.
+        self.decided.fetch_max(end, Relaxed).min(end)..end
+    }
+}
+
+impl<T> Consumer<T> {
+    /// Begins the next granted message. False if it was recalled, which a broadcast never is.
+    pub(crate) fn begin_unless_recalled(&self) -> bool {
+        self.cursor.is_some() || !self.state().decide_below(self.head + 1).is_empty()
+    }
+}
