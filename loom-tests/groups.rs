@@ -20,6 +20,7 @@ models! {
     assigned_for_all_members_or_for_none, 3, 20;
     new_member_that_is_parked, 2, 100;
     member_removed_by_a_third_thread, 2, 100;
+    member_removed_within_a_message, 1, 10;
     member_that_reads_and_leaves, 3, 50;
     blocked_broadcaster_wakes_for_a_new_member, 2, 100;
     member_that_reads_on, 3, 20;
@@ -237,6 +238,24 @@ fn member_removed_by_a_third_thread() {
     }
     remover.join().unwrap();
     reader.join().unwrap();
+}
+
+/// The broadcaster comes last, and learns only from the removing thread that the member is within a message.
+fn member_removed_within_a_message() {
+    must_reach(&["it was lent"]);
+    let (group, mut member, mut all) = begun(1);
+    let address = member.address();
+    let reader =
+        thread::spawn(move || (member.try_recv_ref().map(std::mem::forget).is_ok(), member));
+    let remover = thread::spawn(move || (group.remove(&address), group));
+    let sender = thread::spawn(move || (all.try_send(Arc::new(2)).is_ok(), all));
+    let (is_sent, _all) = sender.join().unwrap();
+    let (is_lent, _member) = reader.join().unwrap();
+    assert!(remover.join().unwrap().0);
+    if is_lent {
+        reach("it was lent");
+        assert!(!is_sent, "the slot of a lent message was written");
+    }
 }
 
 /// A member reads, and is dropped: its slot is used again when it has read.

@@ -73,6 +73,10 @@ impl<T> Mutex<T> {
     }
 }
 
+pub(crate) fn lock_spinning<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
+    mutex.lock()
+}
+
 /// Parks threads by loom's `Notify`: its `park` loses an `unpark` that comes while the thread yields or joins.
 #[derive(Debug, Default)]
 pub(crate) struct ThreadParker(Arc<Notify>);

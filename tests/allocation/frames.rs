@@ -69,3 +69,25 @@ fn a_skipping_member_that_never_reads_keeps_its_memory_level() {
     (0..100).for_each(&mut send);
     assert_eq!(asked_by(|| (0..20_000).for_each(&mut send)), (0, 0));
 }
+
+#[test]
+fn broadcasters_that_come_and_go_leave_nothing_at_a_skipping_member() {
+    let quotes = Engine::new().options::<u64>().capacity(1 << 10).inbox(4).group().unwrap();
+    let (mut chart, _open) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    let visit = |quote| _ = quotes.broadcaster().send_stamped(quote).unwrap();
+    (0..500).for_each(visit);
+    let grown = kept_by(|| (500..3_000).for_each(visit));
+    assert!(grown < 100 << 10, "{grown} bytes");
+    assert_eq!(chart.try_recv().map(|(_, quote)| quote), Ok(chart.missed()));
+}
+
+#[test]
+fn a_long_claim_that_is_dropped_keeps_no_memory_and_widens_no_budget() {
+    let mut arena = Arena::with_capacity(64 << 10);
+    let grown = kept_by(|| {
+        _ = arena.claim(10 << 20);
+        assert!(arena.try_claim(1 << 20).is_err());
+        arena.copy(b"short");
+    });
+    assert_eq!(grown, 0);
+}

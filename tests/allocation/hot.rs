@@ -190,3 +190,28 @@ fn a_merge_reads_two_channels_and_a_sender_waits_for_its_numbers() {
     let receiver = start(move || (0..COUNT).for_each(|_| assert!(book.recv().is_ok())));
     assert_hot(&[sender, receiver], || ());
 }
+
+#[test]
+fn a_broadcaster_does_no_work_for_skipping_members_that_poll() {
+    let engine = Engine::new();
+    let quotes = engine.options::<usize>().capacity(64).inbox(2).spin().group().unwrap();
+    let (mut hot, mut cold) = (quotes.subscribe_skipping(), engine.group().subscribe_skipping());
+    quotes.join(&cold.address()).unwrap();
+    let mut feed = quotes.broadcaster();
+    let sender = start(move || produce(|nth| _ = feed.send_stamped(nth).unwrap()));
+    let receiver = start(move || while !hot.try_recv().is_ok_and(|it| it.1 == COUNT - 1) {});
+    assert_hot(&[sender, receiver], || while cold.try_recv().is_ok() {});
+}
+
+#[test]
+fn a_merge_reads_a_plain_channel_with_many_lanes_and_a_small_inbox() {
+    let engine = Engine::new();
+    let (_tx, first) = spinning(&engine);
+    let (tx, second) = engine.options::<usize>().inbox(2).channel().unwrap();
+    let mut senders = vec![tx; 20];
+    let mut book = Merge::new([first, second]).unwrap();
+    senders.iter_mut().for_each(|tx| _ = tx.send_batch(0..1_000).unwrap());
+    let receiver =
+        start(move || assert_eq!((0..COUNT).flat_map(|_| book.try_recv()).count(), 20_000));
+    assert_hot(&[receiver], || ());
+}

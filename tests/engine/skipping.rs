@@ -1,6 +1,7 @@
 //! A skipping member makes no broadcaster wait, keeps its newest messages, and reports each gap at its place.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Barrier};
 use std::task::Poll;
 use std::thread;
 use std::time::Duration;
@@ -76,7 +77,7 @@ fn a_gap_within_a_run_stands_at_its_place() {
     send_all(&mut feed, 8..10);
     assert_eq!(chart.len(), 5);
 
-    assert_eq!(expect_gap(chart.try_recv_event()), (seq(5), 4));
+    assert_eq!(expect_gap(chart.try_recv_event()), (seq(2), 4));
     assert_eq!(read_all(&mut chart), [5, 6, 7, 8, 9]);
     let stats = &engine.stats().receivers[0];
     assert_eq!((stats.received, stats.missed, chart.len()), (6, 4, 0));
@@ -170,11 +171,93 @@ fn each_value_is_dropped_once_and_a_close_waits_for_no_lost_one() {
     let (engine, drops) = (Engine::builder().capacity(4).build().unwrap(), Drops::default());
     let quotes = engine.group();
     let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
-    (0..21).for_each(|_| assert!(feed.try_send(std::sync::Arc::new(drops.value())).is_ok()));
+    (0..21).for_each(|_| assert!(feed.try_send(Arc::new(drops.value())).is_ok()));
     assert_eq!(chart.try_recv_batch(9, |_, _| ()), Ok(3));
     assert!(engine.close(Duration::ZERO).is_clean());
     drop((chart, feed, quotes, engine));
     assert_eq!(drops.count(), 21);
+}
+
+#[test]
+fn the_ends_of_other_lanes_cost_no_message() {
+    let (engine, quotes) = group_of(64, 8);
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    let mut others = [(); 8].map(|()| quotes.broadcaster());
+    others.iter_mut().for_each(|other| other.send(0).unwrap());
+    assert_eq!(read_all(&mut chart).len(), 8);
+
+    (0..9).for_each(|quote| _ = feed.send_stamped(quote).unwrap());
+    drop(others);
+    engine.run_until_idle();
+    assert_eq!(read_all(&mut chart), Vec::from_iter(0..9));
+}
+
+#[test]
+fn no_clock_covers_a_gap_before_it_is_told() {
+    let (engine, quotes) = group_of(4, 64);
+    let (mut journal, mut chart) = (quotes.subscribe(), quotes.subscribe_skipping());
+    chart.behind(&[journal.stage()]).unwrap();
+    let mut feed = quotes.broadcaster();
+    for quote in 0..20 {
+        feed.send_stamped(quote).unwrap();
+        journal.try_recv().unwrap();
+    }
+    // A later notice does not divide the gap.
+    engine.notify(&chart.address(), Notice::new(())).unwrap().wait().unwrap();
+    journal.handled(seq(10));
+    assert_eq!(chart.caught_up_to(), Seq::ZERO);
+    assert_eq!(expect_gap(chart.try_recv_event()), (seq(1), 16));
+}
+
+#[test]
+fn a_spinning_merge_reports_each_gap() {
+    to_the_end(|| {
+        let quotes = Engine::new().options::<u64>().capacity(4).spin().group().unwrap();
+        let (mut merge, mut feed) =
+            (Merge::from(quotes.subscribe_skipping()), quotes.broadcaster());
+        let sent = repeats(4_000);
+        let feed = thread::spawn(move || {
+            for quote in 0..sent {
+                feed.send(quote).unwrap();
+                if quote % 9 == 0 {
+                    // The pace of a feed: the merge begins to wait between the bursts.
+                    thread::sleep(Duration::from_micros(50));
+                }
+            }
+        });
+        let events = Vec::from_iter(std::iter::from_fn(|| merge.recv_event().ok()));
+        feed.join().unwrap();
+        assert_gaps_are_exact(&events, &Vec::from_iter((0..sent).map(|it| (seq(it + 1), it))));
+    });
+}
+
+#[test]
+fn a_batch_wakes_the_broadcaster_before_its_closure_runs() {
+    /// Its clone lasts until the other thread has passed the barrier twice.
+    struct Slow(Arc<Barrier>);
+    impl Clone for Slow {
+        fn clone(&self) -> Self {
+            (0..2).for_each(|_| _ = self.0.wait());
+            Self(self.0.clone())
+        }
+    }
+
+    let quotes = Engine::new().options().capacity(1).group().unwrap();
+    let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
+    let (barrier, (waker, wakes)) = (Arc::new(Barrier::new(2)), counter());
+    assert!(feed.send(Slow(barrier.clone())).is_ok());
+    let mut sending = feed.send_async(Slow(barrier.clone()));
+    let mut in_closure = 0;
+    let before = thread::scope(|scope| {
+        let reader = scope.spawn(|| chart.recv_batch(1, |_, _| in_closure = wakes.count()));
+        barrier.wait();
+        poll_until_asleep(&mut sending, &waker);
+        let before = wakes.count();
+        barrier.wait();
+        assert_eq!(reader.join().unwrap(), Ok(1));
+        before
+    });
+    assert_eq!(in_closure, before + 1);
 }
 
 #[test]
@@ -196,7 +279,7 @@ fn assert_gaps_are_exact(events: &[Event<u64>], all: &[(Seq, u64)]) {
             Event::Message(_, value) => assert_eq!((at, *value), all[next]),
             Event::Notice(_, notice) => {
                 let lost = &all[next..][..notice.get::<Skipped>().unwrap().count as usize];
-                assert!(lost.iter().any(|(seq, _)| *seq == at), "{event:?} is not among {lost:?}");
+                assert_eq!(at, lost[0].0);
                 next += lost.len() - 1;
             }
             _ => {
@@ -221,12 +304,13 @@ fn random_schedules_report_each_gap_exactly() {
         let (mut chart, mut desk) = (quotes.subscribe_skipping(), quotes.subscribe());
         let mut feeds = [(); 3].map(|()| quotes.broadcaster());
         let (mut events, mut all, rarity) = (Vec::new(), Vec::new(), random.u8(2..30));
+        let lifetime = [3, 20][random.usize(..2)];
         for value in 0..200 {
             let feed = &mut feeds[random.usize(..3)];
             while feed.try_send(value).is_err() {
                 all.push(desk.try_recv().expect("only the desk applies backpressure"));
             }
-            match random.u8(..20) {
+            match random.u8(..lifetime) {
                 0 => *feed = quotes.broadcaster(),
                 1 => _ = engine.marker().mark(),
                 2..12 => all.extend(desk.try_recv()),

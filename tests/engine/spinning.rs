@@ -150,3 +150,28 @@ fn a_member_that_parks_is_woken_by_a_spinning_broadcaster() {
         assert!(members.into_iter().all(|member| member.join().unwrap()));
     });
 }
+
+#[test]
+fn a_poll_or_a_spin_frees_the_slot_of_a_forgotten_message() {
+    to_the_end(|| {
+        let (mut tx, mut rx) = spinning(&Engine::new(), 1);
+        for value in 0..3 {
+            assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+            tx.try_send(value).unwrap();
+            std::mem::forget(rx.recv_ref().unwrap());
+        }
+        let receiver = thread::spawn(move || rx.recv());
+        tx.send(3).unwrap();
+        assert_eq!(receiver.join().unwrap(), Ok((seq(4), 3)));
+    });
+}
+
+#[test]
+fn catching_up_moves_the_clock_over_other_channels() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let ((_tx, mut rx), (mut other, _unread)) = (spinning(&engine, 1), engine.channel());
+        other.send(0).unwrap();
+        assert_eq!(rx.catch_up(seq(1), |_, _| ()), Ok(0));
+    });
+}

@@ -62,6 +62,7 @@ pub(crate) struct Board {
     pub(crate) marks: PendingMarks,
     pub(crate) topology: Topology,
     pub(crate) ready: ReadySet,
+    serves_spinning: AtomicBool,
 }
 
 /// What a shard counts for reports.
@@ -142,7 +143,18 @@ impl Board {
             ready: ReadySet::default(),
             marks: PendingMarks::default(),
             counts: PassCounts::default(),
+            serves_spinning: AtomicBool::new(false),
         }
+    }
+
+    /// Whether a thread that must make no system call may run the passes of this shard.
+    pub(crate) fn serves_spinning(&self) -> bool {
+        // Relaxed: it only chooses between ways to wait.
+        self.serves_spinning.load(Relaxed)
+    }
+
+    pub(crate) fn set_serves_spinning(&self) {
+        set_once(&self.serves_spinning);
     }
 
     /// Has the processor fetch what the fast path needs.

@@ -66,7 +66,7 @@ impl Dispatcher {
             self.destinations[id].renumber(id, &sources, tickets);
         }
         if self.serves_spinning() {
-            self.reserve_for_passes();
+            self.prepare_for_spinning();
         }
     }
 }

@@ -74,6 +74,12 @@ impl Destination {
         self.writer.inbox()
     }
 
+    pub(super) fn prepare_for_spinning(&mut self) {
+        self.inbox().set_serves_spinning();
+        // The queue can still have a source from an earlier wait.
+        self.waiting.reserve(2 * self.sources);
+    }
+
     /// Gives the destination its id in the shard that has absorbed it. `tickets` were drawn there before.
     pub(super) fn renumber(&mut self, id: usize, sources: &NewIds, tickets: u64) {
         self.id = id;

@@ -34,6 +34,12 @@ impl Destinations {
         self.receivers_to_wake.reserve(self.slab.len());
     }
 
+    /// Allocates the lists for full inboxes.
+    pub(super) fn prepare_for_spinning(&mut self) {
+        self.full.reserve(self.slab.len());
+        self.slab.iter_mut().for_each(|(_, destination)| destination.prepare_for_spinning());
+    }
+
     pub(super) fn get_mut(&mut self, id: usize) -> Option<&mut Destination> {
         self.slab.get_mut(id)
     }

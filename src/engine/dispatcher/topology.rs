@@ -216,6 +216,9 @@ impl Dispatcher {
             Change::RetireTarget { log, lane } => self.retire_target(&log, &lane),
             Change::RemoveReceiver { inbox } => self.remove_receiver(&inbox),
         }
+        if self.serves_spinning() {
+            self.prepare_for_spinning();
+        }
     }
 
     fn add_source(&mut self, kind: SourceKind) -> usize {
@@ -223,13 +226,14 @@ impl Dispatcher {
         if self.serves_spinning() {
             // The sweeper learns of the source now, and not with its first message.
             self.served.push(id);
-            self.reserve_for_passes();
         }
         id
     }
 
-    /// Allocates the lists that a pass needs for its sources.
-    pub(super) fn reserve_for_passes(&mut self) {
+    /// Prepares the shard for passes without a system call or an allocation.
+    pub(super) fn prepare_for_spinning(&mut self) {
+        self.board.set_serves_spinning();
+        self.destinations.prepare_for_spinning();
         self.work.reserve(self.sources.len());
         // A source can be served for a reservation, and then in its turn.
         self.served.reserve(2 * self.sources.len());

@@ -21,7 +21,7 @@ use super::mode::Drive;
 use super::{Caller, Condition, Shard, WaitFor};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, pause};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed, back_off, pause};
 
 /// The callers that wait for a pass.
 #[derive(Default)]
@@ -131,7 +131,7 @@ impl Shard {
     /// Returns when a pass has ended that has begun after the call, or when the engine is closed.
     #[cold]
     fn complete_pass(&self) {
-        if self.spins() {
+        if self.spins() || self.live().board.serves_spinning() {
             return self.spin_for_pass();
         }
         let mut shard = self.live();
@@ -141,14 +141,20 @@ impl Shard {
         }
     }
 
-    /// Runs a pass as soon as the shard is free. A ticket would need memory.
+    /// Runs a pass as soon as the shard is free. A spinning thread must neither take a ticket nor serve one.
     fn spin_for_pass(&self) {
+        let mut attempts = 0_u32;
         while !self.is_poisoned() {
             if let Some(held) = self.try_lock() {
                 self.run_passes_and_callbacks(held);
                 return;
             }
-            pause();
+            if self.spins() {
+                pause()
+            } else {
+                back_off(attempts)
+            }
+            attempts = attempts.saturating_add(1);
         }
     }
 

@@ -76,7 +76,7 @@ impl fmt::Debug for Notice {
 
 /// The value of the [`Notice`] that stands for the messages which a skipping member has lost at this place.
 ///
-/// The notice has the sequence number of one of them.
+/// The notice has the sequence number of the first of them.
 /// [`Group::subscribe_skipping`](crate::Group::subscribe_skipping) has an example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -47,7 +47,7 @@ use crossbeam_utils::CachePadded;
 
 use super::state::{LaneCounts, LaneState};
 use crate::engine::trace::LabelCell;
-use crate::sync::atomic::{AtomicBool, AtomicU64};
+use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Mutex, Ordering::Relaxed};
 
 /// In `head`: the subscriber is reading messages from this position on.
@@ -61,10 +61,14 @@ const DONE: u64 = JOINING | READING;
 const UNKNOWN: u64 = u64::MAX;
 
 /// Says that a member was removed from its group. All cursors of the membership share it.
-#[derive(Default)]
 pub(crate) struct RemovalFlag {
-    removed: AtomicBool,
+    /// 0, [`SKIPS`] or [`REMOVED`]. So a plain member tests one word for each message.
+    state: AtomicU8,
+    skips: bool,
 }
+
+const SKIPS: u8 = 1;
+const REMOVED: u8 = 2;
 
 /// See the module's documentation.
 pub(crate) struct SubscriberCursor {
@@ -95,17 +99,22 @@ struct Skipping {
 }
 
 impl RemovalFlag {
+    pub(crate) fn new(skips: bool) -> Self {
+        Self { state: AtomicU8::new(if skips { SKIPS } else { 0 }), skips }
+    }
+
     /// Forbids the member to begin to read. [`SubscriberCursor::revoke`] has to follow for each of its cursors.
     pub(crate) fn remove(&self) {
         // Relaxed: the barrier orders it.
-        self.removed.store(true, Relaxed);
+        self.state.store(REMOVED, Relaxed);
         // Pairs with the light barrier in `SubscriberCursor::begin_read`.
         heavy!("tap.remove.heavy");
     }
 }
 
 impl SubscriberCursor {
-    pub(crate) fn new(removal: Arc<RemovalFlag>, skips: bool) -> Arc<Self> {
+    pub(crate) fn new(removal: Arc<RemovalFlag>) -> Arc<Self> {
+        let skips = removal.skips;
         Arc::new(Self {
             removal,
             line: CachePadded::new(CursorLine {
@@ -154,15 +163,24 @@ impl SubscriberCursor {
         // Pairs with the heavy barrier in `RemovalFlag::remove`: that thread's sender sees READING, or we see
         // `removed`.
         light!("tap.begin.light");
-        !self.is_removed() && (!self.skips() || self.is_kept(head))
+        // Relaxed: the barrier orders it.
+        self.removal.state.load(Relaxed) == 0 || self.begin_if_kept(head)
     }
 
-    /// Whether the sender keeps a message for a skipping subscriber whose cursor says READING.
-    #[inline(never)]
-    fn is_kept(&self, position: u64) -> bool {
+    /// Counts a message as received if the sender keeps it for a skipping subscriber, whose cursor says READING.
+    #[cold]
+    fn begin_if_kept(&self, position: u64) -> bool {
+        let Some(skipping) = self.line.skipping.as_ref().filter(|_| !self.is_removed()) else {
+            return false;
+        };
         // Pairs with the fence in `skip_if_behind`: the sender sees READING, or we see `skip_to`.
         fence!("skip.reader.fence", SeqCst);
-        position >= self.skip_to()
+        let is_kept = position >= self.skip_to();
+        if is_kept {
+            // Relaxed: a report.
+            skipping.received.store(self.received_before(position + 1), Relaxed);
+        }
+        is_kept
     }
 
     /// Whether the subscriber loses messages instead of applying backpressure.
@@ -194,7 +212,7 @@ impl SubscriberCursor {
     #[inline]
     pub(crate) fn is_removed(&self) -> bool {
         // Relaxed: the barrier of `begin_read` orders it. A cursor that says READING keeps its slots anyway.
-        self.removal.removed.load(Relaxed)
+        self.removal.state.load(Relaxed) == REMOVED
     }
 
     /// Frees the slots before `head`, and ends the reading.
@@ -202,10 +220,6 @@ impl SubscriberCursor {
     pub(crate) fn advance(&self, head: u64) {
         // Release: pairs with `needed_from`: the messages were read before the sender drops them.
         self.line.head.store(head, ord!("tap.head.publish", Release));
-        if let Some(skipping) = &self.line.skipping {
-            // Relaxed: a report.
-            skipping.received.store(self.received_before(head), Relaxed);
-        }
     }
 
     /// Notes that the subscriber has read its last message, before `head`.
@@ -243,7 +257,7 @@ impl SubscriberCursor {
         if skips {
             // Relaxed: the fence orders it.
             skipping.skip_to.store(skip_to, Relaxed);
-            // Pairs with the fence in `is_kept`.
+            // Pairs with the fence in `begin_if_kept`.
             fence!("skip.sender.fence", SeqCst);
         }
         skips
@@ -278,8 +292,7 @@ impl SubscriberCursor {
     /// Returns the subscriber's head. None before it was added, after it has finished, and after its removal.
     pub(crate) fn position(&self) -> Option<u64> {
         let is_joining = self.is_joining();
-        // Relaxed: a report.
-        let is_removed = self.removal.removed.load(Relaxed);
+        let is_removed = self.is_removed();
         self.needed_beyond(self.skip_to()).filter(|_| !is_joining && !is_removed)
     }
 
@@ -297,8 +310,8 @@ impl SubscriberCursor {
     pub(crate) fn counts(&self, lane: LaneCounts) -> LaneCounts {
         // Relaxed: a report. While the start is unknown here, the count is zero, whatever the head.
         let start = self.start.load(Relaxed);
-        // Relaxed, both: a report.
-        let (end, removed) = (self.end.load(Relaxed), self.removal.removed.load(Relaxed));
+        // Relaxed: a report.
+        let (end, removed) = (self.end.load(Relaxed), self.is_removed());
         // Relaxed: a report.
         let head = match self.line.head.load(Relaxed) {
             JOINING => return LaneCounts { sent: 0, assigned: 0, received: 0 },

@@ -262,8 +262,12 @@ impl GroupState {
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
         lists.lanes.push(lane);
         let listed = self.push_change(&mut lists, memberships, make_change);
+        let endpoints = lists.members.iter().map(|member| &member.endpoint);
+        let skipping: Vec<_> = endpoints.filter(|it| it.inbox.skips()).cloned().collect();
         drop(lists);
         self.shard.request_pass_for_changes(listed);
+        // So the lanes do not pile up at a member that never reads.
+        skipping.iter().for_each(|endpoint| endpoint.release_lost_lanes());
     }
 
     /// Removes a lane that is about to end. No receiver joins it after this.
@@ -412,11 +416,11 @@ impl MemberLists {
             self.remove_drained();
         }
         let mut member = Member {
+            removal: Arc::new(RemovalFlag::new(endpoint.inbox.skips())),
             endpoint,
             ordinal: self.joined,
             id: id.unwrap_or(self.joined + 1),
             options,
-            removal: Arc::default(),
             memberships: Vec::new(),
         };
         self.joined += 1;
@@ -461,7 +465,7 @@ impl Member {
         GroupLane { lane, explicit_seqs }: &GroupLane,
         now: u64,
     ) -> Option<Membership> {
-        let cursor = SubscriberCursor::new(self.removal.clone(), self.endpoint.inbox.skips());
+        let cursor = SubscriberCursor::new(self.removal.clone());
         cursor.receiver_label.set(&self.endpoint.label);
         let incoming = IncomingLane { lane: lane.clone(), cursor: Some(cursor.clone()) };
         let key = self.endpoint.add_lane(incoming).ok()?;

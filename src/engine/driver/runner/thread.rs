@@ -54,7 +54,8 @@ impl Shard {
         condition: &mut dyn Condition,
         deadline: Option<Deadline>,
     ) -> Result<(), Unfinished> {
-        if self.spins() {
+        // A wait for the clock has to sweep.
+        if self.spins() && !matches!(condition.kind(), WaitFor::Seq(_)) {
             return self.spin_until_done(condition, deadline);
         }
         self.wait_parking(condition, deadline)

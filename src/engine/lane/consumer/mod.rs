@@ -70,6 +70,12 @@ impl<T> Consumer<T> {
         self.state().tail_word() > self.granted
     }
 
+    /// Whether the lane has no news, and the receiver has freed the slot of each message that it has read.
+    #[inline]
+    pub(crate) fn is_quiet(&self) -> bool {
+        !self.has_news() && !self.owes_slots
+    }
+
     /// Calls a method of [`fences`](Self::fences) that needs the lane and the receiver's position.
     #[inline]
     pub(crate) fn with_fences<R>(
@@ -257,6 +263,7 @@ impl<T> Consumer<T> {
             }
             return slots.len();
         };
+        let skips = cursor.skips();
         for count in 0..len as usize {
             if !cursor.begin_read(head.value) {
                 drop(head);
@@ -265,6 +272,10 @@ impl<T> Consumer<T> {
             }
             // The cursor is not marked as reading while `f` runs: a subscriber that is stuck there can be removed.
             let (seq, value) = lane.clone_at(cursor, &mut head.value, next_seq(), lost);
+            if skips {
+                // Its broadcaster may wait for the clone, but not for `f`.
+                lane.state().wake_sender();
+            }
             f(seq, value);
         }
         len as usize

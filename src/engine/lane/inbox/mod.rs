@@ -46,9 +46,10 @@ use crossbeam_utils::CachePadded;
 
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, prefetch};
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
 use notices::NoticeQueue;
 use skipping::LossLimit;
+pub(crate) use skipping::NO_LANE;
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;
@@ -113,6 +114,8 @@ pub(crate) struct Inbox {
     /// Whether `overflow` has a run. Written under the lock.
     has_overflow: AtomicBool,
     closed: AtomicBool,
+    /// Whether the receiver shares its shard with an end that spins. Set by the dispatcher.
+    serves_spinning: AtomicBool,
     /// How often the receiver has set `NEEDS_PASS` on its lanes. Written by the receiver.
     park_count: AtomicU32,
     /// The clock when the dispatcher added this inbox.
@@ -163,6 +166,7 @@ impl Inbox {
             loss_limit: skips.then(LossLimit::default),
             notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
+            serves_spinning: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
             joined_at: AtomicU64::new(NOT_JOINED),
             destination_id: AtomicU32::new(NO_DESTINATION),
@@ -179,6 +183,22 @@ impl Inbox {
     /// Returns where the receiver waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker
+    }
+
+    /// Whether a thread that must make no system call may write or read the inbox.
+    pub(crate) fn serves_spinning(&self) -> bool {
+        // Relaxed: it only chooses between ways to wait.
+        self.serves_spinning.load(Relaxed)
+    }
+
+    pub(crate) fn set_serves_spinning(&self) {
+        // Relaxed: see above.
+        self.serves_spinning.store(true, Relaxed);
+    }
+
+    fn lock_overflow(&self) -> Guard<'_, VecDeque<Run>> {
+        // No thread may park there: a spinning one would have to wake it.
+        if self.serves_spinning() { lock_spinning(&self.overflow) } else { self.overflow.lock() }
     }
 
     /// Closes the inbox: no source is left, and nothing more will be handed out.
@@ -320,11 +340,11 @@ impl InboxWriter {
     /// Appends a run to the overflow queue. From now on, no entry is [free](Self::free_entries) until the receiver has
     /// taken the queue.
     pub(crate) fn push_overflow(&mut self, run: Run) {
-        let mut overflow = self.inbox.overflow.lock();
+        let mut overflow = self.inbox.lock_overflow();
         if overflow.is_empty() {
             self.skippable = 0;
         }
-        if run.is_skippable {
+        if run.can_be_lost() {
             self.skippable = self.inbox.lose_oldest(&mut overflow, self.skippable) + 1;
         }
         if let Some(last) = run.last_seq() {
@@ -443,7 +463,7 @@ impl InboxReader {
     /// Exchanges the overflow queue for an empty one. Returns whether a lane waited for that: then the caller has to
     /// request a pass.
     pub(crate) fn take_overflow(&self, empty: &mut VecDeque<Run>) -> bool {
-        let mut overflow = self.inbox.overflow.lock();
+        let mut overflow = self.inbox.lock_overflow();
         std::mem::swap(&mut *overflow, empty);
         // Relaxed: under the lock. A run that is pushed after the ring has free entries again is taken another time,
         // later than the entries that were written meanwhile.

@@ -83,7 +83,7 @@ impl NoticeQueue {
     }
 
     /// Whether a notice has a number between two that the caller has seen.
-    pub(super) fn has_between(&self, low: u64, high: u64) -> bool {
+    pub(crate) fn has_between(&self, low: u64, high: u64) -> bool {
         self.has_any() && {
             let notices = &self.queue.lock().notices;
             notices

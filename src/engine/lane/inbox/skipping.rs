@@ -2,12 +2,15 @@
 //!
 //! If the ring is full, broadcasts go to the overflow queue. If that has as many of them as the ring has entries, the
 //! older half is *lost*, and so is each broadcast before them. The dispatcher cannot take entries out of the ring. So
-//! it publishes the last lost sequence number, and the receiver passes over each broadcast up to there.
+//! it publishes the number of the last lost run, and the receiver passes over each broadcast up to there.
 //!
 //! The receiver has to learn how many messages of each lane it has lost. So the lost runs of a lane become one run with
-//! the sum of their lengths. Its `first_seq` is the number of the last of its messages, which keeps it in its place.
+//! the sum of their lengths. It stands at the place of the first of them.
+//!
+//! Broadcasters may come and go while the member does not read. If it has lost all of an ended lane, only the count is
+//! kept, in a run with the key [`NO_LANE`].
 
-use std::collections::VecDeque;
+use std::collections::vec_deque::{IterMut, VecDeque};
 
 use super::{Inbox, Run};
 use crate::sync::Ordering::Relaxed;
@@ -16,7 +19,10 @@ use crate::sync::atomic::AtomicU64;
 /// A queue has memory for the lost runs of so many lanes from the beginning.
 const LANES_RESERVED: usize = 64;
 
-/// Each broadcast up to this sequence number is lost, unless the receiver has begun its run.
+/// The key of a lost run whose lane was released.
+pub(crate) const NO_LANE: u32 = u32::MAX;
+
+/// Each run of broadcasts that begins at this sequence number or before is lost, unless the receiver has begun it.
 pub(super) type LossLimit = AtomicU64;
 
 /// Makes an empty overflow queue for an inbox with this capacity, and touches its memory.
@@ -50,37 +56,54 @@ impl Inbox {
         let Some(limit) = self.loss_limit.as_ref().filter(|_| skippable >= 2 * kept) else {
             return skippable;
         };
-        let mut newest_first = (0..queue.len()).rev().filter(|&at| queue[at].is_skippable);
-        let end = newest_first.nth(kept).map_or(0, |last_lost| last_lost + 1);
+        let mut newest_first = queue.iter().enumerate().rev().filter(|(_, run)| run.can_be_lost());
+        let Some((last_lost, run)) = newest_first.nth(kept) else { return skippable };
+        // Relaxed: see `has_lost`.
+        limit.store(run.first_seq, Relaxed);
 
-        // Relaxed: written under the lock of the queue.
-        let mut last_lost = limit.load(Relaxed);
-        for run in queue.range_mut(..end).filter(|run| run.is_skippable) {
-            if let Some(last) = run.last_seq().filter(|_| run.first_seq > last_lost) {
-                (run.first_seq, last_lost) = (last, last);
+        let mut left = 0;
+        for at in 0..=last_lost {
+            let run = queue[at];
+            if !self.join_with_earlier(run, queue.range_mut(..left)) {
+                queue[left] = run;
+                left += 1;
             }
         }
-        // Relaxed: see `has_lost`.
-        limit.store(last_lost, Relaxed);
-
-        (0..end).for_each(|at| self.join_with_next(queue, at, end));
-        queue.retain(|run| run.len > 0 || run.last);
+        queue.drain(left..=last_lost);
         kept
     }
 
-    /// Moves the messages of a lost run to the next run of its lane, if that is before `end`, and so lost, too. Nothing
-    /// that the receiver gets may lie between them: each gap has its own count.
-    fn join_with_next(&self, queue: &mut VecDeque<Run>, at: usize, end: usize) {
-        let run = queue[at];
-        let mut lost = queue.range_mut(at + 1..end).take_while(|next| next.is_skippable);
+    /// Adds a lost run to the last run of its lane, and returns true. Nothing that the receiver gets may lie between
+    /// them: each gap has its own count.
+    fn join_with_earlier(&self, run: Run, before: IterMut<'_, Run>) -> bool {
+        let mut lost = before.rev().take_while(|earlier| earlier.is_skippable);
         if run.is_skippable
-            && !run.last
-            && let Some(next) = lost.find(|next| next.key == run.key)
-            && let Some(len) = next.len.checked_add(run.len).filter(|_| next.len > 0)
-            && !self.notices.has_between(run.first_seq, next.first_seq)
+            && let Some(earlier) = lost.find(|earlier| earlier.key == run.key)
+            && let Some(len) = earlier.len.checked_add(run.len)
+            && (run.len == 0 || !self.notices.has_between(earlier.first_seq, run.first_seq))
         {
-            next.len = len;
-            queue[at].len = 0;
+            (earlier.len, earlier.last) = (len, run.last);
+            return true;
         }
+        false
+    }
+
+    /// Finds the lost runs that end a lane, and that `is_whole_lane`. Returns the keys, which no run has afterwards.
+    pub(crate) fn detach_lost_lanes(&self, is_whole_lane: impl Fn(&Run) -> bool) -> Vec<u32> {
+        let mut queue = self.lock_overflow();
+        let lost = queue.iter_mut().filter(|run| run.can_be_lost());
+        let lost = lost.take_while(|run| self.has_lost(run));
+        let detach = |run: &mut Run| {
+            run.last = false;
+            std::mem::replace(&mut run.key, NO_LANE)
+        };
+        lost.filter(|run| run.last && is_whole_lane(run)).map(detach).collect()
+    }
+}
+
+impl Run {
+    /// Whether the run counts among those of which a skipping member keeps the newest. The end of a lane does not.
+    pub(super) fn can_be_lost(&self) -> bool {
+        self.is_skippable && self.len > 0
     }
 }

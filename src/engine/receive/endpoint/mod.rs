@@ -262,6 +262,25 @@ impl Endpoint {
         drop(lane);
     }
 
+    /// Frees the ended lanes of which a skipping member has lost each message. That can drop messages.
+    pub(crate) fn release_lost_lanes(&self) {
+        let state = self.state.lock();
+        let keys = self.inbox.detach_lost_lanes(|run| {
+            let Some(IncomingLane { lane, cursor: Some(cursor) }) =
+                state.lanes.get(run.key as usize)
+            else {
+                return false;
+            };
+            cursor.start() + u64::from(run.len) == lane.state().assigned().min(cursor.end())
+        });
+        keys.iter().flat_map(|&key| &state.lanes[key as usize].cursor).for_each(|it| it.finish());
+        drop(state);
+        for key in keys {
+            // The caller is adding another lane, and a panic of these destructors is not its own.
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.remove_lane(key))).ok();
+        }
+    }
+
     /// Ends a lane; the caller announces it. The receiver does not know a lane without messages, so its key is freed
     /// here.
     pub(crate) fn end_lane<T>(&self, producer: &mut Producer<T>, key: u32) {

@@ -219,8 +219,8 @@ impl<R: Reader> Condition for Found<'_, R> {
 
     fn needs_pass(&mut self) -> bool {
         let is_quiet = self.reader.is_quiet() && self.shard.may_skip_pass();
-        // The fast path may spare the pass.
-        !is_quiet && !self.reader.find_ready()
+        // The fast path may spare the pass. A wait for events must not look that way: a merge would pass over gaps.
+        !(is_quiet || matches!(self.kind, WaitFor::Message { .. }) && self.reader.find_ready())
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {

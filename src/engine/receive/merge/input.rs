@@ -12,6 +12,9 @@ use crate::sync::Arc;
 pub(super) trait MergeInput<M>: Send + Sync {
     fn inbox(&self) -> &Arc<Inbox>;
 
+    /// Allocates the memory for the first lanes, because the merge spins.
+    fn reserve_lanes(&mut self);
+
     /// Whether no source is left. Has to be read before the look that finds nothing.
     fn is_closed(&self) -> bool;
 
@@ -102,6 +105,10 @@ where
 {
     fn inbox(&self) -> &Arc<Inbox> {
         &self.receiver.endpoint.inbox
+    }
+
+    fn reserve_lanes(&mut self) {
+        self.receiver.events.runs.reserve_lanes();
     }
 
     fn is_closed(&self) -> bool {

@@ -101,6 +101,10 @@ impl<M: 'static> InputSet<M> {
         other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
     }
 
+    pub(super) fn reserve_lanes(&mut self) {
+        self.states_mut().for_each(|state| state.input.reserve_lanes());
+    }
+
     fn states(&self) -> impl Iterator<Item = &InputState<M>> {
         self.inputs.iter().map(|(_, state)| state)
     }

@@ -42,6 +42,9 @@ impl<M: 'static> MergeReader<M> {
         let shards = [other.shard, self.shard.take()];
         self.shard = shards.into_iter().flatten().max_by_key(|shard| shard.spins());
         self.inputs.append(other.inputs);
+        if self.shard.as_ref().is_some_and(|shard| shard.spins()) {
+            self.inputs.reserve_lanes();
+        }
         self.last_seq = self.last_seq.max(other.last_seq);
         self.caught_up = self.caught_up.max(other.caught_up);
         self.last_clock_returned &= other.last_clock_returned;

@@ -141,12 +141,17 @@ impl<T: Send + 'static> RunReader<T> {
             watch: Watch::default(),
         };
         if reader.endpoint.prefaults {
-            reader.other_lanes.resize_with(LANES_RESERVED, || None);
-            reader.streaming.reserve(LANES_RESERVED as u32 - 1);
-            reader.lanes_to_rearm.reserve(LANES_RESERVED as u32 - 1);
-            reader.watch.reserve(LANES_RESERVED);
+            reader.reserve_lanes();
         }
         reader
+    }
+
+    /// Allocates what the first messages of the first lanes would.
+    pub(super) fn reserve_lanes(&mut self) {
+        self.other_lanes.resize_with(self.other_lanes.len().max(LANES_RESERVED), || None);
+        self.streaming.reserve(LANES_RESERVED as u32 - 1);
+        self.lanes_to_rearm.reserve(LANES_RESERVED as u32 - 1);
+        self.watch.reserve(LANES_RESERVED);
     }
 
     pub(super) fn inbox(&self) -> &Arc<Inbox> {

@@ -37,8 +37,8 @@ impl<T: Send + 'static> RunReader<T> {
     /// rung.
     #[inline(always)]
     pub(in crate::engine::receive) fn is_plainly_quiet(&self) -> bool {
-        let has_news = self.current.as_ref().is_some_and(|current| current.lane.has_news());
-        !has_news && !self.do_others_stream() && self.watch.is_empty(&self.endpoint)
+        let is_quiet = self.current.as_ref().is_none_or(|current| current.lane.is_quiet());
+        is_quiet && !self.do_others_stream() && self.watch.is_empty(&self.endpoint)
     }
 
     /// Whether another lane than the current one may have rung.
@@ -81,7 +81,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     pub(in crate::engine::receive) fn find_news(&mut self) -> Option<u32> {
         // The barrier is a system call.
-        if self.vain_reads > VAIN_READS_MAX && !self.shard.spins() {
+        if self.vain_reads > VAIN_READS_MAX && !self.inbox().serves_spinning() {
             self.end_streams();
         }
         if let found @ Some(_) = self.find_rung() {

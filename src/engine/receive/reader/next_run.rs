@@ -60,11 +60,6 @@ impl<T: Send + 'static> RunReader<T> {
     /// Finds the notice that comes before a run, or before all runs that can follow. Returns the run if it is first.
     #[cold]
     fn find_notice_before(&mut self, run: Option<Run>, needs_pass: &mut bool) -> Option<Run> {
-        if self.end_gap() {
-            run.into_iter().for_each(|run| self.overflow.push_front(run));
-            return None;
-        }
-
         // First how far runs are handed out, then the look that finds none.
         let is_closed = self.inbox().is_closed() || self.shard.is_poisoned();
         let handed_out = if is_closed { u64::MAX } else { self.handed_out() };
@@ -72,8 +67,13 @@ impl<T: Send + 'static> RunReader<T> {
 
         // The end of a lane has no number of its own.
         let limit = run.map_or(handed_out, |run| if run.len == 0 { 0 } else { run.first_seq });
-        let Some((seq, key)) = self.inbox().notices.pop_up_to(limit) else { return run };
-        self.notice = Some((seq, NextNotice::Sent(self.endpoint.pending_notice(key))));
+        let is_gap_first = self.gap.is_some()
+            && self.inbox().notices.has_between(0, limit.saturating_add(1))
+            && self.end_gap();
+        if !is_gap_first {
+            let Some((seq, key)) = self.inbox().notices.pop_up_to(limit) else { return run };
+            self.notice = Some((seq, NextNotice::Sent(self.endpoint.pending_notice(key))));
+        }
         run.into_iter().for_each(|run| self.overflow.push_front(run));
         None
     }
@@ -91,7 +91,8 @@ impl<T: Send + 'static> RunReader<T> {
     /// Takes the notice that comes next.
     pub(in crate::engine::receive) fn take_notice(&mut self) -> Option<(Seq, Notice)> {
         let (seq, notice) = self.notice.take()?;
-        self.consumed_up_to = self.consumed_up_to.max(seq);
+        let last_lost = self.gap.as_ref().map_or(0, |gap| gap.last_seq);
+        self.consumed_up_to = self.consumed_up_to.max(seq).max(last_lost);
         if let Some(missed) = notice.missed() {
             self.endpoint.add_missed(missed);
         }

@@ -56,7 +56,7 @@ pub struct Arena {
 /// Bytes of an [`Arena`] that can be written, and then become a [`Frame`]. Dereferences to `[u8]`.
 ///
 /// A new claim holds zeros, or bytes that were written into its own arena before. So commit only what you have written.
-/// A claim that is dropped or forgotten costs nothing: the next one gets the same bytes.
+/// A claim that is dropped or forgotten costs nothing: the next one of its length gets the same bytes.
 ///
 /// As an [`io::Write`], a claim is filled from its beginning. It accepts no bytes beyond its length.
 #[must_use = "commit it to get a frame"]
@@ -106,7 +106,7 @@ impl Arena {
     /// If `len` is above [`Frame::LEN_MAX`].
     #[inline]
     pub fn claim(&mut self, len: usize) -> Claim<'_> {
-        if !self.current.fits(len) {
+        if !self.fits_at_home(len) {
             self.find_or_allocate(len);
         }
         Claim { arena: self, len, written: 0 }
@@ -120,7 +120,7 @@ impl Arena {
     /// `len` is above the capacity.
     #[inline]
     pub fn try_claim(&mut self, len: usize) -> Result<Claim<'_>, ClaimError> {
-        if !self.current.fits(len) {
+        if !self.fits_at_home(len) {
             self.find_at_home(len)?;
         }
         Ok(Claim { arena: self, len, written: 0 })
@@ -147,6 +147,11 @@ impl Arena {
         Ok(self.try_claim(bytes.len())?.fill(bytes))
     }
 
+    #[inline]
+    fn fits_at_home(&self, len: usize) -> bool {
+        self.home.is_none() && self.current.fits(len)
+    }
+
     #[cold]
     fn find_at_home(&mut self, len: usize) -> Result<(), ClaimError> {
         let max = self.capacity().min(Frame::LEN_MAX);
@@ -160,7 +165,9 @@ impl Arena {
     #[cold]
     fn find_or_allocate(&mut self, len: usize) {
         assert!(len <= Frame::LEN_MAX, "{}", ClaimError::TooLong { len, max: Frame::LEN_MAX });
-        if self.find_at_home(len).is_err() {
+        // The overflow region of a much longer claim would stay for as long as short ones fit into it.
+        let stays = self.current.fits(len) && self.current.capacity() <= len + 2 * OVERFLOW_LEN;
+        if !stays && self.find_at_home(len).is_err() {
             self.return_home();
             let mut overflow = Region::new(1, len + OVERFLOW_LEN);
             overflow.open(len);
