@@ -11,7 +11,7 @@
 //! A sender that parks seldom passes the heavy barrier. A sender that parks again after a few messages asks for fences
 //! (`wait/parker.rs`). Then the receiver passes a fence each time that it frees slots, and the sender needs no further
 //! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
-//! reads nothing but the cache line of its own head.
+//! reads nothing but one word that is seldom written.
 
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};

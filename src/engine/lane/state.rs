@@ -54,6 +54,8 @@ pub(crate) struct LaneState {
     pub(super) end: AtomicU64,
     pub(crate) stalls: StallCount,
     pub(super) receiver: ReceiverLine,
+    /// The receiver reads it after each new head. Beside the head, that load would wait for a sender's look.
+    sender_waits: SenderWaits,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
@@ -87,7 +89,6 @@ pub(super) struct ReceiverLine {
     assigned: AtomicU64,
     /// The sequence number of the last of them.
     last_seq: AtomicU64,
-    sender_waits: SenderWaits,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.
@@ -122,6 +123,7 @@ impl LaneState {
             end: AtomicU64::new(NO_POSITION),
             stalls: StallCount::default(),
             receiver: ReceiverLine::default(),
+            sender_waits: SenderWaits::default(),
             receiver_label: LabelCell::default(),
             tally: OnceLock::new(),
             keys: OnceLock::new(),
@@ -137,7 +139,7 @@ impl LaneState {
     /// Returns what the sender may be parked for.
     #[inline]
     pub(crate) fn waits(&self) -> &SenderWaits {
-        &self.receiver.sender_waits
+        &self.sender_waits
     }
 
     /// Gives a new lane a bit in the doorbell of its receiver, if there is one for its key.
