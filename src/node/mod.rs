@@ -398,3 +398,10 @@ impl fmt::Debug for Node {
             .finish_non_exhaustive()
     }
 }
+
+impl From<crate::Frame> for bytes::Bytes {
+    /// Wraps the frame, without a copy of its bytes. Allocates a small header.
+    fn from(frame: crate::Frame) -> Self {
+        Self::from_owner(frame)
+    }
+}

@@ -34,6 +34,12 @@ impl<T> Address<T> {
         Self { shard: shard.clone(), endpoint: endpoint.clone(), of: PhantomData }
     }
 
+    /// Returns the address with another type, for code that touches no message. Senders need the true type: a receiver
+    /// panics at a lane of another one.
+    pub(crate) fn cast<U>(&self) -> Address<U> {
+        Address::new(&self.shard, &self.endpoint)
+    }
+
     /// Returns the name that the receiver was given.
     pub fn name(&self) -> Option<&str> {
         self.endpoint.name.as_deref()

@@ -210,6 +210,11 @@ impl<T: Send + 'static> Group<T> {
         self.state.name.as_deref()
     }
 
+    /// Returns a handle with another type, for code that touches no message. New ends need the true type.
+    pub(crate) fn cast<U: Send + 'static>(&self) -> Group<U> {
+        Group { state: self.state.clone(), of: PhantomData }
+    }
+
     pub(crate) fn shard(&self) -> &Arc<Shard> {
         &self.state.shard
     }

@@ -10,10 +10,3 @@ use serde::de::DeserializeOwned;
 pub trait Message: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static> Message for T {}
-
-impl From<crate::Frame> for bytes::Bytes {
-    /// Wraps the frame, without a copy of its bytes. Allocates a small header.
-    fn from(frame: crate::Frame) -> Self {
-        Self::from_owner(frame)
-    }
-}
