@@ -150,9 +150,9 @@ impl Shard {
                 return;
             }
             if self.spins() {
-                pause()
+                pause();
             } else {
-                back_off(attempts)
+                back_off(attempts);
             }
             attempts = attempts.saturating_add(1);
         }

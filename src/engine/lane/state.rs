@@ -435,10 +435,11 @@ impl LaneState {
         self.sender.flags.load(Relaxed) & (NEEDS_FENCE | NEEDS_RING) != 0
     }
 
-    /// Has the processor fetch the words that the fast path writes.
+    /// Has the processor fetch the words that the fast path uses.
     #[inline(always)]
     pub(super) fn prefetch(&self) {
         prefetch(&raw const self.receiver);
+        prefetch(&raw const self.sender_waits);
     }
 
     /// Frees the slots before `head`.
