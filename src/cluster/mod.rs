@@ -203,6 +203,11 @@ impl<T: Identity> Membership<T> {
         });
     }
 
+    /// Stops asking a member that [`announce`](Self::announce) has named, for example because it has left for good.
+    pub fn forget_contact(&mut self, other: &T) {
+        self.members.remove_contact(other);
+    }
+
     /// Leaves the cluster. The other members hear that at once, and do not have to find out.
     ///
     /// [`Event::Left`] and [`Notification::Defunct`] tell that some other members know, or that

@@ -269,6 +269,15 @@ impl<T: Identity> Table<T> {
         place != ME && !std::mem::replace(&mut self.entries[place as usize].is_contact, true)
     }
 
+    /// Takes [`add_contact`](Self::add_contact) back.
+    pub(super) fn remove_contact(&mut self, id: &T) {
+        let Some(place) = self.find_other(id) else { return };
+        let entry = &mut self.entries[place as usize];
+        if std::mem::take(&mut entry.is_contact) && entry.life == 0 {
+            self.remove(place);
+        }
+    }
+
     /// Changes what is known of another member. A claim of the state `Suspect` begins a suspicion.
     pub(super) fn update(&mut self, place: u32, claim: &Claim<T>, now: Duration) {
         let entry = &mut self.entries[place as usize];
@@ -323,7 +332,7 @@ impl<T: Identity> Table<T> {
     fn remove(&mut self, place: u32) {
         self.metadata.remove(&place);
         let entry = &mut self.entries[place as usize];
-        debug_assert!(entry.is_down(), "an active member is not forgotten");
+        debug_assert!(!entry.is_active(), "an active member is not forgotten");
         entry.life = 0;
         entry.sent = SETTLED;
 

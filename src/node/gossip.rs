@@ -83,7 +83,7 @@ struct Wishes {
 
 enum News {
     Up(Contact),
-    Ended { name: Arc<str>, life: u64, cause: Cause },
+    Ended { contact: Contact, life: u64, cause: Cause },
     Left,
     Replaced,
 }
@@ -118,7 +118,7 @@ impl Runtime<Contact> for Wishes {
     fn notify_more(&mut self, event: cluster::Event<'_, Contact>) {
         match event {
             cluster::Event::LifeEnded { id, life, cause } => {
-                self.news.push(News::Ended { name: id.name.clone(), life, cause });
+                self.news.push(News::Ended { contact: id.clone(), life, cause });
             }
             cluster::Event::Left { .. } => self.news.push(News::Left),
             _ => {}
@@ -202,6 +202,17 @@ impl Gossip {
         });
     }
 
+    /// This node has left. Only the task of a seed goes on dialling its address.
+    pub(super) fn forget_contact(&self, contact: &Contact) {
+        self.state.lock().members.forget_contact(contact);
+    }
+
+    /// Whether the run of a node that the membership knows is over. The membership may not have heard of that.
+    pub(super) fn has_left(&self, contact: &Contact) -> bool {
+        let life = self.state.lock().members.get(contact).map(|member| member.life());
+        life.is_some_and(|life| self.peers.is_past(&NodeId::new(&contact.name, life)))
+    }
+
     /// The connection to this node has broken: probes it at once.
     pub(super) fn check(&self, contact: &Contact) {
         self.call(|members, _| members.check(contact));
@@ -273,6 +284,7 @@ impl Gossip {
         match self.peers.get(&to.name).and_then(|peer| peer.connection()) {
             // It may be lost, as any datagram.
             Some(connection) => drop(connection.send_datagram(data)),
+            None if self.has_left(to) => {}
             None => {
                 self.peers.keep_datagram(&to.name, data);
                 self.want(to, false);
@@ -323,7 +335,11 @@ impl Gossip {
     fn tell(&self, news: News) {
         match news {
             News::Up(contact) => self.tell_up(&contact),
-            News::Ended { name, life, cause } => {
+            News::Ended { contact, life, cause } => {
+                if cause == Cause::Left {
+                    self.forget_contact(&contact);
+                }
+                let name = contact.name;
                 let (cause, ended) = match cause {
                     Cause::Left => (Down::Left, Ended::Left),
                     Cause::Replaced => (Down::Replaced, Ended::Down),

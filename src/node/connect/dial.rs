@@ -48,7 +48,7 @@ pub(in crate::node) async fn dial_members(
     mut wanted: mpsc::UnboundedReceiver<Wanted>,
 ) {
     while let Some(Wanted { contact, is_newcomer }) = wanted.recv().await {
-        let Contact { name, address } = contact;
+        let Contact { name, address } = contact.clone();
         if name == core.id.name || core.peers.is_connected(&name) {
             continue;
         }
@@ -61,7 +61,7 @@ pub(in crate::node) async fn dial_members(
                 sleep(HEAD_START).await;
             }
             let dialled = async {
-                if !dialler.peers.is_connected(&name) {
+                if !dialler.peers.is_connected(&name) && !dialler.gossip.has_left(&contact) {
                     // The membership asks again if this fails.
                     drop(dial(&dialler, address, None).await);
                 }
@@ -243,6 +243,7 @@ pub(super) fn begin(core: &Arc<Core>, peer: Arc<Peer>, connection: Connection) {
         if matches!(&reason, ConnectionError::ApplicationClosed(close)
             if close.error_code == Close::Left.into())
         {
+            server.gossip.forget_contact(&contact);
             return server.peers.end(&node.name, node.life, Ended::Left);
         }
         server.events.send(&Event::Disconnected { node, reason: reason.to_string() });
