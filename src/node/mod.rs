@@ -46,7 +46,7 @@ pub use core::{MonitorError, RegisterError};
 pub use event::Event;
 pub use identity::{NAME_MAX, NodeId};
 pub use reason::{Down, Ended, Refusal};
-pub use stats::{NodeStats, PeerStats, SubscriberStats, TopicStats};
+pub use stats::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats};
 #[doc(hidden)] // for tests
 pub use topic::dry_run;
 pub use topic::{

@@ -120,6 +120,11 @@ impl Peer {
         }
     }
 
+    /// Whether this run of the node has ended.
+    pub(super) fn is_over(&self) -> bool {
+        matches!(*self.state.borrow(), State::Over(_))
+    }
+
     /// Waits for the end of this run of the node.
     pub(crate) async fn over(&self) -> Ended {
         let mut state = self.state.subscribe();

@@ -46,7 +46,8 @@ pub(super) struct Abilities(u64);
 impl Abilities {
     const ACCOUNTS: u64 = 1;
     const SERVICES: u64 = 2;
-    pub(super) const OWN: Self = Self(Self::ACCOUNTS | Self::SERVICES);
+    const RECALLS: u64 = 4;
+    pub(super) const OWN: Self = Self(Self::ACCOUNTS | Self::SERVICES | Self::RECALLS);
 
     /// Whether the node knows terms, [`Subscribed::Waiting`], sized records and requests, and counted ends of links.
     pub(super) fn has_accounts(self) -> bool {
@@ -56,6 +57,11 @@ impl Abilities {
     /// Whether the node knows [`Wishes`], the links of workers, and gaps of several skipped messages.
     pub(super) fn has_services(self) -> bool {
         self.0 & Self::SERVICES != 0
+    }
+
+    /// Whether the node knows that jobs can be recalled.
+    pub(super) fn has_recalls(self) -> bool {
+        self.0 & Self::RECALLS != 0
     }
 }
 

@@ -349,3 +349,38 @@ fn a_subscriber_with_origins_has_what_its_own_node_has_reached() {
         assert!(seq <= local && received.message == number);
     }
 }
+
+#[test]
+fn a_node_that_has_left_is_not_dialled() {
+    let nodes = Nodes::new();
+    let here = nodes.start("here", &[]);
+    let mut events = here.events();
+    let (visitor, relay) =
+        behind_relay(nodes.builder("visitor", &[here.address()]), &Engine::new());
+    wait_for(&mut events, |event| matches!(event, Event::MemberUp(_)));
+    visitor.leave(LONG).wait();
+    wait_for(&mut events, |event| matches!(event, Event::MemberDown { .. }));
+
+    // A dial that has begun before may take this long.
+    std::thread::sleep(Duration::from_secs(5));
+    let before = relay.bytes();
+    std::thread::sleep(Duration::from_secs(4));
+    assert_eq!(relay.bytes(), before);
+}
+
+#[test]
+fn a_blocking_send_finds_its_subscriber_in_a_task_without_budget() {
+    let node = Nodes::new().start("here", &[]);
+    let topic = node.topic::<u32>("messages").unwrap();
+    let mut publisher = topic.publisher();
+    std::thread::spawn(move || {
+        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+            while tokio::task::coop::has_budget_remaining() {
+                tokio::task::coop::consume_budget().await;
+            }
+            publisher.send(7).unwrap();
+        });
+    });
+    std::thread::sleep(Duration::from_millis(200));
+    assert_eq!(topic.subscribe().unwrap().recv_timeout(SOON).unwrap().1, 7);
+}

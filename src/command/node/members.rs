@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use clap::ArgAction;
 use mainspring::Engine;
-use mainspring::node::{Node, NodeId, NodeStats, SubscriberStats, TopicStats};
+use mainspring::node::{Node, NodeId, NodeStats, PoolStats, SubscriberStats, TopicStats};
 use serde_json::{Value, json};
 
 use super::connection::{Connection, ConnectionArgs};
@@ -46,11 +46,15 @@ const AFTER_HELP: &str = r#"Columns:
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
             behind blocks the senders of the topic on that node
+  waiting   jobs of a node that wait for a worker of the pool; `oldest` is the age of the first
+  workers   the id or the node of each, and how many jobs it holds
   no link   the nodes to which a node has no connection; shown only if there are any
 
 With --json, in one line:
   {"nodes":[{"node":"a","address":"10.0.0.2:7001",
-             "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}]}]}],
+             "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}],
+                        "pools":[{"pool":"p","waiting":3,"oldest_seconds":0.5,
+                                  "workers":[{"node":"b","id":"w1","held":2}]}]}]}],
    "unreached":[{"node":"c","address":"10.0.0.4:7001"}],
    "broken":[{"from":"a","to":"c"}]}
 
@@ -181,9 +185,44 @@ fn node_json(node: &NodeStats) -> Value {
     let topics = node.topics.iter().map(|topic| {
         let subscribers = served(topic)
             .map(|to| json!({"node": to.node.name(), "sent": to.sent, "behind": behind(to)}));
-        json!({"topic": topic.name, "subscribers": Value::from_iter(subscribers)})
+        let pools = Value::from_iter(topic.pools.iter().map(pool_json));
+        json!({"topic": topic.name, "subscribers": Value::from_iter(subscribers), "pools": pools})
     });
     json!({"node": node.id.name(), "address": node.address, "topics": Value::from_iter(topics)})
+}
+
+fn pool_json(pool: &PoolStats) -> Value {
+    let workers = pool.workers.iter();
+    let workers = workers.map(|it| json!({"node": it.node.name(), "id": it.id, "held": it.held}));
+    json!({
+        "pool": pool.name,
+        "waiting": pool.waiting,
+        "oldest_seconds": pool.oldest.as_secs_f64(),
+        "workers": Value::from_iter(workers),
+    })
+}
+
+/// Each node with the topic knows its pools. The table has those of the nodes that have had jobs.
+fn pool_table(stats: &[NodeStats]) -> Table {
+    let mut table = Table::new(&["topic", "from", "pool", "waiting", "oldest", "workers"], 3..5);
+    for (node, topic) in stats.iter().flat_map(|it| it.topics.iter().map(move |topic| (it, topic)))
+    {
+        let has_sent = served(topic).next().is_some();
+        for pool in topic.pools.iter().filter(|pool| has_sent || pool.waiting > 0) {
+            let workers = pool.workers.iter().map(|worker| {
+                format!(
+                    "{} ({})",
+                    worker.id.as_deref().unwrap_or_else(|| worker.node.name()),
+                    worker.held
+                )
+            });
+            let workers = Vec::from_iter(workers).join(", ");
+            let waiting = group_digits(pool.waiting);
+            let oldest = format!("{:.1} s", pool.oldest.as_secs_f64());
+            table.add_row([&topic.name, node.id.name(), &pool.name, &waiting, &oldest, &workers]);
+        }
+    }
+    table
 }
 
 /// How many messages each subscriber had been sent, by node, topic and subscriber.
@@ -214,5 +253,6 @@ fn tables(stats: &[NodeStats], me: &NodeId, sent: &mut Sent, passed: Duration) -
             }
         }
     }
-    if links.is_empty() { format!("{nodes}\n") } else { format!("{nodes}\n\n{links}\n") }
+    let tables = [nodes, links, pool_table(stats)].into_iter().filter(|table| !table.is_empty());
+    Vec::from_iter(tables.map(|table| format!("{table}\n"))).join("\n")
 }

@@ -105,27 +105,8 @@ impl<T: Message> Encoding<T> {
         })
     }
 
-    pub(in crate::node) fn offer(&self) -> Offer {
-        self.offer.clone()
-    }
-
-    /// Returns the publisher's format. A node that makes no offer knows only postcard and plain bytes.
-    pub(in crate::node) fn sending(
-        &self,
-        subscriber: Option<&Offer>,
-    ) -> Result<Format<T>, Mismatch> {
-        self.format(subscriber).ok_or_else(|| Mismatch::new(Some(&self.offer), subscriber))
-    }
-
-    /// Returns the subscriber's format. A node that makes no offer knows only postcard and plain bytes.
-    pub(in crate::node) fn receiving(
-        &self,
-        publisher: Option<&Offer>,
-    ) -> Result<Format<T>, Mismatch> {
-        self.format(publisher).ok_or_else(|| Mismatch::new(publisher, Some(&self.offer)))
-    }
-
-    fn format(&self, theirs: Option<&Offer>) -> Option<Format<T>> {
+    /// Returns the format for a link. A node that makes no offer knows only postcard and plain bytes.
+    pub(in crate::node) fn format(&self, theirs: Option<&Offer>) -> Option<Format<T>> {
         let implied = Offer::new(CODEC, POSTCARD.into());
         Some(Format::new(self.method(theirs.unwrap_or(&implied))?, self.shape.clone()))
     }
@@ -145,7 +126,7 @@ impl<T: Message> Encoding<T> {
         if let (Some(our_shape), Some(their_shape)) = (ours.get(SHAPE), theirs.get(SHAPE)) {
             let is_same_shape = our_shape == their_shape;
             let is_plain = is_same_shape && ours.names(POSTCARD) && theirs.names(POSTCARD);
-            return Some(if is_plain {
+            return Some(if is_plain && !self.shape.has_aliases() {
                 Method::Postcard
             } else {
                 Method::Automatic { is_same_shape }
@@ -159,30 +140,63 @@ impl<T: Message> Encoding<T> {
     }
 }
 
-/// The encoding of a service's answers, whatever their type.
+/// An [`Encoding`] of any type.
 pub(in crate::node) trait AnyEncoding: Any + Send + Sync {
     fn offer(&self) -> Offer;
 
-    /// Returns the format for a link whose other end has made this offer, and allows answers of this size.
-    fn agree(&self, theirs: &Offer, message_max: usize) -> Result<Agreed, Mismatch>;
+    /// Returns the format for a link whose other end has made this offer, and that allows messages of this size.
+    fn agree(&self, theirs: Option<&Offer>, message_max: usize) -> Option<Agreed>;
 }
 
-/// The format of a link's answers.
+impl dyn AnyEncoding {
+    /// Returns the publisher's format.
+    pub(in crate::node) fn sending(
+        &self,
+        subscriber: Option<&Offer>,
+        message_max: usize,
+    ) -> Result<Agreed, Mismatch> {
+        self.agree(subscriber, message_max)
+            .ok_or_else(|| Mismatch::new(Some(&self.offer()), subscriber))
+    }
+
+    /// Returns the subscriber's format.
+    pub(in crate::node) fn receiving(
+        &self,
+        publisher: Option<&Offer>,
+        message_max: usize,
+    ) -> Result<Agreed, Mismatch> {
+        self.agree(publisher, message_max)
+            .ok_or_else(|| Mismatch::new(publisher, Some(&self.offer())))
+    }
+}
+
+/// The format of a link's messages, or of its answers.
 pub(in crate::node) struct Agreed {
     /// A [`Format`].
     pub(in crate::node) format: Arc<dyn Any + Send + Sync>,
     pub(in crate::node) message_max: usize,
-    /// The most bytes of an encoded answer.
+    /// The most bytes of an encoded message.
     pub(in crate::node) wire_max: usize,
+}
+
+impl Agreed {
+    #[inline]
+    pub(in crate::node) fn format<T: Message>(&self) -> &Format<T> {
+        self.format.downcast_ref().expect("a link has one type of messages")
+    }
 }
 
 impl<T: Message> AnyEncoding for Encoding<T> {
     fn offer(&self) -> Offer {
-        self.offer()
+        self.offer.clone()
     }
 
-    fn agree(&self, theirs: &Offer, message_max: usize) -> Result<Agreed, Mismatch> {
-        let format = self.sending(Some(theirs))?;
-        Ok(Agreed { wire_max: format.wire_max(message_max), message_max, format: Arc::new(format) })
+    fn agree(&self, theirs: Option<&Offer>, message_max: usize) -> Option<Agreed> {
+        let format = self.format(theirs)?;
+        Some(Agreed {
+            wire_max: format.wire_max(message_max),
+            message_max,
+            format: Arc::new(format),
+        })
     }
 }

@@ -151,6 +151,14 @@ impl<T: Message> Format<T> {
         out.push(DESCRIBED);
         described::write(message, out)?;
 
+        // A default that the type does not leave out again is not the value that it has left out.
+        if let Fit::Sparse(_) = fit
+            && let Ok(again) = catching(|| described::read::<T>(&out[compact_end + 1..]))
+            && compact::write(&again, &self.shape, &mut Vec::new())? != fit
+        {
+            return Err(Error::new("the type reads a field that it has skipped as another value"));
+        }
+
         // The type does not read what it writes, or its shape does not show that. So the message is read back.
         if fit >= Fit::Unproven {
             let (compact, described) = (&out[start..compact_end], &out[compact_end..]);
@@ -220,6 +228,16 @@ impl<T: Message> Format<T> {
             _ => Err(needs_codec()),
         }
     }
+}
+
+/// Returns the size of a message in postcard, as far as it can be written.
+pub(in crate::node) fn size_of_message<T: Message>(message: &T) -> usize {
+    if let Some(bytes) = (message as &dyn Any).downcast_ref::<Bytes>() {
+        return bytes.len();
+    }
+    let mut bytes = Vec::new();
+    catching::<_, Error>(|| compact::write(message, &Shape::default(), &mut bytes)).ok();
+    bytes.len()
 }
 
 #[inline]

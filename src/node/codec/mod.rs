@@ -24,6 +24,6 @@ mod tokens;
 pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Mismatch, Offer};
 pub use depth::DEPTH_MAX;
 pub(super) use error::EncodeError;
-pub(super) use format::Format;
+pub(super) use format::{Format, size_of_message};
 pub use message::Message;
 pub use named::{Codec, Json, Postcard};

@@ -45,7 +45,9 @@ impl Postcard {
         let start = out.len();
         match compact::write(message, shape, out)? {
             Fit::Exact => Ok(()),
-            Fit::Partial | Fit::Unproven => compare(POSTCARD, message, Self::read(&out[start..])),
+            Fit::Partial | Fit::Sparse(_) | Fit::Unproven => {
+                compare(POSTCARD, message, Self::read(&out[start..]))
+            }
             Fit::Unwritable => {
                 Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
             }

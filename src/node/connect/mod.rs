@@ -11,21 +11,21 @@
 //! | `serve` | the answers to what comes over a connection |
 //! | `dial`, `accept` | the two sides of a handshake |
 //! | `join` | the addresses that the node was given |
-//! | `census` | a wait until all nodes are reached |
+//! | `reach` | a wait until all nodes are reached |
 
 mod accept;
-mod census;
 mod dial;
 mod failure;
 mod introduction;
 mod join;
 mod lookup;
+mod reach;
 mod serve;
 
 pub(super) use accept::accept;
-pub use census::Unreached;
-pub(super) use census::wait_for_all;
 pub(super) use dial::{dial_members, review};
 pub(super) use join::{advertise, join, join_neighbour};
 pub(super) use lookup::{Host, Resolver};
+pub use reach::Unreached;
+pub(super) use reach::wait_for_all;
 pub(super) use serve::ask_for_stats;

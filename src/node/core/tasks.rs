@@ -7,7 +7,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// Each type of message has tasks of its own types. With a box, a program has tokio's code for a task only once.
-type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Task = BoxFuture<'static, ()>;
+
+pub(in crate::node) type BoxFuture<'a, R> = Pin<Box<dyn Future<Output = R> + Send + 'a>>;
 
 pub(crate) struct Tasks {
     runtime: Handle,
@@ -55,7 +57,7 @@ impl Tasks {
         &self,
         task: impl Future<Output = R> + Send + 'static,
     ) -> JoinHandle<R> {
-        self.runtime.spawn(Box::pin(task) as Pin<Box<dyn Future<Output = R> + Send>>)
+        self.runtime.spawn(Box::pin(task) as BoxFuture<'static, R>)
     }
 
     /// Waits until no link is left.

@@ -1,9 +1,9 @@
 //! The subscriber's half of a link.
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, Malformed, PART, PART_MAX,
-    REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
-    take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed, PART,
+    PART_MAX, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED,
+    put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -48,6 +48,10 @@ pub enum Note<'a> {
     Full,
     /// A kind that asks nothing of this version.
     Other,
+    /// The publisher wants the jobs back that the worker has not begun. It has sent so many in all.
+    Recall(u64),
+    /// The publisher sends up to so many bytes before it waits for an acknowledgement.
+    Limit(u64),
 }
 
 /// Why a stream cannot be read any further.
@@ -157,6 +161,8 @@ impl Incoming {
             CONFIRMED => Note::Confirmed(take_number(&mut body)?),
             ABANDONED => Note::Abandoned(take_number(&mut body)?),
             FULL => Note::Full,
+            RECALL => Note::Recall(take_number(&mut body)?),
+            LIMIT => Note::Limit(take_number(&mut body)?),
             _ => Note::Other,
         }))
     }
@@ -222,6 +228,11 @@ impl Incoming {
     /// The bytes that say that the message with this index will not be handled.
     pub fn rejected(index: u64, cause: &[u8]) -> Vec<u8> {
         sized_request(REJECTED, index, cause)
+    }
+
+    /// The bytes that say that a worker takes jobs again, after this [recall](Note::Recall).
+    pub fn ready(recall: u64) -> Vec<u8> {
+        sized_request(READY, recall, &[])
     }
 
     /// Appends the bytes that carry the response to the message with this index.

@@ -32,6 +32,8 @@ const CONFIRMED: u8 = 17;
 const NOT_UNDERSTOOD: u8 = 18;
 const ABANDONED: u8 = 19;
 const FULL: u8 = 20;
+const RECALL: u8 = 21;
+const LIMIT: u8 = 22;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
@@ -43,6 +45,7 @@ const REJECTED: u8 = 17;
 const DRAIN: u8 = 18;
 const PART: u8 = 19;
 const RESPONSE: u8 = 20;
+const READY: u8 = 21;
 
 /// From this kind on, a record or a request states its length. So a node can pass over one that it does not know.
 const SIZED: u8 = 16;

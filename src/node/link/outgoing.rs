@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::{
-    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, Malformed, NOT_UNDERSTOOD,
-    PART, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED, put_sized, take_number,
-    take_sized, take_varint,
+    ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed,
+    NOT_UNDERSTOOD, PART, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE,
+    WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -98,6 +98,8 @@ pub enum Request {
     Response(u64, Vec<u8>),
     /// A request of a later version, of this kind. The link refuses it.
     Unknown(u8),
+    /// The worker takes jobs again, after this recall.
+    Ready(u64),
 }
 
 impl Request {
@@ -218,6 +220,16 @@ impl Outgoing {
         self.to_write.push_back(note(FULL, self.sent));
     }
 
+    /// Asks a worker for the jobs that it has not begun, of so many. Another stream does not repeat that.
+    pub fn push_recall(&mut self, jobs: u64) {
+        self.to_write.push_back(note(RECALL, jobs));
+    }
+
+    /// The bytes that tell a subscriber how many bytes the publisher sends before it waits for an acknowledgement.
+    pub fn limit(bytes: u64) -> Bytes {
+        note(LIMIT, bytes)
+    }
+
     /// Tells a server that it can forget its responses up to the one with this index.
     pub fn push_confirmed(&mut self, index: u64) {
         self.to_write.push_back(note(CONFIRMED, index));
@@ -270,7 +282,7 @@ impl Outgoing {
     /// Goes on with another stream, for a subscriber that has received so many messages.
     pub fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.flush();
-        if !(self.acknowledged..=self.sent()).contains(&received) {
+        if !(self.acknowledged.max(self.released)..=self.sent()).contains(&received) {
             return Err(Malformed);
         }
         self.confirmed = 0;
@@ -331,6 +343,12 @@ impl Outgoing {
             return Err(Malformed);
         }
         self.acknowledged = messages;
+        self.release(messages);
+        Ok(())
+    }
+
+    /// Frees the bytes of so many messages, which the subscriber has received.
+    pub fn release(&mut self, messages: u64) {
         while let Some(chunk) = self.kept.front()
             && self.released + chunk.messages <= messages
         {
@@ -338,7 +356,6 @@ impl Outgoing {
             self.kept_bytes -= chunk.bytes.len();
             self.kept.pop_front();
         }
-        Ok(())
     }
 
     /// Returns the messages that were flushed and are still kept, from an index on.
@@ -378,6 +395,7 @@ fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
         FINISHED => Request::Finished(take_number(&mut body)?),
         REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
         DRAIN => Request::Drain,
+        READY => Request::Ready(take_number(&mut body)?),
         PART => take_number(&mut body).map(|_| Request::Part(body.to_vec()))?,
         RESPONSE => Request::Response(take_number(&mut body)?, body.to_vec()),
         _ => Request::Unknown(kind),

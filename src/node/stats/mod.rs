@@ -77,6 +77,35 @@ pub struct TopicStats {
     /// How many broadcasts of this node have found no subscriber.
     #[serde(default)]
     pub unheard: u64,
+    /// The pools for the messages of this node. The servers of a service are one, too.
+    #[serde(default)]
+    pub pools: Vec<PoolStats>,
+}
+
+/// A pool, as one publisher's node sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PoolStats {
+    /// The name.
+    pub name: String,
+    /// How many jobs of this node wait for a worker.
+    pub waiting: u64,
+    /// How long ago the pool has got the oldest of them, or zero.
+    pub oldest: Duration,
+    /// The workers, on all nodes.
+    pub workers: Vec<WorkerStats>,
+}
+
+/// A worker of a pool, or a server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkerStats {
+    /// The worker's node.
+    pub node: NodeId,
+    /// Its [id](super::SubscribeOptions::id), if it has one.
+    pub id: Option<String>,
+    /// How many unfinished jobs of this node it holds.
+    pub held: u64,
 }
 
 /// A subscriber on another node.
@@ -87,7 +116,7 @@ pub struct SubscriberStats {
     pub node: NodeId,
     /// How many messages this node has sent to it.
     pub sent: u64,
-    /// How many of these it has handled, or are undelivered.
+    /// How many of these it has handled, are undelivered, or have gone back to their pool.
     pub handled: u64,
     /// How many messages wait here until it has handled others.
     pub waiting: u64,

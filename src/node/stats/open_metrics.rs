@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Write};
 
-use super::{NodeStats, SubscriberStats, TopicStats};
+use super::{NodeStats, PoolStats, SubscriberStats, TopicStats};
 use crate::engine::open_metrics::{Escaped, Family, Value, counter, gauge, seconds};
 use crate::node::identity::NodeId;
 
 /// The last line of a text.
 const END: &str = "# EOF\n";
 
-/// A family, and how to read its value from the report on a topic or a subscriber.
-type Metric<T> = (Family, fn(&T) -> u64);
+/// A family, and how to read its value from the report on a topic, a pool or a subscriber.
+type Metric<T, V = u64> = (Family, fn(&T) -> V);
 
 const TOPIC_METRICS: &[Metric<TopicStats>] = &[
     (gauge("topic_subscriptions", "Subscriptions of this node."), |it| it.subscriptions as u64),
@@ -26,6 +26,13 @@ const SUBSCRIBER_METRICS: &[Metric<SubscriberStats>] = &[
     (gauge("subscriber_waiting", "Messages that wait for it."), |it| it.waiting),
 ];
 
+const POOL_METRICS: &[Metric<PoolStats, Value>] = &[
+    (gauge("pool_workers", "Workers of a pool, or servers."), |it| it.workers.len().into()),
+    (gauge("pool_waiting", "Jobs of this node that wait for a worker."), |it| it.waiting.into()),
+    (seconds("pool_oldest_seconds", "Age of the oldest waiting job."), |it| it.oldest.into()),
+];
+
+const WORKER_HELD: Family = gauge("worker_held", "Unfinished jobs of this node at a worker.");
 const MEMBERS: Family = gauge("members", "Other members of the cluster.");
 const MEMBER_CONNECTED: Family = gauge("member_connected", "1 for a member with a connection.");
 const EVENTS: Family = counter("node_events", "Events of this node, by their kind.");
@@ -84,7 +91,30 @@ impl NodeStats {
             });
             family.write(out, samples)?;
         }
-        Ok(())
+        self.write_pools(out)
+    }
+
+    fn write_pools(&self, out: &mut String) -> fmt::Result {
+        let pools =
+            || self.topics.iter().flat_map(|it| it.pools.iter().map(|pool| (&*it.name, pool)));
+        for (family, value_of) in POOL_METRICS {
+            let samples = pools().map(|(topic, pool)| {
+                (Labels([("topic", topic), ("pool", &pool.name)]), value_of(pool))
+            });
+            family.write(out, samples)?;
+        }
+
+        // The workers of a node that have no ids are one, since each sample needs labels of its own.
+        let mut held = BTreeMap::<_, u64>::new();
+        for (topic, pool) in pools() {
+            for worker in &pool.workers {
+                let (node, id) = (worker.node.name(), worker.id.as_deref().unwrap_or_default());
+                let labels = [("topic", topic), ("pool", &pool.name), ("node", node), ("id", id)];
+                let sum = held.entry(labels).or_default();
+                *sum = sum.saturating_add(worker.held);
+            }
+        }
+        WORKER_HELD.write(out, held.into_iter().map(|(labels, sum)| (Labels(labels), sum.into())))
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeStats, PeerStats, SubscriberStats, TopicStats};
+use super::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats};
 use crate::node::identity::NodeId;
 
 #[derive(Serialize, Deserialize)]
@@ -40,11 +40,35 @@ struct SubscriberStatus {
     waiting: u64,
 }
 
+#[derive(Serialize, Deserialize)]
+struct PoolStatus {
+    name: String,
+    waiting: u64,
+    oldest: Duration,
+    /// The node, the id and the held jobs of each.
+    workers: Vec<(NodeId, Option<String>, u64)>,
+}
+
+impl PoolStatus {
+    fn of(PoolStats { name, waiting, oldest, workers }: PoolStats) -> Self {
+        let workers = workers.into_iter().map(|it| (it.node, it.id, it.held)).collect();
+        Self { name, waiting, oldest, workers }
+    }
+
+    fn into_stats(self) -> PoolStats {
+        let Self { name, waiting, oldest, workers } = self;
+        let workers = workers.into_iter().map(|(node, id, held)| WorkerStats { node, id, held });
+        PoolStats { name, waiting, oldest, workers: workers.collect() }
+    }
+}
+
 impl NodeStats {
     pub(in crate::node) fn into_wire(self) -> Vec<u8> {
         let unheard: Vec<u64> = self.topics.iter().map(|topic| topic.unheard).collect();
         let subscribers = self.topics.iter().flat_map(|topic| &topic.subscribers);
         let sent_earlier: Vec<u64> = subscribers.map(|it| it.sent_earlier).collect();
+        let pools_of = |it: &TopicStats| it.pools.iter().cloned().map(PoolStatus::of).collect();
+        let pools: Vec<Vec<_>> = self.topics.iter().map(pools_of).collect();
 
         let peer = |PeerStats { id, address, round_trip }| PeerStatus { id, address, round_trip };
         let subscriber = |SubscriberStats { node, sent, handled, waiting, .. }| SubscriberStatus {
@@ -63,14 +87,17 @@ impl NodeStats {
         let peers = self.peers.into_iter().map(peer).collect();
         let topics = self.topics.into_iter().map(topic).collect();
         let status = Status { id: self.id, address: self.address, peers, topics };
-        postcard::to_stdvec(&(status, unheard, sent_earlier))
+        postcard::to_stdvec(&(status, unheard, sent_earlier, pools))
             .expect("postcard encodes numbers, texts and lists")
     }
 
     pub(in crate::node) fn from_wire(bytes: &[u8]) -> Option<Self> {
         let (status, rest): (Status, _) = postcard::take_from_bytes(bytes).ok()?;
         let (unheard, rest): (Vec<u64>, _) = postcard::take_from_bytes(rest).unwrap_or_default();
-        let sent_earlier: Vec<u64> = postcard::from_bytes(rest).unwrap_or_default();
+        let (sent_earlier, rest): (Vec<u64>, _) =
+            postcard::take_from_bytes(rest).unwrap_or_default();
+        let pools: Vec<Vec<PoolStatus>> = postcard::from_bytes(rest).unwrap_or_default();
+        let mut pools = pools.into_iter();
         let (mut unheard, mut sent_earlier) = (unheard.into_iter(), sent_earlier.into_iter());
 
         let peer = |PeerStatus { id, address, round_trip }| PeerStats { id, address, round_trip };
@@ -88,6 +115,7 @@ impl NodeStats {
             undelivered: it.undelivered,
             subscribers: it.subscribers.into_iter().map(&mut subscriber).collect(),
             unheard: unheard.next().unwrap_or(0),
+            pools: pools.next().into_iter().flatten().map(PoolStatus::into_stats).collect(),
         };
         let peers = status.peers.into_iter().map(peer).collect();
         let topics = status.topics.into_iter().map(topic).collect();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::audience::Listener;
-use super::pool::Post;
+use super::pool::WorkerHandle;
+use super::presence::Listener;
 use super::subscription::{Phase, Subscription};
 use crate::node::peers::Peer;
 use crate::{Address, Progress, Receiver, Seq};
@@ -14,11 +14,11 @@ use crate::{Address, Progress, Receiver, Seq};
 /// Subscribes at another node. It keeps the subscriber's receiver open.
 pub(super) type Follow = Arc<dyn Fn(&Arc<Peer>) + Send + Sync>;
 
-pub(super) struct Local<T> {
+pub(super) struct Local {
     pub(super) subscription: Arc<Subscription>,
     /// Where the messages of this node go: a member of the topic's group. For a worker, it is only a name.
-    pub(super) member: Address<T>,
-    pub(super) route: Route<T>,
+    pub(super) member: Address<()>,
+    pub(super) route: Route,
     pub(super) receiver: Reader,
     /// None when the subscription takes nothing new from other nodes.
     pub(super) follow: Mutex<Option<Follow>>,
@@ -27,49 +27,24 @@ pub(super) struct Local<T> {
 }
 
 /// How the messages of this node reach the subscriber.
-pub(super) enum Route<T> {
+pub(super) enum Route {
     /// Its receiver is the member.
     Member,
     /// A task reads the member.
     Forwarder(Reader),
     /// A task takes jobs from a pool. `ended` closes with that task.
-    Worker { post: Post<T>, ended: watch::Receiver<()> },
+    Worker { worker: WorkerHandle, ended: watch::Receiver<()> },
 }
 
 /// A receiver of any type, as other threads see it.
 pub(super) struct Reader {
     pub(super) progress: Progress,
-    address: Box<dyn AnyAddress>,
-}
-
-trait AnyAddress: Send + Sync {
-    fn id(&self) -> u64;
-    fn has_left(&self) -> bool;
-    fn unread(&self) -> u64;
-    fn assign_sent(&self) -> Seq;
-}
-
-impl<T: Send + 'static> AnyAddress for Address<T> {
-    fn id(&self) -> u64 {
-        self.id()
-    }
-
-    fn has_left(&self) -> bool {
-        self.has_left()
-    }
-
-    fn unread(&self) -> u64 {
-        self.unread()
-    }
-
-    fn assign_sent(&self) -> Seq {
-        self.assign_sent()
-    }
+    pub(super) address: Address<()>,
 }
 
 impl Reader {
     pub(super) fn of<T: Send + 'static>(receiver: &mut Receiver<T>) -> Self {
-        Self { progress: receiver.progress(), address: Box::new(receiver.address()) }
+        Self { progress: receiver.progress(), address: receiver.address().cast() }
     }
 
     pub(super) fn has_left(&self) -> bool {
@@ -101,7 +76,7 @@ impl Reader {
     }
 }
 
-impl<T: Send + 'static> Local<T> {
+impl Local {
     /// Whether this is the id of the subscriber's receiver, or of the member.
     pub(super) fn has_id(&self, id: u64) -> bool {
         self.member.id() == id || self.receiver.address.id() == id
@@ -111,8 +86,8 @@ impl<T: Send + 'static> Local<T> {
         if let Route::Forwarder(member) = &self.route { Some(member) } else { None }
     }
 
-    pub(super) fn post(&self) -> Option<&Post<T>> {
-        if let Route::Worker { post, .. } = &self.route { Some(post) } else { None }
+    pub(super) fn worker(&self) -> Option<&WorkerHandle> {
+        if let Route::Worker { worker, .. } = &self.route { Some(worker) } else { None }
     }
 
     /// The receivers that a message of this node passes, in order.

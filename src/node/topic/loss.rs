@@ -67,6 +67,10 @@ pub enum Undeliverable {
     /// Only of a [`Gap`]: the publisher does not [retain](super::TopicOptions::retain) the messages right after the
     /// subscriber's starting number.
     TooOld,
+    /// The job's workers have [given it back](super::Topic::give_back) too often.
+    GivenBack,
+    /// The job has exceeded its [time limit](super::TopicOptions::job_timeout) too often. It may still run.
+    TimedOut,
 }
 
 impl Undeliverable {
@@ -88,6 +92,8 @@ impl fmt::Display for Undeliverable {
             Self::SetAside => f.write_str("the subscriber has set the message aside"),
             Self::Skipped => f.write_str("the subscriber was too slow"),
             Self::TooOld => f.write_str("the starting number is too old"),
+            Self::GivenBack => f.write_str("the worker has given the job back"),
+            Self::TimedOut => f.write_str("the job has exceeded its time limit"),
         }
     }
 }
@@ -103,6 +109,18 @@ enum Cause<'a> {
     /// So many messages in a row.
     Skipped(u64),
     TooOld,
+    GivenBack,
+    TimedOut,
+    /// No loss: a worker has not begun the job, and never will.
+    Recalled,
+}
+
+pub(super) fn recall_cause() -> Vec<u8> {
+    postcard::to_stdvec(&Cause::Recalled).expect("postcard encodes a variant")
+}
+
+pub(super) fn is_recall(cause: &[u8]) -> bool {
+    matches!(postcard::from_bytes(cause), Ok(Cause::Recalled))
 }
 
 impl Undeliverable {
@@ -123,6 +141,8 @@ impl Undeliverable {
             Self::SetAside => Cause::SetAside,
             Self::Skipped => Cause::Skipped(messages),
             Self::TooOld => Cause::TooOld,
+            Self::GivenBack => Cause::GivenBack,
+            Self::TimedOut => Cause::TimedOut,
         };
         postcard::to_stdvec(&cause).expect("postcard encodes numbers and texts")
     }
@@ -141,6 +161,8 @@ impl Undeliverable {
             Ok(Cause::SetAside) => Self::SetAside,
             Ok(Cause::Skipped(_)) => Self::Skipped,
             Ok(Cause::TooOld) => Self::TooOld,
+            Ok(Cause::GivenBack | Cause::Recalled) => Self::GivenBack,
+            Ok(Cause::TimedOut) => Self::TimedOut,
             Err(_) => Self::NotDecodable("the other node names an unknown cause".to_owned()),
         }
     }

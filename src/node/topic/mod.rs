@@ -13,7 +13,7 @@
 //! |---|---|
 //! | `loss`, `reports` | what the two ends are told of a message that does not arrive |
 //! | `feed`, `pool` | slow and late subscribers; workers that share the messages |
-//! | `audience`, `remote` | whether there is a subscriber; one on another node |
+//! | `presence`, `remote` | whether there is a subscriber; one on another node |
 //! | `subscription`, `local` | a subscriber on this node |
 //! | `state` | what the handles and the tasks share |
 //! | `publish`, `subscribe` | the two sides of a link |
@@ -21,12 +21,12 @@
 //! | `options`, `subscribe_options` | the settings of a topic, and of a subscription |
 //! | `publisher`, `service` | a sender that needs a subscriber; request and reply |
 
-mod audience;
 mod feed;
 mod local;
 mod loss;
 mod options;
 mod pool;
+mod presence;
 mod publish;
 mod publisher;
 mod remote;
@@ -52,8 +52,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-
 use crate::node::codec::Message;
 use crate::node::connect::{Unreached, wait_for_all};
 use crate::node::identity::NodeId;
@@ -63,7 +61,7 @@ use crate::node::stats::TopicStats;
 use crate::sync::Waiting;
 use crate::{Address, Broadcaster, Group, Receiver, Seq};
 use local::Reader;
-use remote::{Command, Remote};
+use remote::Remote;
 use state::TopicState;
 use subscription::{Phase, Plan, Standing};
 
@@ -96,7 +94,8 @@ use subscription::{Phase, Plan, Standing};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Topic<T: Message> {
-    state: Arc<TopicState<T>>,
+    state: Arc<TopicState>,
+    group: Group<T>,
 }
 
 impl<T: Message> Topic<T> {
@@ -115,7 +114,7 @@ impl<T: Message> Topic<T> {
     /// [`Group::remove`] ends a subscription as [`remove`](Self::remove) does. [`Group::leave`] ends that of another
     /// node after what this node has sent to it.
     pub fn group(&self) -> &Group<T> {
-        &self.state.group
+        &self.group
     }
 
     /// Creates a broadcaster, which sends to all subscribers on all nodes.
@@ -126,7 +125,7 @@ impl<T: Message> Topic<T> {
     /// A message that finds no subscriber is only [counted](TopicStats::unheard). The broadcaster closes when the node
     /// has left.
     pub fn broadcaster(&self) -> Broadcaster<T> {
-        self.state.group.broadcaster()
+        self.group.broadcaster()
     }
 
     /// Creates a publisher: a broadcaster that waits for a subscriber, or gives the message back.
@@ -187,12 +186,17 @@ impl<T: Message> Topic<T> {
     ///
     /// [`Left`](TopicError::Left) if the node has left.
     pub fn subscribe_with_origin(&self) -> Result<Receiver<Received<T>>, TopicError> {
-        self.state.subscribe(Plan::default()).ok_or(TopicError::Left)
+        self.state.subscribe::<T, _>(Plan::default()).ok_or(TopicError::Left)
     }
 
     /// Returns the subscribers that this node knows, on all nodes. Each worker of a pool is one.
     pub fn subscribers(&self) -> Vec<Subscriber<T>> {
-        self.state.subscribers()
+        let typed = |Subscriber { node, address, behind }: Subscriber<()>| Subscriber {
+            node,
+            address: address.cast(),
+            behind,
+        };
+        self.state.subscribers().into_iter().map(typed).collect()
     }
 
     /// Returns the subscriber that is furthest behind the messages of this node, or none if there is no subscriber.
@@ -255,6 +259,29 @@ impl<T: Message> Topic<T> {
         })
     }
 
+    /// Gives a job back to its pool, which repeats it at another worker if it has one.
+    ///
+    /// `worker` is the receiver, or its address, and `seq` the number with which it has returned the job. After the
+    /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can
+    /// run before it.
+    ///
+    /// Returns false if that is no worker, or if the job counts as finished. So call it before the next `recv`.
+    ///
+    /// ```
+    /// # let folder = tempfile::tempdir()?;
+    /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
+    /// let jobs = node.topic::<u32>("jobs")?;
+    /// let mut worker = jobs.subscribe_options().pool("workers").open_deliveries()?;
+    /// jobs.publisher().send(7)?;
+    /// let (seq, _) = worker.recv()?;
+    /// assert!(jobs.give_back(&worker, seq));
+    /// assert_eq!(worker.recv()?.1.repeats, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn give_back<U>(&self, worker: impl Into<Address<U>>, seq: Seq) -> bool {
+        self.state.local(worker.into().id()).is_some_and(|it| it.subscription.give_back(seq))
+    }
+
     /// Waits until a subscription of this node is attached at all known nodes, but no longer than `within`.
     ///
     /// The subscriber then gets what any of them sends, also if that node opens the topic only later. `subscriber` is
@@ -311,8 +338,7 @@ impl<T: Message> Topic<T> {
             || true,
             move |peer, stats| {
                 let remotes = state.remotes.lock().clone();
-                let is_of_peer =
-                    |it: &&Arc<Remote<T>>| Arc::ptr_eq(&it.peer, peer) && it.is_member();
+                let is_of_peer = |it: &&Arc<Remote>| Arc::ptr_eq(&it.peer, peer) && it.is_member();
                 let running = stats.topic(&state.name).map_or(0, |topic| topic.subscriptions);
                 remotes.iter().filter(is_of_peer).count() == running
                     || state.strangers.lock().contains(&peer.id)
@@ -330,7 +356,7 @@ impl<T: Message> Topic<T> {
         let state = self.state.clone();
         Waiting::new(async move {
             tokio::select! {
-                () = state.census.reached(count) => Ok(()),
+                () = state.subscriber_count.reached(count) => Ok(()),
                 () = state.core.tasks.ended() => Err(TopicError::Left),
             }
         })
@@ -356,25 +382,7 @@ impl<T: Message> Topic<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn flush(&self) -> Waiting<()> {
-        self.state.group.assign_sent();
-        let remotes = self.state.remotes.lock().clone();
-        let wait_for = |remote: &Arc<Remote<T>>| {
-            let (done, wait) = oneshot::channel();
-            remote.tell(Command::Flush(remote.address.backlog(), done));
-            wait
-        };
-        let waits: Vec<_> = remotes.iter().map(wait_for).collect();
-        let pools = self.state.all_pools().into_iter();
-        let pools: Vec<_> = pools.map(|pool| pool.flush(self.state.core.engine.clock())).collect();
-        Waiting::new(async move {
-            for pool in pools {
-                pool.await;
-            }
-            for wait in waits {
-                // A link that has ended has reported what is undelivered.
-                drop(wait.await);
-            }
-        })
+        self.state.flush()
     }
 
     /// Creates a receiver of the messages that a subscriber on another node may not have handled.
@@ -386,7 +394,7 @@ impl<T: Message> Topic<T> {
     /// [missed](Receiver::missed). It closes when this node has left. A closed engine delivers nothing, so the
     /// receiver then only counts.
     pub fn undelivered(&self) -> Receiver<Undelivered<T>> {
-        self.state.undelivered.subscribe(&self.state.core.engine)
+        self.state.messages().undelivered.subscribe(&self.state.core.engine)
     }
 
     /// Returns the counts of this topic on this node.
@@ -415,7 +423,7 @@ impl<T: Message> Topic<T> {
     ) -> Waiting<Result<Seq, ReachedError>> {
         let (address, node, state) = (subscriber.into().id(), node.clone(), self.state.clone());
         Waiting::new(async move {
-            let local = state.local(address).filter(|local| local.post().is_none());
+            let local = state.local(address).filter(|local| local.worker().is_none());
             let local = local.ok_or(ReachedError::NoSubscription)?;
             if node == state.core.id {
                 let clock = state.core.engine.clock();
@@ -438,7 +446,7 @@ impl<T: Message> Topic<T> {
 impl<T: Message> Clone for Topic<T> {
     /// Creates another handle of the same topic.
     fn clone(&self) -> Self {
-        Self { state: self.state.clone() }
+        Self { state: self.state.clone(), group: self.group.clone() }
     }
 }
 

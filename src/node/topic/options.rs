@@ -1,6 +1,6 @@
 //! The settings of a topic.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -9,11 +9,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::Topic;
-use super::audience::{Audience, Census};
 use super::feed::{Retained, Slow};
 use super::loss::Undeliverable;
+use super::presence::{Presence, SubscriberCount};
+use super::publish::require_pool;
 use super::reports::Reports;
-use super::state::{Settings, TopicState};
+use super::state::{AnyMessages, Messages, Policy, Settings, TopicState};
 use crate::Group;
 use crate::node::codec::{AnyEncoding, Codec, Encoding, Message};
 use crate::node::core::Core;
@@ -26,20 +27,6 @@ const MESSAGE_MAX: usize = 1 << 20;
 const SCHEMA_MAX: usize = 200;
 /// The most messages that a topic retains.
 const RETAIN_MAX: usize = 1 << 24;
-
-/// The settings that a service does not have.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Delivering {
-    slow: Slow,
-    patience: Duration,
-    retain: usize,
-    repeats_max: u32,
-}
-
-impl Delivering {
-    const DEFAULT: Self =
-        Self { slow: Slow::Wait, patience: Duration::from_millis(4), retain: 0, repeats_max: 2 };
-}
 
 /// The settings of a new topic or service. [`Node::topic_options`](crate::node::Node::topic_options) returns them.
 ///
@@ -61,7 +48,8 @@ pub struct TopicOptions<'a> {
     schema: Option<String>,
     message_max: usize,
     capacity: Option<usize>,
-    delivering: Delivering,
+    capacity_bytes: Option<usize>,
+    policy: Policy,
     is_temporary: bool,
 }
 
@@ -72,7 +60,8 @@ impl<'a> TopicOptions<'a> {
             schema: None,
             message_max: MESSAGE_MAX,
             capacity: None,
-            delivering: Delivering::DEFAULT,
+            capacity_bytes: None,
+            policy: Policy::default(),
             is_temporary: false,
         }
     }
@@ -127,11 +116,21 @@ impl<'a> TopicOptions<'a> {
         self
     }
 
+    /// Sets how many bytes of unfinished jobs a pool of this node takes, or of open requests a service: any by default.
+    ///
+    /// At that limit a pool applies backpressure, and a service is [busy](super::AskError::Busy). A message counts with
+    /// its size in postcard, and the last one may exceed the limit. The lane of each sender still holds the
+    /// [capacity](Self::capacity).
+    pub fn capacity_bytes(mut self, bytes: usize) -> Self {
+        self.capacity_bytes = Some(bytes);
+        self
+    }
+
     /// Sets what a slow or dead subscriber causes when this node publishes. By default, the publishers wait.
     ///
     /// With another choice, the default [capacity](Self::capacity) of a subscriber on this node is 16,384.
     pub fn slow(mut self, slow: Slow) -> Self {
-        self.delivering.slow = slow;
+        self.policy.slow = slow;
         self
     }
 
@@ -139,7 +138,7 @@ impl<'a> TopicOptions<'a> {
     ///
     /// The publishers wait meanwhile.
     pub fn patience(mut self, time: Duration) -> Self {
-        self.delivering.patience = time;
+        self.policy.patience = time;
         self
     }
 
@@ -149,14 +148,54 @@ impl<'a> TopicOptions<'a> {
     /// The node does not free a topic that retains a message, unless it is [temporary](Self::temporary). A retained
     /// message does not count as [unheard](crate::node::TopicStats::unheard).
     pub fn retain(mut self, messages: usize) -> Self {
-        self.delivering.retain = messages;
+        self.policy.retain = messages;
         self
     }
 
-    /// Sets how often an unfinished job of a lost worker goes to another worker of its pool: twice by default. After
-    /// that it is [undelivered](Topic::undelivered).
+    /// Keeps only so many bytes of the [retained](Self::retain) messages, by their size in postcard.
+    ///
+    /// Without `retain`, the node keeps as many messages as fit, up to 2²⁴.
+    pub fn retain_bytes(mut self, bytes: usize) -> Self {
+        self.policy.retain_bytes = Some(bytes);
+        if self.policy.retain == 0 {
+            self.policy.retain = RETAIN_MAX;
+        }
+        self
+    }
+
+    /// Sets how long a pool of this node waits for a new worker after its last one has gone: 10 s by default.
+    ///
+    /// Its jobs wait meanwhile, and a full pool applies backpressure. After that time they are
+    /// [undelivered](Topic::undelivered), and later messages go only to the other subscribers.
+    pub fn linger(mut self, time: Duration) -> Self {
+        self.policy.linger = time;
+        self
+    }
+
+    /// Names a pool that gets each broadcast of this node, also before its first worker and after its last.
+    ///
+    /// The pool [lingers](Self::linger) until the node has left, so the node does not free the topic. Call this once
+    /// for each such pool.
+    pub fn require_pool(mut self, name: impl Into<String>) -> Self {
+        self.policy.required_pools.push(name.into());
+        self
+    }
+
+    /// Sets how long a worker may run a job of this node before the job is repeated: without a limit by default.
+    ///
+    /// The time for which a job waits does not count. The repeat can come a quarter of the limit and 300 ms late. The
+    /// worker is not interrupted, and its keys move to the other workers until it has finished.
+    pub fn job_timeout(mut self, time: Duration) -> Self {
+        self.policy.job_timeout = Some(time);
+        self
+    }
+
+    /// Sets how often a job is repeated: twice by default. After that it is [undelivered](Topic::undelivered).
+    ///
+    /// A job is repeated if its worker is lost, refuses it, gives it back, or exceeds the
+    /// [time limit](Self::job_timeout).
     pub fn redeliver(mut self, times: u32) -> Self {
-        self.delivering.repeats_max = times;
+        self.policy.repeats_max = times;
         self
     }
 
@@ -176,9 +215,9 @@ impl<'a> TopicOptions<'a> {
     }
 
     pub(super) fn temporary_if_default(self) -> Self {
-        let has_sizes = self.message_max != MESSAGE_MAX || self.capacity.is_some();
-        let is_default =
-            self.schema.is_none() && !has_sizes && self.delivering == Delivering::DEFAULT;
+        let has_sizes =
+            self.message_max != MESSAGE_MAX || self.capacity.or(self.capacity_bytes).is_some();
+        let is_default = self.schema.is_none() && !has_sizes && self.policy == Policy::default();
         if is_default { self.temporary() } else { self }
     }
 
@@ -214,67 +253,71 @@ impl<'a> TopicOptions<'a> {
         encoding: Encoding<T>,
         answers: Option<Arc<dyn AnyEncoding>>,
     ) -> Result<Topic<T>, TopicError> {
-        let Self { core, schema, message_max, capacity, delivering, is_temporary } = self;
-        let Delivering { slow, patience, retain, repeats_max } = delivering;
-        if !is_name(name) || schema.as_ref().is_some_and(|schema| schema.len() > SCHEMA_MAX) {
+        let state = self.open_state(name, Arc::new(encoding), answers, new_parts::<T>)?;
+        Ok(Topic { group: state.group.cast(), state })
+    }
+
+    fn open_state(
+        self,
+        name: &str,
+        encoding: Arc<dyn AnyEncoding>,
+        answers: Option<Arc<dyn AnyEncoding>>,
+        new_parts: NewParts,
+    ) -> Result<Arc<TopicState>, TopicError> {
+        let Self { core, schema, message_max, capacity, capacity_bytes, policy, is_temporary } =
+            self;
+        let are_names = is_name(name) && policy.required_pools.iter().all(|pool| is_name(pool));
+        if !are_names || schema.as_ref().is_some_and(|schema| schema.len() > SCHEMA_MAX) {
             return Err(TopicError::Name);
         }
-        if retain > RETAIN_MAX {
+        if policy.retain > RETAIN_MAX
+            || capacity_bytes == Some(0)
+            || policy.job_timeout == Some(Duration::ZERO)
+        {
             return Err(TopicError::Size);
         }
-        if answers.is_some() && delivering != Delivering::DEFAULT {
+        if answers.is_some() && policy != Policy::default() {
             return Err(TopicError::Options);
         }
-        let type_of = |answers: &Option<Arc<dyn AnyEncoding>>| {
-            answers.as_deref().map(|it| (it as &dyn Any).type_id())
+        let settings = Settings {
+            schema,
+            encoding,
+            message_max,
+            capacity,
+            capacity_bytes,
+            policy,
+            is_temporary,
+            answers,
         };
-        let answer_type = type_of(&answers);
+        let types = types_of(&settings);
 
         let group = new_group(core, name, capacity)?;
         let topic = core.topics.get_or_add(name, || {
             let earlier = core.topics.settings.lock().get(name).cloned();
             if let Some(earlier) = earlier {
-                let settings =
-                    earlier.downcast::<Settings<T>>().map_err(|_| TopicError::OtherType)?;
-                return Ok(new_topic(
-                    core,
-                    name,
-                    new_group(core, name, settings.capacity)?,
-                    settings,
-                ));
+                let earlier = earlier.downcast().ok().filter(|it| types_of(it) == types);
+                let earlier = earlier.ok_or(TopicError::OtherType)?;
+                let group = new_group(core, name, earlier.capacity)?;
+                return Ok(new_topic(core, name, group, earlier, new_parts));
             }
-            let settings = Arc::new(Settings {
-                schema,
-                encoding,
-                message_max,
-                capacity,
-                slow,
-                patience,
-                retain,
-                repeats_max,
-                is_temporary,
-                answers,
-            });
+            let settings = Arc::new(settings);
             if !is_temporary {
                 core.topics.settings.lock().insert(name.to_owned(), settings.clone());
             }
-            Ok(new_topic(core, name, group, settings))
+            Ok(new_topic(core, name, group, settings, new_parts))
         });
-        let topic = topic?.ok_or(TopicError::Left)?;
-        let state: Arc<TopicState<T>> =
-            topic.as_any().downcast().map_err(|_| TopicError::OtherType)?;
-        if type_of(&state.settings.answers) != answer_type {
-            return Err(TopicError::OtherType);
-        }
-        Ok(Topic { state })
+        let state = topic?.ok_or(TopicError::Left)?.as_any().downcast::<TopicState>().ok();
+        state.filter(|it| types_of(&it.settings) == types).ok_or(TopicError::OtherType)
     }
 }
 
-fn new_group<T: Message>(
-    core: &Core,
-    name: &str,
-    capacity: Option<usize>,
-) -> Result<Group<T>, TopicError> {
+/// Returns what tells the types of a topic's messages and answers from others.
+fn types_of(settings: &Settings) -> [Option<TypeId>; 2] {
+    [Some(&*settings.encoding), settings.answers.as_deref()]
+        .map(|it| Some((it? as &dyn Any).type_id()))
+}
+
+fn new_group(core: &Core, name: &str, capacity: Option<usize>) -> Result<Group<()>, TopicError> {
     let options = core.engine.options().name(name);
     let options = match capacity {
         Some(capacity) => options.capacity(capacity),
@@ -283,43 +326,56 @@ fn new_group<T: Message>(
     options.group().map_err(|_| TopicError::Size)
 }
 
-fn new_topic<T: Message>(
+/// The parts of a new topic that know its type: its own broadcaster, and the others.
+type Parts = (Box<dyn Any + Send>, Box<dyn AnyMessages>);
+type NewParts = fn(&Core, &str, &Group<()>, &Policy) -> Parts;
+
+fn new_parts<T: Message>(core: &Core, name: &str, group: &Group<()>, policy: &Policy) -> Parts {
+    let group = group.cast::<T>();
+    let source = Box::new(group.broadcaster());
+    let retained = Arc::new(Retained::new(&group, name, policy.retain, policy.retain_bytes));
+    if policy.retain > 0 {
+        core.tasks.spawn_detached(retained.clone().record());
+    }
+    (source, Box::new(Messages { retained, undelivered: Reports::new() }))
+}
+
+fn new_topic(
     core: &Arc<Core>,
     name: &str,
-    group: Group<T>,
-    settings: Arc<Settings<T>>,
+    group: Group<()>,
+    settings: Arc<Settings>,
+    new_parts: NewParts,
 ) -> Arc<dyn AnyTopic> {
-    Arc::<TopicState<T>>::new_cyclic(|topic| {
-        let topic = topic.clone();
+    let topic = Arc::<TopicState>::new_cyclic(|this| {
+        let topic = this.clone();
         group.set_owner(move |member, at_once| {
             topic.upgrade().is_some_and(|topic| topic.remove(member, at_once))
         });
-        let source = Mutex::new(Some(group.broadcaster()));
-        let retained = Arc::new(Retained::new(&group, name, settings.retain));
-        if settings.retain > 0 {
-            core.tasks.spawn_detached(retained.clone().record());
-        }
+        let (source, messages) = new_parts(core, name, &group, &settings.policy);
         TopicState {
+            this: this.clone(),
             core: core.clone(),
             name: name.to_owned(),
             settings,
             sent_earlier: core.topics.last_freed(),
             group,
-            source,
+            source: Mutex::new(Some(source)),
             remotes: Mutex::default(),
             past_links: Mutex::default(),
             strangers: Mutex::default(),
             earlier: Mutex::default(),
             locals: Mutex::default(),
             pools: Mutex::default(),
-            retained,
-            audience: Audience::default(),
-            undelivered: Reports::new(),
+            messages,
+            presence: Presence::default(),
             undelivered_count: AtomicU64::new(0),
             received: AtomicU64::new(0),
-            census: Census::default(),
+            subscriber_count: SubscriberCount::default(),
         }
-    })
+    });
+    topic.settings.policy.required_pools.iter().for_each(|pool| require_pool(&topic, pool));
+    topic
 }
 
 impl fmt::Debug for TopicOptions<'_> {
@@ -337,12 +393,12 @@ pub enum TopicError {
     Name,
     /// The node has a topic or a service of this name, with other types.
     OtherType,
-    /// A size is 0 or too large.
+    /// A size is 0 or too large, or the time limit of jobs is 0.
     Size,
     /// The node has left.
     Left,
     /// The settings do not go together: a prefetch without a pool, a pool with a starting number, or a service with
-    /// `slow`, `patience`, `retain` or `redeliver`.
+    /// a setting of feeds or pools.
     Options,
 }
 
@@ -354,7 +410,7 @@ impl fmt::Display for TopicError {
                  that of a schema has up to 200"
             }
             Self::OtherType => "the node has a topic or service of this name, with another type",
-            Self::Size => "a size is 0 or too large",
+            Self::Size => "a size is 0 or too large, or the time limit of jobs is 0",
             Self::Left => "the node has left",
             Self::Options => {
                 "a prefetch needs a pool, a pool has no starting number, \
@@ -368,7 +424,7 @@ impl std::error::Error for TopicError {}
 
 /// Returns what a subscriber of the type `B` would get for this message, if both topics have the default settings.
 ///
-/// It is for the project's own tests, and not stable. A whole topic takes about two seconds to compile for each type
+/// It is for the project's own tests, and not stable. A whole topic takes much longer to compile for each type
 /// of message, and the tests of the codecs need dozens of types.
 ///
 /// # Errors
@@ -377,8 +433,8 @@ impl std::error::Error for TopicError {}
 pub fn dry_run<A: Message, B: Message>(message: &A) -> Result<B, Undeliverable> {
     const AGREE: &str = "two ends without a codec always agree";
     let (publisher, subscriber) = (Encoding::<A>::automatic(), Encoding::<B>::automatic());
-    let sending = publisher.sending(Some(&subscriber.offer())).expect(AGREE);
-    let receiving = subscriber.receiving(Some(&publisher.offer())).expect(AGREE);
+    let sending = publisher.format(Some(&subscriber.offer())).expect(AGREE);
+    let receiving = subscriber.format(Some(&publisher.offer())).expect(AGREE);
 
     let mut bytes = Vec::new();
     let encoded = sending.encode(message, MESSAGE_MAX, &mut bytes);

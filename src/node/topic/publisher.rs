@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::state::TopicState;
 use crate::engine::key_hash::hash;
 use crate::node::codec::Message;
-use crate::sync::{block_on, block_on_timeout};
+use crate::sync::{Waiting, block_on_timeout};
 use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySendError};
 
 /// Sends to all subscribers of a topic, but only while there is one. [`Topic::publisher`](super::Topic::publisher)
@@ -31,13 +31,13 @@ use crate::{Broadcaster, Permit, Reason, SendError, SendTimeoutError, Seq, TrySe
 /// # Ok(()) }
 /// ```
 pub struct Publisher<T: Message> {
-    topic: Arc<TopicState<T>>,
+    topic: Arc<TopicState>,
     broadcaster: Broadcaster<T>,
 }
 
 impl<T: Message> Publisher<T> {
-    pub(super) fn new(topic: Arc<TopicState<T>>) -> Self {
-        Self { broadcaster: topic.group.broadcaster(), topic }
+    pub(super) fn new(topic: Arc<TopicState>) -> Self {
+        Self { broadcaster: topic.group.cast().broadcaster(), topic }
     }
 
     /// Sends a value to all subscribers; waits until there is one, and while the lane is full.
@@ -131,7 +131,7 @@ impl<T: Message> Publisher<T> {
                 Err(error) if error.reason == Reason::NoMember => value = error.value,
                 sent => return sent,
             }
-            block_on(self.arrival());
+            arrival(&self.topic).wait();
         }
     }
 
@@ -261,28 +261,32 @@ impl<T: Message> Publisher<T> {
                 Err(error) if error.reason == Reason::NoMember => *slot = Some(error.value),
                 sent => return sent,
             }
-            self.arrival().await;
-        }
-    }
-
-    /// Waits for a subscriber, or for the end of the node or of the engine.
-    async fn arrival(&self) {
-        let clock = self.topic.core.engine.clock();
-        tokio::select! {
-            () = self.topic.audience.arrival() => {}
-            _ = clock.reached(Seq::MAX) => {}
+            arrival(&self.topic).await;
         }
     }
 }
 
+/// Waits for a subscriber, or for the end of the node or of the engine.
+///
+/// A blocking call inside a task would never renew the task's cooperative budget, and a `Waiting` needs none.
+fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
+    let (topic, clock) = (topic.clone(), topic.core.engine.clock());
+    Waiting::new(async move {
+        tokio::select! {
+            () = topic.presence.arrival() => {}
+            _ = clock.reached(Seq::MAX) => {}
+        }
+    })
+}
+
 #[inline]
 fn send<T: Message>(
-    topic: &TopicState<T>,
+    topic: &TopicState,
     permit: Result<Permit<'_, T>, SendError<()>>,
     key: Option<u64>,
     value: T,
 ) -> Result<(), SendError<T>> {
-    match (permit, topic.audience.hold(&topic.group)) {
+    match (permit, topic.presence.hold(&topic.group)) {
         (Ok(permit), Some(_guard)) => {
             key.inspect(|&key| permit.set_key(key));
             permit.send(value)

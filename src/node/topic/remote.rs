@@ -7,22 +7,22 @@ use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::{mpsc, oneshot};
 
-use super::audience::Listener;
-use super::pool::Post;
+use super::pool::WorkerHandle;
+use super::presence::Listener;
 use crate::Address;
 use crate::engine::Backlog;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::wire::{LinkEnd, Subscribe};
 
-pub(super) struct Remote<T> {
+pub(super) struct Remote {
     pub(super) peer: Arc<Peer>,
     pub(super) subscription: u64,
     pub(super) link: u64,
     /// The receiver that stands for it in the group. For a worker, it is only a name.
-    pub(super) address: Address<T>,
+    pub(super) address: Address<()>,
     /// Of a worker.
-    pub(super) post: Option<Post<T>>,
+    pub(super) worker: Option<WorkerHandle>,
     /// How its link has ended.
     pub(super) end: OnceLock<LinkEnd>,
     /// None when it leaves the group.
@@ -45,12 +45,12 @@ pub(super) enum Command {
     End(Ended),
 }
 
-impl<T> Remote<T> {
+impl Remote {
     pub(super) fn new(
         peer: Arc<Peer>,
         request: &Subscribe,
-        address: Address<T>,
-        post: Option<Post<T>>,
+        address: Address<()>,
+        worker: Option<WorkerHandle>,
         listener: Listener,
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command>) {
         let (commands, receiver) = mpsc::unbounded_channel();
@@ -59,7 +59,7 @@ impl<T> Remote<T> {
             subscription: request.subscription,
             link: request.link,
             address,
-            post,
+            worker,
             end: OnceLock::new(),
             listener: Mutex::new(Some(listener)),
             commands,

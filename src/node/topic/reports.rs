@@ -27,31 +27,31 @@ pub(super) fn discard<T>(value: T) {
 
 pub(super) struct Reports<T: Send + 'static> {
     /// None after the end.
-    own: Mutex<Option<Reporter<T>>>,
+    own: Mutex<Option<Reporter>>,
     readers: Weak<Readers<T>>,
 }
 
 type Readers<T> = Mutex<Vec<Reader<T>>>;
 
 /// Keeps the receivers open, also after the [end](Reports::end).
-pub(super) struct Reporter<T: Send + 'static> {
-    _readers: Option<Arc<Readers<T>>>,
+pub(super) struct Reporter {
+    _readers: Option<Arc<dyn Send + Sync>>,
 }
 
 struct Reader<T: Send + 'static> {
-    address: Address<T>,
+    address: Address<()>,
     sender: Sender<T>,
 }
 
 impl<T: Clone + Send + 'static> Reports<T> {
     pub(super) fn new() -> Self {
-        let own = Arc::default();
+        let own = Arc::<Readers<T>>::default();
         let readers = Arc::downgrade(&own);
         Self { own: Mutex::new(Some(Reporter { _readers: Some(own) })), readers }
     }
 
-    pub(super) fn reporter(&self) -> Reporter<T> {
-        Reporter { _readers: self.readers.upgrade() }
+    pub(super) fn reporter(&self) -> Reporter {
+        Reporter { _readers: self.readers.upgrade().map(|it| it as Arc<dyn Send + Sync>) }
     }
 
     pub(super) fn has_receiver(&self) -> bool {
@@ -66,7 +66,7 @@ impl<T: Clone + Send + 'static> Reports<T> {
         if let Some(readers) = self.readers.upgrade() {
             let mut readers = readers.lock();
             readers.retain(|reader| !reader.address.has_left());
-            readers.push(Reader { address: receiver.address(), sender });
+            readers.push(Reader { address: receiver.address().cast(), sender });
         }
         receiver
     }
@@ -77,9 +77,9 @@ impl<T: Clone + Send + 'static> Reports<T> {
         let mut readers = readers.lock();
         let [others @ .., last] = &mut readers[..] else { return };
         for reader in others {
-            reader.send(values.iter().map(|value| try_clone(value.as_ref()?)));
+            reader.send(&mut values.iter().map(|value| try_clone(value.as_ref()?)));
         }
-        last.send(values.into_iter());
+        last.send(&mut values.into_iter());
     }
 
     /// The receivers close after what they have, as soon as there is no [`Reporter`].
@@ -89,7 +89,7 @@ impl<T: Clone + Send + 'static> Reports<T> {
 }
 
 impl<T: Send + 'static> Reader<T> {
-    fn send(&mut self, values: impl ExactSizeIterator<Item = Option<T>>) {
+    fn send(&mut self, values: &mut dyn ExactSizeIterator<Item = Option<T>>) {
         let mut missed = values.len() as u64;
         if self.address.unread() < UNREAD_MAX {
             values.flatten().for_each(|value| {
@@ -101,7 +101,7 @@ impl<T: Send + 'static> Reader<T> {
 }
 
 /// Sends a value without waiting: another lane follows a full one. Returns false if the receiver has gone.
-pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, to: &Address<T>, value: T) -> bool {
+pub(super) fn push<T: Send + 'static>(sender: &mut Sender<T>, to: &Address<()>, value: T) -> bool {
     match sender.try_send(value) {
         Err(TrySendError::Full(value)) => {
             // A lane that has ended gets its numbers in the next pass, so the new one does not overtake it.

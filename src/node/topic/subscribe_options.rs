@@ -61,7 +61,7 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
 
     /// Sets how many unfinished jobs of each publisher's node a worker holds: 1 to 65,536, and 64 by default.
     ///
-    /// Use 1 for long jobs, so that none waits behind a busy worker. A higher number gives a higher rate.
+    /// A higher number gives a higher rate. A job that waits behind a long one is recalled for a freer worker.
     pub fn prefetch(mut self, jobs: usize) -> Self {
         self.prefetch = Some(jobs);
         self
@@ -101,7 +101,7 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
     /// If a name or the prefetch is not valid, the [options](TopicError::Options) exclude each other, or the node has
     /// left.
     pub fn open_deliveries(self) -> Result<Receiver<Delivery<T>>, TopicError> {
-        self.topic.state.subscribe(self.into_plan()?).ok_or(TopicError::Left)
+        self.topic.state.subscribe::<T, _>(self.into_plan()?).ok_or(TopicError::Left)
     }
 
     pub(super) fn into_plan(self) -> Result<Plan, TopicError> {
@@ -112,8 +112,7 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
         if prefetch.is_some_and(|jobs| !(1..=PREFETCH_MAX).contains(&jobs)) {
             return Err(TopicError::Size);
         }
-        let has_start = plan.wants_retained || !plan.starts.is_empty();
-        if (pool.is_some() && has_start) || (pool.is_none() && prefetch.is_some()) {
+        if (pool.is_some() && plan.has_start()) || (pool.is_none() && prefetch.is_some()) {
             return Err(TopicError::Options);
         }
         plan.pool = pool.map(|name| PoolTerms { name, prefetch: prefetch.unwrap_or(PREFETCH) });

@@ -116,6 +116,50 @@ fn a_worker_takes_over_what_another_one_has_not_finished() {
 }
 
 #[test]
+fn no_job_is_missing_after_twenty_restarts_of_the_only_worker() {
+    const JOBS: usize = 100_000;
+    let user = User::new();
+    let _auditor = user.subscribe("auditor", &[]);
+    let mut publisher = user.piped("publish t --wait-for 2 --linger 2m");
+    let mut input = publisher.0.stdin.take().unwrap();
+    let jobs: Vec<_> = (0..JOBS).map(|job| format!("{job:064}\n")).collect();
+    std::thread::spawn(move || input.write_all(jobs.concat().as_bytes()).unwrap());
+
+    let mut run = BTreeSet::new();
+    for signal in ["TERM", "KILL"].repeat(10) {
+        // Under one name, a new run ends the killed one at once.
+        let mut worker = user.piped("subscribe t --pool workers --name worker");
+        let mut printed = lines_of(&mut worker.0.stdout).map(Result::unwrap);
+        run.extend(printed.by_ref().take(1000));
+        send_signal(&worker.0, signal);
+        run.extend(printed.filter(|line| line.len() == 64));
+        worker.0.wait().unwrap();
+    }
+    let _last = user.subscribe("last", &["--pool=workers", "--name=worker"]);
+    assert_eq!(publisher.0.wait().unwrap().code(), Some(0));
+    run.extend(user.lines("last"));
+    assert_eq!((run.len(), user.lines("auditor").len()), (JOBS, JOBS));
+}
+
+#[test]
+fn members_shows_the_jobs_that_wait_for_a_required_pool() {
+    let user = User::new();
+    let mut auditor = user.piped("subscribe t");
+    let mut publisher = user.piped("publish t --require-pool workers --name boss");
+    writeln!(publisher.0.stdin.take().unwrap(), "first\nsecond").unwrap();
+    let mut audited = lines_of(&mut auditor.0.stdout);
+    assert_eq!(audited.nth(1).unwrap().unwrap(), "second");
+
+    let mut members = user.piped("members");
+    let row = lines_of(&mut members.0.stdout).last().unwrap().unwrap();
+    assert!(row.split_whitespace().take(4).eq(["t", "boss", "workers", "2"]), "{row}");
+
+    let _worker = user.worker("w1");
+    assert_eq!(publisher.0.wait().unwrap().code(), Some(0));
+    assert_eq!(user.lines("w1"), ["first", "second"]);
+}
+
+#[test]
 fn a_blocked_worker_holds_only_its_prefetch() {
     let user = User::new();
     let (_node, topic) = user.node();

@@ -63,6 +63,7 @@ impl Desk {
             .patience(Duration::from_millis(policy.patience_ms))
             .retain(policy.retain)
             .redeliver(policy.redeliver)
+            .linger(Duration::from_millis(policy.linger_ms))
             .open("work")
             .unwrap();
         let outlet = match policy.has_keys {

@@ -55,6 +55,7 @@ pub struct Policy {
     pub patience_ms: u64,
     pub retain: usize,
     pub redeliver: u32,
+    pub linger_ms: u64,
     /// The node sends through a `Publisher`. Otherwise it uses a broadcaster, which has no keys.
     pub has_keys: bool,
     /// How many asks may wait for a free server.

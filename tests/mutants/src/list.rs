@@ -59,10 +59,11 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 6] = [
+const NAMED_SUITES: [(&str, Suite); 7] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
     ("supervise", Suite::Layer("supervise", "")),
+    ("node", Suite::Layer("node", "net,tokio")),
     ("object", Suite::Layer("object", "net,object")),
     ("tree", Suite::Layer("tree", "net,websocket")),
     ("sp", Suite::Layer("sp", "sp")),

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `support` | what becomes of one message, between two nodes or in a dry run |
 //! | `same_type`, `other_type` | the automatic format, with one type and with two |
+//! | `attributes` | versions of a type with serde's attributes, in all pairs |
 //! | `limits` | depth, size, and user code that fails |
 //! | `named` | postcard, JSON, a user's codec, and plain bytes |
 //! | `random` | random values, and random bytes |
 
+mod attributes;
 mod limits;
 mod named;
 mod other_type;

@@ -226,3 +226,14 @@ fn a_subscriber_keeps_the_messages_of_its_own_node_after_the_end() {
     assert!(read_to_end(&mut late_reader).into_iter().map(|it| it.message).eq(0..16));
     assert_eq!(late_reader.missed(), 0);
 }
+
+#[test]
+fn a_node_retains_no_more_than_its_limit_in_bytes() {
+    far_and_near(|here, there| {
+        let topic = here.topic_options().retain_bytes(7000).open::<Bytes>("ticks").unwrap();
+        let mut feed = topic.broadcaster();
+        (0..10).for_each(|number| _ = feed.send_stamped(tick(number)).unwrap());
+        let mut late = ticks(there, Slow::Wait).subscribe_options().retained().open().unwrap();
+        assert!((7..10).all(|number| next(&mut late) == tick(number)));
+    });
+}

@@ -3,10 +3,14 @@
 mod feeds;
 mod keys;
 mod pools;
+mod recalls;
 mod requests;
+mod restarts;
+
+use std::time::{Duration, Instant};
 
 use mainspring::Receiver;
-use mainspring::node::Node;
+use mainspring::node::{Delivery, Node};
 
 use super::support::{LONG, pair};
 
@@ -25,4 +29,19 @@ fn far_and_near(test: impl Fn(&Node, &Node)) {
 #[track_caller]
 fn next<T: Send + 'static>(receiver: &mut Receiver<T>) -> T {
     receiver.recv_timeout(LONG).expect("a message comes").1
+}
+
+fn worker(node: &Node, pool: &str, prefetch: usize) -> Receiver<Delivery<u32>> {
+    let jobs = node.topic::<u32>("jobs").unwrap();
+    jobs.subscribe_options().pool(pool).prefetch(prefetch).open_deliveries().unwrap()
+}
+
+/// Waits for a state of which no event tells.
+#[track_caller]
+fn until(mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < LONG, "the state has not come");
+        std::thread::sleep(Duration::from_millis(1));
+    }
 }

@@ -1,18 +1,13 @@
 //! Each pool gets a message once. What a lost worker had goes to another one, or is undelivered.
 
 use std::thread;
+use std::time::Duration;
 
-use mainspring::Receiver;
-use mainspring::node::{Delivery, Ended, Event, Node, TopicError, Undeliverable};
+use mainspring::node::{Delivery, Ended, Event, TopicError, Undeliverable};
 use mainspring::supervise::{Child, Kept, Supervisor};
 
-use super::{far_and_near, next};
+use super::{far_and_near, next, worker};
 use crate::support::{LONG, done, messages_of, pair, read_to_end, wait_for};
-
-fn worker(node: &Node, pool: &str, prefetch: usize) -> Receiver<Delivery<u32>> {
-    let jobs = node.topic::<u32>("jobs").unwrap();
-    jobs.subscribe_options().pool(pool).prefetch(prefetch).open_deliveries().unwrap()
-}
 
 #[test]
 fn each_pool_gets_each_message_once_beside_an_auditor() {
@@ -108,7 +103,8 @@ fn a_job_that_ends_each_of_its_workers_costs_no_other_job() {
 #[test]
 fn the_jobs_of_a_pool_that_loses_its_last_worker_are_undelivered() {
     far_and_near(|here, there| {
-        let jobs = here.topic_options().capacity(16).open::<u32>("jobs").unwrap();
+        let jobs =
+            here.topic_options().capacity(16).linger(Duration::ZERO).open::<u32>("jobs").unwrap();
         let mut undelivered = jobs.undelivered();
         let mut inbox = worker(there, "a", 2);
         let mut publisher = jobs.publisher();

@@ -25,14 +25,14 @@ use bytes::Bytes;
 use clap::{ArgAction, ValueEnum, value_parser};
 use indicatif::ProgressBar;
 use mainspring::Engine;
-use mainspring::node::Slow;
+use mainspring::node::{Node, Slow, Topic, TopicError};
 
 use super::connection::{ConnectionArgs, runtime};
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::read_ahead::LINE_MAX;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
-use crate::command::values::{number, time};
+use crate::command::values::{TimeOrNone, number, time, time_or_none};
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
@@ -77,6 +77,14 @@ pub(crate) struct Args {
     /// How long a subscriber may stay too far behind before --slow applies
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = time, requires = "slow")]
     patience: Duration,
+
+    /// How long a pool's lines wait after its last worker [default: 10s, or 0 with --wait-for 0]
+    #[arg(long, value_name = "TIME", value_parser = time_or_none)]
+    linger: Option<TimeOrNone>,
+
+    /// A pool that gets each broadcast line, however late its workers come; can be repeated
+    #[arg(long, value_name = "POOL")]
+    require_pool: Vec<String>,
 
     /// File for lines that may not have been handled [default: they are only counted]
     #[arg(short, long, value_name = "FILE")]
@@ -176,8 +184,7 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
 
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Close, Vec::new())?;
-    let options = connection.node.topic_options().slow(args.slow.into()).patience(args.patience);
-    let topic = &options.open::<Bytes>(&args.topic).map_err(Error::Topic)?;
+    let topic = &open_topic(&connection.node, args).map_err(Error::Topic)?;
     let (list, reports) = (undelivered.clone(), topic.undelivered());
     let collector = thread::Builder::new().name("undelivered".to_owned());
     let collector = collector.spawn(move || list.collect(reports)).map_err(Error::System)?;
@@ -191,4 +198,16 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let early_end = connection.end(FAREWELL).err();
     collector.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     Ok(early_end.into_iter().chain(errors).chain(undelivered.finish()).collect())
+}
+
+fn open_topic(node: &Node, args: &Args) -> Result<Topic<Bytes>, TopicError> {
+    let mut options = node.topic_options().slow(args.slow.into()).patience(args.patience);
+    let linger = args.linger.map(|time| time.0.unwrap_or(Duration::MAX));
+    if let Some(time) = linger.or_else(|| (args.wait_for == 0).then_some(Duration::ZERO)) {
+        options = options.linger(time);
+    }
+    for pool in &args.require_pool {
+        options = options.require_pool(pool);
+    }
+    options.open(&args.topic)
 }

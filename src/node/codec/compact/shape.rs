@@ -32,6 +32,8 @@ pub(super) enum Part {
     Bytes,
     /// An index into [`Shape::containers`].
     Container(u32),
+    /// serde lists aliases among the names. From the first one on, the place of a name is not its index.
+    Shifted,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize)]
@@ -45,7 +47,7 @@ pub(super) enum Kind {
     Enum,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub(super) struct Container {
     pub(super) kind: Kind,
     /// For a struct or an enum, the name of each part.
@@ -54,7 +56,7 @@ pub(super) struct Container {
 }
 
 /// No message fits the default shape.
-#[derive(Default, Serialize)]
+#[derive(Clone, Default, Serialize)]
 pub(in crate::node::codec) struct Shape {
     pub(super) root: Part,
     pub(super) containers: Vec<Container>,
@@ -75,8 +77,15 @@ impl Shape {
 
     /// Returns whether all that the type reads is known.
     pub(in crate::node::codec) fn is_complete(&self) -> bool {
-        let parts = self.containers.iter().flat_map(|container| &container.parts);
-        !parts.chain([&self.root]).any(|part| matches!(part, Part::Unknown | Part::Varying))
+        !self.parts().any(|part| matches!(part, Part::Unknown | Part::Varying | Part::Shifted))
+    }
+
+    pub(in crate::node::codec) fn has_aliases(&self) -> bool {
+        self.parts().any(|part| *part == Part::Shifted)
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &Part> {
+        self.containers.iter().flat_map(|container| &container.parts).chain([&self.root])
     }
 
     /// Returns whether the type is a text or bytes. In postcard, that is a length and so many bytes.

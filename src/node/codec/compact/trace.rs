@@ -2,9 +2,12 @@
 //!
 //! Each run follows a route to a part that is still unknown, and builds the smallest values beside the route. A part
 //! that no run reaches stays unknown. That costs speed only: a message that has this part does not fit the shape.
+//!
+//! Further runs *probe* each name of a field or variant. Two names that select the same one reveal an alias.
 
 use std::any::TypeId;
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
 
@@ -23,15 +26,66 @@ pub(in crate::node::codec) fn trace<T: DeserializeOwned + 'static>() -> Shape {
         return Shape::default();
     }
 
+    shape_of(|tracer| drop(T::deserialize(tracer)))
+}
+
+/// Runs the type's `Deserialize` once.
+type Run = fn(&mut Tracer);
+
+fn shape_of(run: Run) -> Shape {
     let mut tracer = Tracer::default();
     tracer.routes.push_back(Vec::new());
     // What was found before a panic holds.
-    catching::<(), Error>(|| {
-        tracer.explore::<T>();
+    ignore_panic(|| tracer.explore(run));
+
+    // What the probes find on their way is left out: a type without aliases has the fingerprint of earlier releases.
+    let mut shape = tracer.shape.clone();
+    for (index, container) in shape.containers.iter_mut().enumerate() {
+        if let Some(first) = tracer.find_alias(index, container.names, run) {
+            container.parts[first..].fill(Part::Shifted);
+        }
+    }
+    shape
+}
+
+fn ignore_panic(work: impl FnOnce()) {
+    let result = catching::<(), Error>(|| {
+        work();
         Ok(())
-    })
-    .ok();
-    tracer.shape
+    });
+    result.ok();
+}
+
+/// A run that ends at a struct or an enum, and gives it one name.
+struct Probe {
+    container: usize,
+    name: &'static str,
+    is_reached: bool,
+    /// Stands for the field or variant that the name has selected.
+    selected: Option<u64>,
+}
+
+impl Probe {
+    fn give_name<'de, S: DeserializeSeed<'de>, T>(&mut self, seed: S) -> Result<T> {
+        let identifier: Result<_> = seed.deserialize(self.name.into_deserializer());
+        // A derived identifier is a small enum. A text or a number has no discriminant.
+        let identifier = identifier.ok().filter(|it| size_of_val(it) <= size_of::<u16>());
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        self.selected = identifier.map(|it| hasher.hash_one(std::mem::discriminant(&it)));
+        Err(Error::new("the probe has ended"))
+    }
+}
+
+impl<'de> de::MapAccess<'de> for Probe {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
+        self.give_name(seed)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, _: S) -> Result<S::Value> {
+        Err(Error::new("the probe has ended"))
+    }
 }
 
 /// Where a part stands.
@@ -62,20 +116,47 @@ struct Tracer {
     /// The second run on a route gives structs one field by name, to get past fields that refuse their sample.
     is_retry: bool,
     steps: usize,
+    /// For each container: the path to it, and whether a retry has found it.
+    ways: Vec<(Vec<Place>, bool)>,
+    probe: Option<Probe>,
 }
 
 impl Tracer {
-    fn explore<T: DeserializeOwned>(&mut self) {
+    fn explore(&mut self, run: Run) {
         while let Some(route) = self.routes.pop_front() {
             let goal = route.last().copied();
             self.route = route;
             for is_retry in [false, true] {
                 if *self.part(goal) == Part::Unknown {
                     self.is_retry = is_retry;
-                    T::deserialize(&mut *self).ok();
+                    run(self);
                 }
             }
         }
+    }
+
+    /// Returns the first name that selects the same as the one before, or that no probe reaches.
+    fn find_alias(&mut self, container: usize, names: Names, run: Run) -> Option<usize> {
+        (self.route, self.is_retry) = self.ways[container].clone();
+        self.steps = 0;
+        let mut previous = None;
+        names.iter().position(|name| {
+            self.path.clear();
+            self.probe = Some(Probe { container, name, is_reached: false, selected: None });
+            ignore_panic(|| run(self));
+            self.probe.take().filter(|probe| probe.is_reached).is_none_or(
+                |Probe { selected, .. }| {
+                    std::mem::replace(&mut previous, selected) == selected && selected.is_some()
+                },
+            )
+        })
+    }
+
+    /// Returns the probe, if this run has one for the container.
+    fn reach_probe(&mut self, container: usize) -> Option<&mut Probe> {
+        let probe = self.probe.as_mut().filter(|probe| probe.container == container)?;
+        probe.is_reached = true;
+        Some(probe)
     }
 
     fn part(&mut self, place: Option<Place>) -> &mut Part {
@@ -105,6 +186,7 @@ impl Tracer {
         let container = *self.known.entry((typeid::of::<V>(), kind, names, len)).or_insert(next);
         if container == next {
             self.shape.containers.push(Container { kind, names, parts: vec![Part::Unknown; len] });
+            self.ways.push((self.path.clone(), self.is_retry));
             for index in 0..len {
                 self.routes.push_back([&self.path[..], &[Place { container, index }]].concat());
             }
@@ -242,6 +324,9 @@ impl<'de> Deserializer<'de> for &mut Tracer {
         visitor: V,
     ) -> Result<V::Value> {
         let container = self.record_container::<V>(Kind::Struct, fields, fields.len())?;
+        if let Some(probe) = self.reach_probe(container) {
+            return visitor.visit_map(probe);
+        }
         match self.routed(container) {
             // The first field is never given by name: it proves that the visitor takes postcard's sequence.
             Some(index @ 1..) if self.is_retry => {
@@ -258,6 +343,9 @@ impl<'de> Deserializer<'de> for &mut Tracer {
         visitor: V,
     ) -> Result<V::Value> {
         let container = self.record_container::<V>(Kind::Enum, variants, variants.len())?;
+        if let Some(probe) = self.reach_probe(container) {
+            return visitor.visit_enum(de::value::MapAccessDeserializer::new(probe));
+        }
         if variants.is_empty() {
             return Err(Error::new("the enum has no variant"));
         }

@@ -15,8 +15,10 @@ use crate::node::codec::error::{Error, Result};
 pub(in crate::node::codec) enum Fit {
     /// A reader of the shape asks for exactly what was written.
     Exact,
-    /// The message fits but for fields that one side skips. A reader that goes by name gets the others.
+    /// The message fits but for fields that the reader skips. A reader that goes by name gets the others.
     Partial,
+    /// The writer has also left out so many fields, for which the reader takes defaults.
+    Sparse(u32),
     /// The bytes are postcard, but a reader of the shape may take them for something else.
     Unproven,
     /// A sequence or map did not state its length. The bytes only tell the size of the message.
@@ -413,8 +415,12 @@ impl Fields<'_, '_> {
 
     #[inline]
     fn skip(&mut self, name: &str) -> Result {
-        self.pass(name);
-        self.writer.lower(Fit::Partial);
+        let fit = match (self.pass(name), self.writer.fit) {
+            (None, _) => Fit::Partial,
+            (Some(_), Fit::Sparse(count)) => Fit::Sparse(count.saturating_add(1)),
+            (Some(_), _) => Fit::Sparse(1),
+        };
+        self.writer.lower(fit);
         Ok(())
     }
 

@@ -3,12 +3,8 @@
 use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use tokio::time::sleep_until;
 
 use crate::node::codec::Message;
-use crate::node::time::now;
 use crate::node::topic::reports::try_clone;
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 
@@ -23,10 +19,8 @@ pub(in crate::node::topic) struct Input<T: Message> {
     member: Receiver<T>,
     /// Retained messages, which come first.
     replay: VecDeque<(Seq, Arc<T>)>,
-    /// While the replay is shorter than this, it takes the member's messages, too.
+    /// While the replay is shorter than this, it takes the member's messages, too. 0 once the subscriber has caught up.
     replay_max: usize,
-    /// Since when the link has been full.
-    full_since: Option<Instant>,
 }
 
 impl<T: Message> Input<T> {
@@ -35,7 +29,8 @@ impl<T: Message> Input<T> {
         replay: VecDeque<(Seq, Arc<T>)>,
         retain: usize,
     ) -> Self {
-        Self { member, replay, replay_max: 2 * retain, full_since: None }
+        let replay_max = if replay.is_empty() { 0 } else { 2 * retain };
+        Self { member, replay, replay_max }
     }
 
     pub(in crate::node::topic) fn is_replaying(&self) -> bool {
@@ -80,11 +75,11 @@ impl<T: Message> Input<T> {
         }
     }
 
-    /// The link is full. Waits until it has been so for too long. Cancel safe.
+    /// The link is full. Takes the new messages into the replay, for as long as that has space. Cancel safe.
     ///
-    /// A replay fills any link. So the replay first takes the new messages, and the publishers go on.
-    pub(in crate::node::topic) async fn overrun(&mut self, patience: Duration) {
-        while (1..self.replay_max).contains(&self.replay.len()) {
+    /// A replay fills any link, and the link stays full for some time after it. The publishers go on meanwhile.
+    pub(in crate::node::topic) async fn extend_replay(&mut self) {
+        while self.replay.len() < self.replay_max {
             let keep: Visit<'_, T> =
                 &mut |seq, message: &T| self.replay.push_back((seq, Arc::new(message.clone())));
             match self.member.recv_batch_ref_async(MESSAGES, keep).await {
@@ -93,15 +88,13 @@ impl<T: Message> Input<T> {
                 Err(RecvError::Closed) => pending().await,
             }
         }
-        match self.full_since.get_or_insert_with(now).checked_add(patience) {
-            Some(end) => sleep_until(end.into()).await,
-            None => pending().await,
-        }
     }
 
-    /// The link is not full.
-    pub(in crate::node::topic) fn relieve(&mut self) {
-        self.full_since = None;
+    /// The subscriber has handled most of what its link has. After a replay, it is one like any other from now on.
+    pub(in crate::node::topic) fn note_caught_up(&mut self) {
+        if !self.is_replaying() && std::mem::take(&mut self.replay_max) > 0 {
+            self.replay = VecDeque::new();
+        }
     }
 
     /// Returns the messages that are left: the number of each, if it has one, and its value, if there is a copy.

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker, ready};
 use parking_lot::Mutex;
 
 use crate::engine::{MemberOptions, Selectable};
-use crate::node::codec::Message;
+use crate::node::codec::{Message, size_of_message};
 use crate::node::topic::reports::discard;
 use crate::{Group, Receiver, RecvError, Seq};
 
@@ -25,6 +25,10 @@ struct Log<T: Message> {
     waker: Option<Waker>,
     messages: VecDeque<(Seq, Arc<T>)>,
     messages_max: usize,
+    /// With a limit in bytes: that limit, the size of each message, and their sum.
+    bytes_max: Option<usize>,
+    sizes: VecDeque<usize>,
+    bytes: usize,
     /// The number of the last message that has made way.
     dropped: Seq,
 }
@@ -39,7 +43,12 @@ pub(in crate::node::topic) struct Replay<T> {
 }
 
 impl<T: Message> Retained<T> {
-    pub(in crate::node::topic) fn new(group: &Group<T>, name: &str, messages_max: usize) -> Self {
+    pub(in crate::node::topic) fn new(
+        group: &Group<T>,
+        name: &str,
+        messages_max: usize,
+        bytes_max: Option<usize>,
+    ) -> Self {
         let options = MemberOptions { selectable: Selectable::Never, ..MemberOptions::default() };
         let admit = || group.admit(format!("{name}, retained"), 0, options).0;
         Self(Mutex::new(Log {
@@ -47,12 +56,22 @@ impl<T: Message> Retained<T> {
             waker: None,
             messages: VecDeque::new(),
             messages_max,
+            bytes_max,
+            sizes: VecDeque::new(),
+            bytes: 0,
             dropped: Seq::ZERO,
         }))
     }
 
     pub(in crate::node::topic) fn is_empty(&self) -> bool {
         self.0.lock().messages.is_empty()
+    }
+
+    /// Returns how many messages of the present size the topic can retain.
+    pub(in crate::node::topic) fn capacity(&self) -> usize {
+        let log = self.0.lock();
+        let size = log.bytes.div_ceil(log.messages.len().max(1)).max(1);
+        log.bytes_max.map_or(usize::MAX, |max| max / size).min(log.messages_max)
     }
 
     /// Records until the group has no source.
@@ -97,13 +116,26 @@ impl<T: Message> Retained<T> {
 
 impl<T: Message> Log<T> {
     fn push(&mut self, seq: Seq, message: T) {
-        if self.messages.len() == self.messages_max
-            && let Some((oldest, message)) = self.messages.pop_front()
-        {
+        if self.bytes_max.is_some() {
+            let size = size_of_message(&message);
+            self.sizes.push_back(size);
+            self.bytes += size;
+        }
+        if self.messages.len() == self.messages_max {
+            self.drop_oldest();
+        }
+        self.messages.push_back((seq, Arc::new(message)));
+        while self.bytes_max.is_some_and(|max| self.bytes > max) {
+            self.drop_oldest();
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        self.bytes -= self.sizes.pop_front().unwrap_or(0);
+        if let Some((oldest, message)) = self.messages.pop_front() {
             self.dropped = oldest;
             discard(message);
         }
-        self.messages.push_back((seq, Arc::new(message)));
     }
 
     /// Reads from the recorder, which clones the message. If that panics, the topic retains nothing any more.

@@ -3,22 +3,62 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Instant;
 
 use tokio::sync::oneshot;
 
 use crate::Seq;
+use crate::node::codec::{Agreed, EncodeError, Message, size_of_message};
 use crate::node::identity::NodeId;
+use crate::node::link::Label;
 use crate::node::reason::Ended;
 use crate::node::topic::loss::Undeliverable;
+use crate::node::topic::reports::try_clone;
 
-pub(in crate::node::topic) struct Job<T> {
-    pub(in crate::node::topic) message: T,
+/// A message of any type. So pools, and the links of their workers, are compiled once for all topics.
+pub(in crate::node::topic) trait AnyMessage: Any + Send + Sync {
+    /// Appends the message to `out`. After an error, the caller removes what was appended.
+    fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>>;
+
+    /// Returns the size that counts for a limit in bytes.
+    fn size(&self) -> usize;
+
+    /// None if the message's `clone` panics.
+    fn try_clone(&self) -> Option<Box<dyn AnyMessage>>;
+}
+
+impl<T: Message> AnyMessage for T {
+    fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>> {
+        agreed.format().encode(self, agreed.message_max, out)
+    }
+
+    fn size(&self) -> usize {
+        size_of_message(self)
+    }
+
+    fn try_clone(&self) -> Option<Box<dyn AnyMessage>> {
+        Some(Box::new(try_clone(self)?))
+    }
+}
+
+impl dyn AnyMessage {
+    pub(in crate::node::topic) fn into_typed<T: Message>(self: Box<Self>) -> T {
+        *(self as Box<dyn Any>).downcast().expect("a topic has one type of messages")
+    }
+}
+
+pub(in crate::node::topic) struct Job {
+    pub(in crate::node::topic) message: Box<dyn AnyMessage>,
     /// The message's sequence number, if it has one.
     pub(in crate::node::topic) seq: Option<Seq>,
-    /// How many workers have had the job before.
+    /// How many workers may have begun the job before, or have refused it.
     pub(in crate::node::topic) repeats: u32,
+    /// The workers that have failed at the job. They get it again only if the pool has no other.
+    pub(in crate::node::topic) avoids: Vec<u64>,
     /// Of a request: waits for the answer.
     pub(in crate::node::topic) asker: Option<Asker>,
+    /// When the pool has got the job.
+    pub(super) added_at: Option<Instant>,
     pub(in crate::node::topic) tag: Tag,
 }
 
@@ -28,19 +68,24 @@ pub(in crate::node::topic) struct Tag {
     /// How many jobs the pool had before.
     pub(super) order: u64,
     /// The hash of the key.
-    pub(super) key: Option<u64>,
+    pub(in crate::node::topic) key: Option<u64>,
+    /// The size of the message, if the pool has a limit in bytes.
+    pub(super) bytes: u32,
     pub(super) is_repeated: bool,
 }
 
-impl<T> Job<T> {
-    pub(in crate::node::topic) fn new(message: T, seq: Option<Seq>, key: Option<u64>) -> Self {
-        Self {
-            message,
-            seq,
-            repeats: 0,
-            asker: None,
-            tag: Tag { order: 0, key, is_repeated: false },
-        }
+impl Job {
+    pub(in crate::node::topic) fn new(
+        message: Box<dyn AnyMessage>,
+        seq: Option<Seq>,
+        key: Option<u64>,
+    ) -> Self {
+        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false };
+        Self { message, seq, repeats: 0, avoids: Vec::new(), asker: None, added_at: None, tag }
+    }
+
+    pub(in crate::node::topic) fn label(&self) -> Label {
+        Label { seq: self.seq.unwrap_or_default(), repeats: self.repeats }
     }
 }
 
@@ -64,6 +109,8 @@ pub(in crate::node::topic) enum Response {
     /// The server has not got the request.
     BadRequest(Undeliverable),
     BadAnswer(Undeliverable),
+    /// The server has not begun the request, and never will.
+    Recalled,
 }
 
 /// The kinds of responses. The kind is the last byte, so the answer need not move.
@@ -71,15 +118,17 @@ const ANSWER: u8 = 0;
 const UNANSWERED: u8 = 1;
 const BAD_REQUEST: u8 = 2;
 const BAD_ANSWER: u8 = 3;
+const RECALLED: u8 = 4;
 
 impl Response {
     pub(in crate::node::topic) fn into_wire(self) -> Vec<u8> {
         let (mut bytes, kind) = match self {
-            Self::Value(_) => unreachable!("the desk of a link encodes its answers"),
+            Self::Value(_) => unreachable!("the responder of a link encodes its answers"),
             Self::Encoded(answer, _) => (answer, ANSWER),
             Self::Unanswered => (Vec::new(), UNANSWERED),
             Self::BadRequest(reason) => (reason.to_wire(), BAD_REQUEST),
             Self::BadAnswer(reason) => (reason.to_wire(), BAD_ANSWER),
+            Self::Recalled => (Vec::new(), RECALLED),
         };
         bytes.push(kind);
         bytes
@@ -90,6 +139,7 @@ impl Response {
             Some(ANSWER) => Self::Encoded(bytes, format.clone()),
             Some(BAD_REQUEST) => Self::BadRequest(Undeliverable::from_wire(&bytes)),
             Some(BAD_ANSWER) => Self::BadAnswer(Undeliverable::from_wire(&bytes)),
+            Some(RECALLED) => Self::Recalled,
             _ => Self::Unanswered,
         }
     }

@@ -1,68 +1,98 @@
 //! `Pool`: the workers of one name, and the jobs of this node for them. The servers of a service are a pool, too.
 //!
 //! ```text
-//!   group ──▶ feeder ──┐                   ┌──▶ seat ══ link ═▶ worker on another node
+//!   group ──▶ feeder ──┐                   ┌──▶ link ═══════▶ worker on another node
 //!                      ├──▶ Pool: Schedule ┤
-//!   Service::ask ──────┘                   └──▶ seat ─────────▶ worker on this node
+//!   Service::ask ──────┘                   └──▶ task ───────▶ worker on this node
 //! ```
 //!
-//! Each publisher's node has its own pool, so nodes need not agree on anything. `job` has what passes, and `schedule`
-//! decides. The pool puts the schedule behind a lock. Feeders and seats are tasks: see `publish`.
+//! Each publisher's node has its own pool, so nodes need not agree on anything. `job` has what passes, `worker` what is
+//! known of a worker, and `schedule` decides. The pool puts the schedule behind a lock, and `handle` is a link's view
+//! of it. Feeders and links are tasks: see `publish`.
 
+mod handle;
 mod job;
 mod schedule;
+mod worker;
 
+pub(super) use handle::WorkerHandle;
 pub use job::AskError;
-pub(super) use job::{AnyFormat, Asker, Job, Responded, Response, Tag};
-pub(super) use schedule::Rank;
+pub(super) use job::{AnyFormat, AnyMessage, Asker, Job, Responded, Response, Tag};
+pub(super) use worker::{Health, Profile};
 
-use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
+use crate::node::stats::{PoolStats, WorkerStats};
+use crate::node::time::now;
+use crate::sync::unique_id;
 use crate::{Address, Clock, Progress, Seq};
-use schedule::{Duty, Schedule, move_jobs};
+use schedule::Schedule;
+use worker::{Duty, Worker};
 
 /// The most jobs that a worker may hold.
 pub(super) const PREFETCH_MAX: usize = 1 << 16;
 
-pub(super) struct Pool<T> {
-    /// How many jobs may wait for a worker.
-    pub(super) capacity: usize,
+pub(super) struct Pool {
+    pub(super) name: String,
+    pub(super) limits: Limits,
     /// This lock orders the changes of the workers. It comes before that of `state`.
-    pub(super) inlets: Mutex<Inlets<T>>,
-    state: Mutex<State<T>>,
+    pub(super) inlets: Mutex<Inlets>,
+    state: Mutex<State>,
+    /// Tells of each change while the pool lingers.
+    changed: Notify,
+}
+
+pub(super) struct Limits {
+    /// How many jobs may wait for a worker.
+    pub(super) jobs: usize,
+    /// With so many bytes of unfinished jobs, the pool takes no further one.
+    pub(super) bytes: Option<usize>,
+    /// How long the pool outlives its last worker.
+    pub(super) linger: Duration,
 }
 
 /// How the messages of the topic's group reach the pool.
-pub(super) struct Inlets<T> {
-    /// The pool's member of the group, while a worker is active.
-    pub(super) member: Option<Address<T>>,
+#[derive(Default)]
+pub(super) struct Inlets {
+    /// The pool's member of the group, while a worker is active or the pool lingers.
+    pub(super) member: Option<Address<()>>,
     /// That member, and former ones whose feeders may still run.
-    pub(super) receivers: Vec<(Address<T>, Progress)>,
+    pub(super) receivers: Vec<(Address<()>, Progress)>,
     /// Closes at the end of the last feeder. The next one begins then.
     pub(super) last_feeder: Option<oneshot::Receiver<()>>,
 }
 
-struct State<T> {
-    schedule: Schedule<T>,
+#[derive(Default)]
+struct State {
+    schedule: Schedule,
     feeders: usize,
     /// The feeder that waits for free space.
     feeder: Option<Waker>,
-    /// How many jobs are neither finished nor reported.
+    /// How many jobs are neither finished nor reported, and their bytes if there is a limit for them.
     open: u64,
+    open_bytes: usize,
     flushes: Vec<Flush>,
     /// The last worker that has left, and why.
     last_end: Option<(NodeId, Ended)>,
-    /// The node has left, or the engine is closed.
+    /// Set while the pool keeps its jobs for a worker that has yet to come.
+    lingering: Option<Period>,
+    /// The node leaves, or the engine is closed.
     is_closed: bool,
+    /// Each worker has to end at once, for this reason.
+    aborted: Option<Ended>,
 }
+
+/// Tells one time without an active worker from the next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Period(u64);
 
 /// Waits for the jobs with an order below `before`.
 struct Flush {
@@ -71,76 +101,152 @@ struct Flush {
     done: oneshot::Sender<()>,
 }
 
-/// Names a worker of a pool.
-pub(super) struct Post<T> {
-    pub(super) pool: Arc<Pool<T>>,
-    pub(super) worker: u64,
+/// Jobs that no worker is left for.
+pub(super) struct Orphans {
+    pub(super) jobs: Vec<Job>,
+    /// The node of the last worker, and the reason of its end.
+    pub(super) last_end: Option<(NodeId, Ended)>,
 }
 
-/// What a seat finds when it looks at the pool.
-pub(super) struct News {
-    /// Something other than the worker's jobs has changed. An ask may be abandoned.
-    pub(super) has_changed: bool,
-    pub(super) is_closed: bool,
-}
-
-/// Jobs that no worker is left for, with the node of the last one, and the reason of its end.
-pub(super) type Orphans<T> = Option<(Vec<Job<T>>, NodeId, Ended)>;
-
-impl<T> Pool<T> {
-    pub(super) fn new(capacity: usize) -> Self {
-        let inlets = Inlets { member: None, receivers: Vec::new(), last_feeder: None };
-        let state = State {
-            schedule: Schedule::new(),
-            feeders: 0,
-            feeder: None,
-            open: 0,
-            flushes: Vec::new(),
-            last_end: None,
-            is_closed: false,
-        };
-        Self { capacity, inlets: Mutex::new(inlets), state: Mutex::new(state) }
+impl Pool {
+    pub(super) fn new(name: String, limits: Limits) -> Self {
+        Self {
+            name,
+            limits,
+            inlets: Mutex::default(),
+            state: Mutex::default(),
+            changed: Notify::new(),
+        }
     }
 
     /// Changes the state, and then wakes the tasks that the change concerns.
-    fn change<R>(&self, change: impl FnOnce(&mut State<T>) -> R) -> R {
+    fn change<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
         let mut state = self.state.lock();
+        let lingers = state.lingering.is_some();
         let result = change(&mut state);
+        if state.is_finished() {
+            state.schedule.tell_all();
+        }
         let mut wake_ups = std::mem::take(&mut state.schedule.wake_ups);
-        if state.schedule.waiting() <= self.capacity / 2 {
+        if self.is_half_free(&state) {
             wake_ups.add(state.feeder.take());
         }
         drop(state);
+        if lingers {
+            self.changed.notify_waiters();
+        }
         result
     }
 
+    // ── workers ────────────────────────────────────────────────────────────────────────────────────────────
+
     pub(super) fn count_active(&self) -> usize {
         self.state.lock().schedule.count_active()
+    }
+
+    /// Returns the ids of the workers.
+    pub(super) fn workers(&self) -> Vec<u64> {
+        self.state.lock().schedule.workers().iter().map(|worker| worker.id).collect()
+    }
+
+    pub(super) fn join(&self, id: u64, profile: Profile) {
+        let profile = Profile { prefetch: profile.prefetch.clamp(1, PREFETCH_MAX), ..profile };
+        self.change(|state| {
+            state.stop_lingering();
+            let duty = state.aborted.map_or(Duty::Active, Duty::Ended);
+            state.schedule.join(Worker::new(id, profile, duty));
+        });
+    }
+
+    /// Takes no further requests. The workers finish what there is, or end at once for this `reason`.
+    pub(super) fn close(&self, reason: Option<Ended>) {
+        self.change(|state| {
+            state.is_closed = true;
+            if let Some(reason) = reason {
+                state.aborted = Some(reason);
+                state.stop_lingering();
+                state.schedule.set_duty(|_| true, Duty::Ended(reason));
+            }
+        });
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.state.lock().is_closed
     }
 
-    /// Returns the ids of the workers.
-    pub(super) fn workers(&self) -> Vec<u64> {
-        self.state.lock().schedule.workers().map(|worker| worker.id).collect()
+    /// Whether a new worker could get a job.
+    pub(super) fn takes_workers(&self) -> bool {
+        self.state.lock().takes_workers()
     }
 
-    pub(super) fn join(&self, worker: u64, rank: Rank, prefetch: usize) {
-        self.change(|state| {
-            let duty = if state.is_closed { Duty::Draining } else { Duty::Active };
-            state.schedule.join(worker, rank, prefetch.clamp(1, PREFETCH_MAX), duty);
+    // ── the time without a worker ──────────────────────────────────────────────────────────────────────────
+
+    /// Keeps the jobs for a new worker from now on, unless that is of no use.
+    pub(super) fn begin_lingering(&self) -> Option<Period> {
+        let mut state = self.state.lock();
+        let lingers = !self.limits.linger.is_zero() && state.takes_workers();
+        state.lingering = lingers.then(|| Period(unique_id()));
+        state.lingering
+    }
+
+    pub(super) fn lingering(&self) -> Option<Period> {
+        self.state.lock().lingering
+    }
+
+    /// The draining workers get only the jobs that the pool has by now.
+    pub(super) fn limit_drain(&self, period: Period) {
+        self.change_within(period, |state| {
+            state.schedule.drain_limit = Some(state.schedule.added());
         });
     }
 
-    /// Takes no further requests and workers. The workers finish what there is, or end for this `reason`.
-    pub(super) fn close(&self, reason: Option<Ended>) {
+    pub(super) fn end_lingering(&self, period: Period) {
+        self.change_within(period, State::stop_lingering);
+    }
+
+    fn change_within(&self, period: Period, change: fn(&mut State)) {
         self.change(|state| {
-            state.is_closed = true;
-            state.schedule.set_duty(|_| true, reason.map_or(Duty::Draining, Duty::Ended));
+            if state.lingering == Some(period) {
+                change(state);
+                state.schedule.assign();
+            }
         });
     }
+
+    /// Waits until a pool that lingers has no worker at all.
+    pub(super) async fn emptied(&self) {
+        self.wait_until(|state| state.schedule.workers().is_empty()).await;
+    }
+
+    /// Waits until the pool has a new worker, or needs none any more.
+    pub(super) async fn period_ended(&self, period: Period) {
+        self.wait_until(|state| state.lingering != Some(period) || state.is_finished()).await;
+    }
+
+    async fn wait_until(&self, holds: impl Fn(&State) -> bool) {
+        loop {
+            let changed = self.changed.notified();
+            if holds(&self.state.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Takes the jobs of a pool that has ended. The caller reports them, and [settles](Self::settle) them.
+    pub(super) fn take_orphans(&self) -> Option<Orphans> {
+        let state = &mut *self.state.lock();
+        let jobs =
+            if state.lingering.is_none() { state.schedule.take_orphans() } else { return None };
+        (!jobs.is_empty()).then(|| Orphans { jobs, last_end: state.last_end.clone() })
+    }
+
+    /// These orphans are reported.
+    pub(super) fn settle(&self, tags: &[Tag]) {
+        self.change(|state| state.settle(tags));
+    }
+
+    // ── jobs ───────────────────────────────────────────────────────────────────────────────────────────────
 
     pub(super) fn add_feeder(&self) {
         self.state.lock().feeders += 1;
@@ -153,16 +259,27 @@ impl<T> Pool<T> {
         });
     }
 
-    /// Returns how many further jobs may wait.
+    /// Returns how many further jobs may be added at once.
     pub(super) fn free_space(&self) -> usize {
-        self.capacity.saturating_sub(self.state.lock().schedule.waiting())
+        let state = self.state.lock();
+        let free = self.limits.jobs.saturating_sub(state.schedule.waiting());
+        // The size of the next job is not known yet.
+        self.limits.bytes.map_or(free, |_| free.min(self.has_free_bytes(&state).into()))
+    }
+
+    fn has_free_bytes(&self, state: &State) -> bool {
+        self.limits.bytes.is_none_or(|max| state.open_bytes < max)
+    }
+
+    fn is_half_free(&self, state: &State) -> bool {
+        state.schedule.waiting() <= self.limits.jobs / 2 && self.has_free_bytes(state)
     }
 
     /// Waits until at most half of the capacity is in use.
     pub(super) fn half_free(&self) -> impl Future<Output = ()> {
         poll_fn(|cx| {
             let mut state = self.state.lock();
-            if state.schedule.waiting() <= self.capacity / 2 {
+            if self.is_half_free(&state) {
                 return Poll::Ready(());
             }
             state.feeder = Some(cx.waker().clone());
@@ -170,34 +287,48 @@ impl<T> Pool<T> {
         })
     }
 
-    /// Takes all `jobs`. The caller reports the orphans, and [settles](Self::settle) them.
-    pub(super) fn add(&self, jobs: &mut Vec<Job<T>>) -> Orphans<T> {
+    /// Notes the time and the size of new jobs. That runs the program's code, so no lock is held.
+    fn measure(&self, jobs: &mut [Job]) {
+        let now = now();
+        for job in jobs {
+            job.added_at = Some(now);
+            if self.limits.bytes.is_some() {
+                job.tag.bytes = job.message.size().try_into().unwrap_or(u32::MAX);
+            }
+        }
+    }
+
+    /// Takes all `jobs`. They may be orphans then.
+    pub(super) fn add(&self, jobs: &mut Vec<Job>) {
+        self.measure(jobs);
         self.change(|state| {
-            state.open += jobs.len() as u64;
-            state.schedule.add_all(jobs);
+            jobs.drain(..).for_each(|job| _ = state.add(job));
             state.schedule.assign();
-            state.take_orphans()
-        })
+        });
     }
 
     /// Takes the `jobs` that would wait behind less than half of the capacity. So a stuck worker costs only its own.
-    pub(super) fn add_some(&self, jobs: &mut Vec<Job<T>>) -> Orphans<T> {
+    pub(super) fn add_some(&self, jobs: &mut Vec<Job>) {
+        self.measure(jobs);
         self.change(|state| {
             for job in std::mem::take(jobs) {
-                if state.schedule.ahead_of(job.tag) < self.capacity.div_ceil(2) {
-                    state.open += 1;
-                    state.schedule.add(job);
+                if self.fits(state, &job, self.limits.jobs.div_ceil(2)) {
+                    state.add(job);
                     state.schedule.assign();
                 } else {
                     jobs.push(job);
                 }
             }
-            state.take_orphans()
-        })
+        });
+    }
+
+    fn fits(&self, state: &mut State, job: &Job, ahead_max: usize) -> bool {
+        state.schedule.ahead_of(job.tag) < ahead_max && self.has_free_bytes(state)
     }
 
     /// Takes a request, if a server is active and there is space. Otherwise it stays in `job`.
-    pub(super) fn ask(&self, job: &mut Option<Job<T>>) -> Result<Tag, AskError> {
+    pub(super) fn ask(&self, job: &mut Option<Job>) -> Result<Tag, AskError> {
+        self.measure(job.as_mut_slice());
         self.change(|state| {
             if state.is_closed {
                 return Err(AskError::Left);
@@ -205,17 +336,16 @@ impl<T> Pool<T> {
             if state.schedule.count_active() == 0 {
                 return Err(AskError::NoServer);
             }
-            let job = job.take_if(|job| state.schedule.ahead_of(job.tag) < self.capacity);
-            let tag = state.schedule.add(job.ok_or(AskError::Busy)?);
-            state.open += 1;
+            let job = job.take_if(|job| self.fits(state, job, self.limits.jobs));
+            let tag = state.add(job.ok_or(AskError::Busy)?);
             state.schedule.assign();
             Ok(tag)
         })
     }
 
-    /// Nothing waits for an answer any more. Returns the request if no server has taken it.
-    pub(super) fn abandon(&self, tag: Tag) -> Option<Job<T>> {
-        self.change(|state| {
+    /// Nothing waits for an answer any more. Ends the request, and returns true, if no server has taken it.
+    pub(super) fn abandon(&self, tag: Tag) -> bool {
+        let job = self.change(|state| {
             let job = state.schedule.withdraw(tag);
             match job {
                 Some(_) => state.settle(&[tag]),
@@ -223,29 +353,26 @@ impl<T> Pool<T> {
             }
             state.schedule.assign();
             job
-        })
+        });
+        let Some(asker) = job.and_then(|job| job.asker) else { return false };
+        // The ask may have gone.
+        drop(asker.send(Err(AskError::Timeout { may_have_run: false })));
+        true
     }
 
-    /// These orphans are reported.
-    pub(super) fn settle(&self, tags: &[Tag]) {
-        self.state.lock().settle(tags);
-    }
-
-    /// Waits until the jobs that the pool has now are finished or reported.
-    fn flushed(&self) -> impl Future<Output = ()> + use<T> {
-        let (done, wait) = oneshot::channel();
-        let state = &mut *self.state.lock();
-        state.flushes.retain(|flush| !flush.done.is_closed());
-        if state.open > 0 {
-            state.flushes.push(Flush { before: state.schedule.added(), open: state.open, done });
-        }
-        async { drop(wait.await) }
-    }
-}
-
-impl<T: Send + Sync + 'static> Pool<T> {
     /// Waits until the messages that were sent to the pool by now are finished or reported.
     pub(super) fn flush(self: Arc<Self>, clock: Clock) -> impl Future<Output = ()> {
+        let fed = self.fed(clock);
+        async move {
+            fed.await;
+            let (done, wait) = oneshot::channel();
+            self.state.lock().add_flush(done);
+            wait.await.ok();
+        }
+    }
+
+    /// Waits until the pool has the messages that were sent to it by now.
+    pub(super) fn fed(&self, clock: Clock) -> impl Future<Output = ()> + use<> {
         let receivers = self.inlets.lock().receivers.clone();
         let backlogs: Vec<_> = receivers.iter().map(|(address, _)| address.backlog()).collect();
         async move {
@@ -264,14 +391,37 @@ impl<T: Send + Sync + 'static> Pool<T> {
                     }
                 }
             }
-            self.flushed().await;
+        }
+    }
+
+    pub(super) fn stats(&self) -> PoolStats {
+        let in_lanes: u64 = self.inlets.lock().receivers.iter().map(|(it, _)| it.unread()).sum();
+        let schedule = &self.state.lock().schedule;
+        let first = schedule.waiting_jobs().filter_map(|job| job.added_at).min();
+        let stats_of = |worker: &Worker| WorkerStats {
+            node: worker.profile.node.clone(),
+            id: worker.profile.name.clone(),
+            held: worker.load() as u64,
+        };
+        PoolStats {
+            name: self.name.clone(),
+            waiting: in_lanes + schedule.waiting() as u64,
+            oldest: first.map_or(Duration::ZERO, |first| now().saturating_duration_since(first)),
+            workers: schedule.workers().iter().map(stats_of).collect(),
         }
     }
 }
 
-impl<T> State<T> {
+impl State {
+    fn add(&mut self, job: Job) -> Tag {
+        self.open += 1;
+        self.open_bytes += job.tag.bytes as usize;
+        self.schedule.add(job)
+    }
+
     fn settle(&mut self, tags: &[Tag]) {
         self.open -= tags.len() as u64;
+        self.open_bytes -= tags.iter().map(|tag| tag.bytes as usize).sum::<usize>();
         // The drop of a flush ends its wait.
         self.flushes.retain_mut(|flush| {
             flush.open -= tags.iter().filter(|tag| tag.order < flush.before).count() as u64;
@@ -279,87 +429,25 @@ impl<T> State<T> {
         });
     }
 
-    fn take_orphans(&mut self) -> Orphans<T> {
-        let jobs = Some(self.schedule.take_orphans()).filter(|jobs| !jobs.is_empty())?;
-        let (node, reason) = self.last_end.clone().expect("a pool has a worker before it has jobs");
-        Some((jobs, node, reason))
-    }
-}
-
-impl<T> Post<T> {
-    /// The worker finishes what it has. It gets further jobs only if no other worker is active.
-    pub(super) fn drain(&self) {
-        self.set_duty(Duty::Draining);
-    }
-
-    /// The worker's seat has to end at once.
-    pub(super) fn end(&self, reason: Ended) {
-        self.set_duty(Duty::Ended(reason));
-    }
-
-    fn set_duty(&self, duty: Duty) {
-        self.pool.change(|state| state.schedule.set_duty(|id| id == self.worker, duty));
-    }
-
-    /// Returns how many jobs the worker holds, if it is active.
-    pub(super) fn held_if_active(&self) -> Option<u64> {
-        let mut state = self.pool.state.lock();
-        let worker = state.schedule.worker(self.worker)?;
-        (worker.duty == Duty::Active).then_some(worker.held as u64)
-    }
-
-    /// Moves at most `max` assigned jobs to `jobs`. Is ready if there were some, or if something else has changed.
-    /// The error says that the seat has to end.
-    pub(super) fn poll_news(
-        &self,
-        cx: &Context<'_>,
-        max: usize,
-        jobs: &mut VecDeque<Job<T>>,
-    ) -> Poll<Result<News, Ended>> {
-        let state = &mut *self.pool.state.lock();
-        let worker = state.schedule.worker(self.worker).expect("only its seat removes a worker");
-        if let Duty::Ended(reason) = worker.duty {
-            return Poll::Ready(Err(reason));
+    /// Drops `done` when the jobs that the pool has now are finished or reported.
+    fn add_flush(&mut self, done: oneshot::Sender<()>) {
+        self.flushes.retain(|flush| !flush.done.is_closed());
+        if self.open > 0 {
+            self.flushes.push(Flush { before: self.schedule.added(), open: self.open, done });
         }
-        let has_changed = std::mem::take(&mut worker.has_news);
-        if !has_changed && (max == 0 || worker.assigned.is_empty()) {
-            worker.waker = Some(cx.waker().clone());
-            return Poll::Pending;
-        }
-        move_jobs(&mut worker.assigned, max, jobs);
-        Poll::Ready(Ok(News { has_changed, is_closed: state.is_closed }))
     }
 
-    /// These jobs of the worker are finished, or reported.
-    pub(super) fn finish(&self, tags: &[Tag]) {
-        self.pool.change(|state| {
-            state.schedule.finish(self.worker, tags);
-            state.settle(tags);
-            state.schedule.assign();
-        });
+    fn stop_lingering(&mut self) {
+        self.lingering = None;
+        self.schedule.drain_limit = None;
     }
 
-    /// Whether the worker drains, holds no job, and is not needed for the rest.
-    pub(super) fn is_through(&self) -> bool {
-        let state = &mut *self.pool.state.lock();
-        let is_needed = state.schedule.count_active() == 0
-            && (state.feeders > 0 || state.schedule.waiting() > 0);
-        let worker = state.schedule.worker(self.worker);
-        !is_needed && worker.is_none_or(|worker| worker.duty == Duty::Draining && worker.held == 0)
+    /// Whether the pool has no job, and will never have one.
+    fn is_finished(&self) -> bool {
+        self.is_closed && self.feeders == 0 && self.open == 0
     }
 
-    /// Removes the worker, which was on this node. Other workers get the `returned` jobs.
-    pub(super) fn leave(&self, node: NodeId, reason: Ended, returned: Vec<Job<T>>) -> Orphans<T> {
-        self.pool.change(|state| {
-            state.last_end = Some((node, reason));
-            state.schedule.remove(self.worker, returned);
-            state.take_orphans()
-        })
-    }
-}
-
-impl<T> Clone for Post<T> {
-    fn clone(&self) -> Self {
-        Self { pool: self.pool.clone(), worker: self.worker }
+    fn takes_workers(&self) -> bool {
+        self.aborted.is_none() && !self.is_finished()
     }
 }

@@ -1,9 +1,9 @@
 //! `Schedule`: which worker gets which job, and when. A state machine without I/O.
 //!
 //! ```text
-//!   add ──▶ waiting ──a worker has credit──▶ assigned ──take──▶ with the worker's seat ──▶ finish
-//!              ▲                                                         │
-//!              └──────────────────── remove: the worker is lost ◀────────┘
+//!   add ──▶ waiting ──a worker has credit──▶ assigned ──take──▶ in flight ──▶ finished
+//!              ▲                                                    │
+//!              └── recalled, refused, overdue, or the worker is lost ┘
 //! ```
 //!
 //! - A worker has *credit* while it holds fewer jobs than its prefetch.
@@ -12,95 +12,58 @@
 //! - All unfinished jobs of a key are with one worker, its *holder*. If the owner is another one, the next jobs of the
 //!   key are parked until the holder has finished. So a key stays in order when its owner changes.
 //! - A worker holds one repeated job at a time. A job that ends each of its workers then uses up only its own repeats.
+//!   A repeated job that waits blocks only the later jobs of its key.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::{Entry, HashMap};
-use std::task::Waker;
 
 use super::job::{Job, Tag};
-use crate::engine::key_hash::mix;
-use crate::node::reason::Ended;
+use super::worker::{Duty, Health, Worker};
 use crate::sync::WakeUps;
 
 /// A worker gets at most one of so many portions of its even share of the waiting jobs at once.
 const PORTIONS: usize = 4;
 
-/// Decides over a worker's keys. Of two workers with one id, that of the later process gets them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::node::topic) struct Rank {
-    pub(in crate::node::topic) share: u64,
-    pub(in crate::node::topic) life: u64,
-    pub(in crate::node::topic) subscription: u64,
-}
-
-/// In the order of preference.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Duty {
-    Active,
-    /// The worker gets further jobs only if no worker is active.
-    Draining,
-    /// The worker has to end at once.
-    Ended(Ended),
-}
-
-pub(super) struct Worker<T> {
-    pub(super) id: u64,
-    pub(super) duty: Duty,
-    rank: Rank,
-    prefetch: usize,
-    /// How many jobs are assigned or taken, and not finished.
-    pub(super) held: usize,
-    holds_repeated: bool,
-    pub(super) assigned: VecDeque<Job<T>>,
-    /// The jobs whose keys it owns, until it has credit.
-    keyed: VecDeque<Job<T>>,
-    /// Something other than its assigned jobs has changed since its seat last looked.
-    pub(super) has_news: bool,
-    pub(super) waker: Option<Waker>,
-}
-
-impl<T> Worker<T> {
-    fn has_credit_for(&self, tag: Tag) -> bool {
-        self.held < self.prefetch && !(tag.is_repeated && self.holds_repeated)
-    }
-}
-
-struct Holder<T> {
+struct Holder {
     worker: u64,
     /// How many jobs of the key it holds.
     jobs: usize,
-    parked: Vec<Job<T>>,
+    parked: Vec<Job>,
 }
 
-pub(super) struct Schedule<T> {
-    workers: Vec<Worker<T>>,
-    /// The jobs without a key. Without workers, all jobs.
-    unkeyed: VecDeque<Job<T>>,
-    holders: HashMap<u64, Holder<T>>,
+#[derive(Default)]
+pub(super) struct Schedule {
+    workers: Vec<Worker>,
+    /// The new jobs without a key. Without workers, also the jobs with keys.
+    unkeyed: VecDeque<Job>,
+    /// The repeated jobs without a key.
+    repeated: VecDeque<Job>,
+    holders: HashMap<u64, Holder>,
     /// How many jobs are not assigned.
     waiting: usize,
     added: u64,
+    /// While no worker is active: the jobs from this order on wait for a new worker, so that a drain ends.
+    pub(super) drain_limit: Option<u64>,
     /// The worker from which the search for a free one begins.
     turn: usize,
     /// The owner of the schedule takes these, and drops them outside its lock.
     pub(super) wake_ups: WakeUps,
 }
 
-impl<T> Schedule<T> {
-    pub(super) fn new() -> Self {
-        Self {
-            workers: Vec::new(),
-            unkeyed: VecDeque::new(),
-            holders: HashMap::new(),
-            waiting: 0,
-            added: 0,
-            turn: 0,
-            wake_ups: WakeUps::default(),
-        }
-    }
-
+impl Schedule {
     pub(super) fn waiting(&self) -> usize {
         self.waiting
+    }
+
+    pub(super) fn waiting_jobs(&self) -> impl Iterator<Item = &Job> {
+        let keyed = self.workers.iter().flat_map(|it| it.keyed.iter().chain(&it.deferred));
+        let parked = self.holders.values().flat_map(|holder| &holder.parked);
+        self.repeated.iter().chain(&self.unkeyed).chain(keyed).chain(parked)
+    }
+
+    /// Whether a job waits that the draining workers have to take.
+    pub(super) fn has_jobs_to_drain(&self) -> bool {
+        self.waiting_jobs().any(|job| job.tag.order < self.limit())
     }
 
     /// How many jobs there have been.
@@ -108,11 +71,11 @@ impl<T> Schedule<T> {
         self.added
     }
 
-    pub(super) fn workers(&self) -> impl Iterator<Item = &Worker<T>> {
-        self.workers.iter()
+    pub(super) fn workers(&self) -> &[Worker] {
+        &self.workers
     }
 
-    pub(super) fn worker(&mut self, id: u64) -> Option<&mut Worker<T>> {
+    pub(super) fn worker(&mut self, id: u64) -> Option<&mut Worker> {
         self.workers.iter_mut().find(|worker| worker.id == id)
     }
 
@@ -120,25 +83,14 @@ impl<T> Schedule<T> {
         self.workers.iter().filter(|worker| worker.duty == Duty::Active).count()
     }
 
-    pub(super) fn join(&mut self, id: u64, rank: Rank, prefetch: usize, duty: Duty) {
-        self.workers.push(Worker {
-            id,
-            duty,
-            rank,
-            prefetch,
-            held: 0,
-            holds_repeated: false,
-            assigned: VecDeque::new(),
-            keyed: VecDeque::new(),
-            has_news: false,
-            waker: None,
-        });
+    pub(super) fn join(&mut self, worker: Worker) {
+        self.workers.push(worker);
         self.reroute(Vec::new());
     }
 
     /// Moves the chosen workers on to a later duty, all at once.
     pub(super) fn set_duty(&mut self, is_chosen: impl Fn(u64) -> bool, duty: Duty) {
-        let may_change = |worker: &&mut Worker<T>| !matches!(worker.duty, Duty::Ended(_));
+        let may_change = |worker: &&mut Worker| !matches!(worker.duty, Duty::Ended(_));
         for worker in self.workers.iter_mut().filter(may_change) {
             if is_chosen(worker.id) {
                 worker.duty = duty;
@@ -147,28 +99,22 @@ impl<T> Schedule<T> {
         self.reroute(Vec::new());
     }
 
-    /// Removes a worker. Other workers get the jobs that it had not taken, and the `returned` ones.
-    pub(super) fn remove(&mut self, id: u64, mut returned: Vec<Job<T>>) {
-        returned.iter_mut().for_each(|job| job.tag.is_repeated = true);
-        for worker in self.workers.extract_if(.., |worker| worker.id == id) {
-            returned.extend(worker.assigned.into_iter().chain(worker.keyed));
-        }
-        let released = self.holders.extract_if(|_, holder| holder.worker == id);
-        returned.extend(released.flat_map(|(_, holder)| holder.parked));
-        self.reroute(returned);
+    /// Removes a worker that has ended, and has returned all its jobs.
+    pub(super) fn remove(&mut self, id: u64) {
+        self.workers.retain(|worker| worker.id != id);
     }
 
     /// Takes all jobs if there is no worker.
-    pub(super) fn take_orphans(&mut self) -> Vec<Job<T>> {
+    pub(super) fn take_orphans(&mut self) -> Vec<Job> {
         if !self.workers.is_empty() {
             return Vec::new();
         }
         self.waiting = 0;
-        std::mem::take(&mut self.unkeyed).into()
+        self.repeated.drain(..).chain(self.unkeyed.drain(..)).collect()
     }
 
     /// Adds a job. [`assign`](Self::assign) has to follow.
-    pub(super) fn add(&mut self, mut job: Job<T>) -> Tag {
+    pub(super) fn add(&mut self, mut job: Job) -> Tag {
         job.tag.order = self.added;
         self.added += 1;
         self.waiting += 1;
@@ -179,48 +125,56 @@ impl<T> Schedule<T> {
 
     /// Returns how many jobs a new one with this tag would wait behind.
     pub(super) fn ahead_of(&mut self, tag: Tag) -> usize {
-        let holder = tag.key.and_then(|key| self.holders.get(&key));
-        holder.map_or(0, |holder| holder.parked.len()) + self.queue_for(tag).len()
+        let parked = tag.key.and_then(|key| self.holders.get(&key)).map_or(0, |it| it.parked.len());
+        let owner = tag.key.and_then(|key| self.owner_of(key));
+        let deferred = owner.map_or(0, |owner| self.workers[owner].deferred.len());
+        parked + deferred + self.queue_for(tag).len()
     }
 
-    /// Takes all `jobs`. [`assign`](Self::assign) has to follow.
-    pub(super) fn add_all(&mut self, jobs: &mut Vec<Job<T>>) {
-        if jobs.iter().any(|job| job.tag.key.is_some()) {
-            return jobs.drain(..).for_each(|job| _ = self.add(job));
+    /// A worker is through with the `finished` jobs, and the `returned` ones wait again.
+    pub(super) fn update(
+        &mut self,
+        id: u64,
+        health: Health,
+        finished: &[Tag],
+        mut returned: Vec<Job>,
+    ) {
+        let Some(worker) = self.worker(id) else { return };
+        let moves_keys = std::mem::replace(&mut worker.health, health).overdue != health.overdue;
+        if health.is_paused {
+            returned.extend(worker.assigned.drain(..));
         }
-        jobs.iter_mut().zip(self.added..).for_each(|(job, order)| job.tag.order = order);
-        self.added += jobs.len() as u64;
-        self.waiting += jobs.len();
-        self.unkeyed.extend(jobs.drain(..));
-    }
-
-    /// A worker is through with these jobs. [`assign`](Self::assign) has to follow.
-    pub(super) fn finish(&mut self, id: u64, tags: &[Tag]) {
-        if let Some(worker) = self.worker(id) {
-            worker.held -= tags.len();
-            worker.holds_repeated =
-                worker.holds_repeated && !tags.iter().any(|tag| tag.is_repeated);
+        self.release(id, finished);
+        if returned.is_empty() && !moves_keys {
+            return self.assign();
         }
-        tags.iter().filter_map(|tag| tag.key).for_each(|key| self.release(key));
+
+        for job in &mut returned {
+            self.release(id, &[job.tag]);
+            job.tag.is_repeated = job.repeats > 0;
+        }
+        self.reroute(returned);
     }
 
-    /// The holder of a key has one job fewer.
-    fn release(&mut self, key: u64) {
-        let Entry::Occupied(mut holder) = self.holders.entry(key) else { return };
-        holder.get_mut().jobs -= 1;
-        if holder.get().jobs == 0 {
-            // The parked jobs are the oldest of their key.
-            for job in holder.remove().parked.into_iter().rev() {
-                self.queue_for(job.tag).push_front(job);
+    /// A worker no longer holds these jobs.
+    fn release(&mut self, id: u64, tags: &[Tag]) {
+        self.worker(id).into_iter().for_each(|worker| worker.release(tags));
+        for key in tags.iter().filter_map(|tag| tag.key) {
+            let Entry::Occupied(mut holder) = self.holders.entry(key) else { continue };
+            holder.get_mut().jobs -= 1;
+            if holder.get().jobs == 0 {
+                // The parked jobs are the oldest of their key.
+                for job in holder.remove().parked.into_iter().rev() {
+                    self.queue_for(job.tag).push_front(job);
+                }
             }
         }
     }
 
-    /// Takes a job back, unless a worker has taken it.
-    pub(super) fn withdraw(&mut self, tag: Tag) -> Option<Job<T>> {
-        let take = |queue: &mut VecDeque<Job<T>>| {
-            queue.remove(queue.iter().position(|job| job.tag == tag)?)
-        };
+    /// Takes a request back, unless a worker has taken it. [`assign`](Self::assign) has to follow.
+    pub(super) fn withdraw(&mut self, tag: Tag) -> Option<Job> {
+        let take =
+            |queue: &mut VecDeque<Job>| queue.remove(queue.iter().position(|job| job.tag == tag)?);
         let holder = tag.key.and_then(|key| self.holders.get_mut(&key));
         let parked = holder.and_then(|it| it.parked.extract_if(.., |job| job.tag == tag).next());
         if let Some(job) = parked.or_else(|| take(self.queue_for(tag))) {
@@ -229,27 +183,46 @@ impl<T> Schedule<T> {
         }
         let mut workers = self.workers.iter_mut();
         let (id, job) = workers.find_map(|it| Some((it.id, take(&mut it.assigned)?)))?;
-        self.finish(id, &[tag]);
+        self.release(id, &[tag]);
         Some(job)
     }
 
-    /// Assigns the waiting jobs for which there is credit, the older ones first.
+    /// Returns the workers that get new jobs, and have not failed at this one.
+    pub(super) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
+        let duty = self.preferred_duty();
+        self.workers.iter().filter(move |it| it.duty == duty && !job.avoids.contains(&it.id))
+    }
+
+    /// Whether a job that has not begun at its `holder` should go to another worker.
+    pub(super) fn should_move(&self, job: &Job, holder: &Worker, has_waited: bool) -> bool {
+        if let Some(key) = job.tag.key {
+            return self.owner_of(key).is_some_and(|owner| self.workers[owner].id != holder.id);
+        }
+        // With a smaller difference, jobs would go back and forth.
+        let is_freer = |other: &Worker| {
+            self.credit_for(other, job.tag) > 0 && 2 * other.load() <= holder.load()
+        };
+        self.untried(job).any(|other| other.duty != holder.duty || has_waited && is_freer(other))
+    }
+
+    /// Assigns the waiting jobs for which there is credit: the repeated ones, and then the older ones first.
     pub(super) fn assign(&mut self) {
         let duty = self.preferred_duty();
+        self.assign_repeated(duty);
         loop {
-            let next = self.unkeyed.front().map(|job| job.tag);
-            let before = next.map_or(u64::MAX, |tag| tag.order);
+            let next = self.unkeyed.front().map(|job| job.tag).filter(|it| it.order < self.limit());
+            let before = next.map_or_else(|| self.limit(), |tag| tag.order);
             (0..self.workers.len()).for_each(|index| self.assign_keyed(index, before));
-            let Some(index) = next.and_then(|tag| self.find_free(duty, tag)) else { break };
+            let Some(index) = next.and_then(|tag| self.find_free(duty, tag, &[])) else { break };
             self.turn = index + 1;
             self.assign_unkeyed(index);
         }
-        if duty == Duty::Draining && self.waiting == 0 {
+        if duty == Duty::Draining && !self.workers.is_empty() && !self.has_jobs_to_drain() {
             self.tell_all();
         }
     }
 
-    /// Has the seat of each worker look again.
+    /// Has the link of each worker look again.
     pub(super) fn tell_all(&mut self) {
         for worker in &mut self.workers {
             worker.has_news = true;
@@ -257,37 +230,48 @@ impl<T> Schedule<T> {
         }
     }
 
+    fn assign_repeated(&mut self, duty: Duty) {
+        let mut at = 0;
+        while let Some(job) = self.repeated.get(at) {
+            let avoids = if self.untried(job).next().is_some() { &job.avoids[..] } else { &[] };
+            match self.find_free(duty, job.tag, avoids) {
+                Some(index) => {
+                    self.workers[index].assign(self.repeated.remove(at).expect("it was found"));
+                    self.count_given(index, 1);
+                }
+                None if avoids.is_empty() => break,
+                None => at += 1,
+            }
+        }
+    }
+
     /// Of many jobs, a worker gets several at once. The later and smaller portions even that out.
     fn assign_unkeyed(&mut self, index: usize) {
-        let portion = self.unkeyed.len() / (PORTIONS * self.workers.len());
-        let worker = &mut self.workers[index];
-        let jobs = self.unkeyed.iter().take(portion.min(worker.prefetch - worker.held));
-        let count = jobs.take_while(|job| !job.tag.is_repeated).count().max(1);
-
-        worker.holds_repeated |= self.unkeyed[0].tag.is_repeated;
-        move_jobs(&mut self.unkeyed, count, &mut worker.assigned);
+        let due = self.unkeyed.partition_point(|job| job.tag.order < self.limit());
+        let credit = self.credit_for(&self.workers[index], self.unkeyed[0].tag);
+        let count = (due / (PORTIONS * self.workers.len())).clamp(1, credit);
+        move_jobs(&mut self.unkeyed, count, &mut self.workers[index].assigned);
         self.count_given(index, count);
     }
 
     /// Assigns the jobs of a worker's keys that are older than `before`.
     fn assign_keyed(&mut self, index: usize, before: u64) {
         while let worker = &mut self.workers[index]
-            && worker
-                .keyed
-                .front()
-                .is_some_and(|job| job.tag.order < before && worker.has_credit_for(job.tag))
-            && let Some(job) = worker.keyed.pop_front()
+            && worker.credit() > 0
+            && let Some(job) = worker.keyed.pop_front_if(|job| job.tag.order < before)
         {
             let key = job.tag.key.expect("the queue has only jobs with keys");
-            let new = || Holder { worker: worker.id, jobs: 0, parked: Vec::new() };
-            let holder = self.holders.entry(key).or_insert_with(new);
-            if holder.worker == worker.id {
-                holder.jobs += 1;
-                worker.holds_repeated |= job.tag.is_repeated;
-                worker.assigned.push_back(job);
-                self.count_given(index, 1);
-            } else {
-                holder.parked.push(job);
+            match self.holders.entry(key) {
+                Entry::Occupied(mut holder) if holder.get().worker != worker.id => {
+                    holder.get_mut().parked.push(job);
+                }
+                holder => {
+                    let Some(job) = worker.defer_if_blocked(key, job) else { continue };
+                    let new = Holder { worker: worker.id, jobs: 0, parked: Vec::new() };
+                    holder.or_insert(new).jobs += 1;
+                    worker.assign(job);
+                    self.count_given(index, 1);
+                }
             }
         }
     }
@@ -299,33 +283,56 @@ impl<T> Schedule<T> {
         self.wake_ups.add(worker.waker.take());
     }
 
+    /// No job from this order on is assigned.
+    fn limit(&self) -> u64 {
+        self.drain_limit.unwrap_or(u64::MAX)
+    }
+
     /// The duty of the workers that get new jobs.
     fn preferred_duty(&self) -> Duty {
         if self.count_active() > 0 { Duty::Active } else { Duty::Draining }
     }
 
-    fn find_free(&self, duty: Duty, tag: Tag) -> Option<usize> {
+    /// Returns how many such jobs without a key a worker may get now.
+    fn credit_for(&self, worker: &Worker, tag: Tag) -> usize {
+        let credit = if worker.admits(tag) { worker.credit() } else { 0 };
+        // A refusal frees a worker at once, so it would draw the whole queue.
+        let is_better = |other: &Worker| other.duty == worker.duty && !other.health.is_failing;
+        if worker.health.is_failing && self.workers.iter().any(is_better) {
+            return credit.min(usize::from(worker.held == 0 && !worker.health.has_just_refused));
+        }
+        credit
+    }
+
+    fn find_free(&self, duty: Duty, tag: Tag, avoids: &[u64]) -> Option<usize> {
         let count = self.workers.len();
         let first = self.turn.min(count);
         let free = (first..count).chain(0..first).filter(|&index| {
             let worker = &self.workers[index];
-            worker.duty == duty && worker.has_credit_for(tag)
+            worker.duty == duty && self.credit_for(worker, tag) > 0 && !avoids.contains(&worker.id)
         });
-        free.min_by_key(|&index| self.workers[index].held)
+        free.min_by_key(|&index| self.workers[index].load())
+    }
+
+    fn owner_of(&self, key: u64) -> Option<usize> {
+        let duty = self.preferred_duty();
+        let candidates = (0..self.workers.len()).filter(|&index| self.workers[index].duty == duty);
+        candidates.max_by_key(|&index| self.workers[index].weight(key))
     }
 
     /// Returns the queue in which a job waits.
-    fn queue_for(&mut self, tag: Tag) -> &mut VecDeque<Job<T>> {
-        let Some(key) = tag.key else { return &mut self.unkeyed };
-        let duty = self.preferred_duty();
-        let candidates = self.workers.iter_mut().filter(|worker| worker.duty == duty);
-        let owner = candidates.max_by_key(|it| (mix(key ^ mix(it.rank.share)), it.rank));
-        owner.map_or(&mut self.unkeyed, |owner| &mut owner.keyed)
+    fn queue_for(&mut self, tag: Tag) -> &mut VecDeque<Job> {
+        match tag.key.and_then(|key| self.owner_of(key)) {
+            Some(owner) => &mut self.workers[owner].keyed,
+            None if tag.is_repeated && tag.key.is_none() => &mut self.repeated,
+            None => &mut self.unkeyed,
+        }
     }
 
     /// The workers have changed: sorts all waiting jobs into their queues again, with `more` ones.
-    fn reroute(&mut self, mut more: Vec<Job<T>>) {
-        more.extend(self.unkeyed.drain(..));
+    fn reroute(&mut self, mut more: Vec<Job>) {
+        self.workers.iter_mut().for_each(Worker::requeue_deferred);
+        more.extend(self.repeated.drain(..).chain(self.unkeyed.drain(..)));
         more.extend(self.workers.iter_mut().flat_map(|worker| worker.keyed.drain(..)));
         more.extend(self.holders.values_mut().flat_map(|holder| holder.parked.drain(..)));
         more.sort_by_cached_key(|job| job.tag.order);
@@ -340,7 +347,7 @@ impl<T> Schedule<T> {
 }
 
 /// Moves the first jobs of one queue to the end of another one, `max` at most.
-pub(super) fn move_jobs<T>(from: &mut VecDeque<Job<T>>, max: usize, to: &mut VecDeque<Job<T>>) {
+pub(super) fn move_jobs(from: &mut VecDeque<Job>, max: usize, to: &mut VecDeque<Job>) {
     if from.len() <= max && to.is_empty() {
         std::mem::swap(from, to);
     } else {

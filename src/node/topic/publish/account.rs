@@ -14,18 +14,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::books::{Books, Halt};
 use super::copies::Copies;
 use crate::Seq;
 use crate::engine::Backlog;
-use crate::node::codec::{EncodeError, Format, Message};
+use crate::node::codec::{Agreed, EncodeError, Format, Message};
+use crate::node::core::BoxFuture;
 use crate::node::link::{Entry, Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
-use crate::node::topic::feed::{Input, Slow, Visit};
-use crate::node::topic::loss::{Undeliverable, Undelivered};
+use crate::node::topic::feed::{Input, Missed, Pace, Visit};
+use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::remote::Remote;
 use crate::node::topic::reports::{Reporter, try_clone};
-use crate::node::topic::state::TopicState;
+use crate::node::topic::state::{Halt, Source, TopicState};
 use crate::node::wire::LinkEnd;
 
 /// A chunk has about so many bytes.
@@ -36,8 +36,7 @@ const COPIES_FACTOR: usize = 8;
 pub(in crate::node::topic) struct Account<T: Message> {
     /// None when nothing more can come.
     input: Option<Input<T>>,
-    /// Set while the subscriber counts as slow.
-    skipped: Option<Skipped>,
+    pace: Pace,
     /// The index of the last note that stands for skipped messages.
     last_note: Option<u64>,
     open: Open<T>,
@@ -52,11 +51,11 @@ pub(in crate::node::topic) struct Account<T: Message> {
 
 /// The messages that were taken out of the group, and are not acknowledged.
 struct Open<T: Message> {
-    topic: Arc<TopicState<T>>,
+    topic: Arc<TopicState>,
     /// Keeps the receivers of what is undelivered open until the last report.
-    _reporter: Reporter<Undelivered<T>>,
-    remote: Arc<Remote<T>>,
-    format: Format<T>,
+    _reporter: Reporter,
+    remote: Arc<Remote>,
+    format: Arc<Format<T>>,
     message_max: usize,
     outgoing: Outgoing,
     /// Empty if the messages are the bytes in `outgoing`.
@@ -65,13 +64,6 @@ struct Open<T: Message> {
     settled: u64,
     /// So are these, above it.
     settled_ahead: BTreeSet<u64>,
-}
-
-/// The messages that a slow subscriber has missed, and has yet to be told of.
-#[derive(Clone, Copy, Default)]
-struct Skipped {
-    count: u64,
-    last: Seq,
 }
 
 /// A flush waits until its messages are taken, and then until they are settled.
@@ -84,17 +76,18 @@ struct Flush {
 
 impl<T: Message> Account<T> {
     pub(in crate::node::topic) fn new(
-        topic: Arc<TopicState<T>>,
-        remote: Arc<Remote<T>>,
+        topic: Arc<TopicState>,
+        remote: Arc<Remote>,
         (input, joined_at): (Input<T>, Seq),
-        (format, message_max): (Format<T>, usize),
+        agreed: Agreed,
     ) -> Self {
+        let pace = topic.pace();
         let open = Open {
-            _reporter: topic.undelivered.reporter(),
+            _reporter: topic.messages.reporter(),
             topic,
             remote,
-            format,
-            message_max,
+            format: agreed.format.downcast().expect("a topic has one type of messages"),
+            message_max: agreed.message_max,
             outgoing: Outgoing::new(joined_at),
             copies: Copies::new(),
             settled: 0,
@@ -102,7 +95,7 @@ impl<T: Message> Account<T> {
         };
         Self {
             input: Some(input),
-            skipped: None,
+            pace,
             last_note: None,
             open,
             flushes: Vec::new(),
@@ -138,8 +131,7 @@ impl<T: Message> Account<T> {
         }
 
         let open = &mut self.open;
-        let may_skip = open.topic.settings.slow != Slow::Wait;
-        if may_skip && open.is_full() && open.remote.peer.abilities.has_services() {
+        if !self.pace.waits() && open.is_full() && open.remote.peer.abilities.has_services() {
             open.outgoing.push_full();
         }
         Ok(())
@@ -147,25 +139,26 @@ impl<T: Message> Account<T> {
 
     /// Waits for messages for a slow subscriber. Reports them, or ends the link.
     async fn skip(&mut self) -> Result<(), Halt> {
-        let Self { input: Some(input), skipped: Some(skipped), open, .. } = self else {
+        let Self { input: Some(input), pace, open, .. } = self else {
             return Err(Halt::Closed);
         };
-        let end = match open.topic.settings.slow {
-            Slow::Remove => Some(Ended::Removed),
-            // Such a subscriber knows only the gap between two links.
-            _ if !open.remote.peer.abilities.has_services() => Some(Ended::Down),
-            _ => None,
+        // A subscriber of the first release knows only the gap between two links.
+        let knows_gaps = open.remote.peer.abilities.has_services();
+        let end = if pace.removes() {
+            Some(Ended::Removed)
+        } else {
+            (!knows_gaps).then_some(Ended::Down)
         };
         if let Some(reason) = end {
             let taken = input.lend(open.pusher()).await;
             return Err(if taken.is_ok() { Halt::End(reason) } else { self.close_input() });
         }
 
-        let (mut messages, reports) = (Vec::new(), &open.topic.undelivered);
+        let (mut messages, reports) = (Vec::new(), &open.topic.messages);
         let mut has_reader = None;
         let keep: Visit<'_, T> = &mut |seq, message: &T| {
-            *skipped = Skipped { count: skipped.count + 1, last: seq };
-            let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver());
+            pace.miss(seq);
+            let has_reader = *has_reader.get_or_insert_with(|| reports.has_receiver_of_reports());
             messages.push((Some(seq), has_reader.then(|| try_clone(message)).flatten()));
         };
         if input.lend(keep).await.is_err() {
@@ -183,12 +176,12 @@ impl<T: Message> Account<T> {
     /// Tells a slow subscriber of its gap when it has caught up. From then on it gets messages again.
     fn forgive(&mut self) {
         let open = &mut self.open;
-        if open.is_full() {
-            return;
+        if open.backlog() < open.topic.core.limits.unhandled_bytes / 4 {
+            self.input.iter_mut().for_each(Input::note_caught_up);
         }
-        self.input.iter_mut().for_each(Input::relieve);
-        let is_over = |it: &mut Skipped| it.count == 0 || open.outgoing.is_settled();
-        if let Some(Skipped { count: count @ 1.., last }) = self.skipped.take_if(is_over) {
+        let has_caught_up =
+            !open.is_full() && (self.pace.missed() == 0 || open.outgoing.is_settled());
+        if has_caught_up && let Some(Missed { count, last }) = self.pace.recover() {
             self.last_note = Some(open.push_note(last, &Undeliverable::Skipped.to_wire_for(count)));
             open.outgoing.flush();
         }
@@ -198,7 +191,7 @@ impl<T: Message> Account<T> {
     /// this one.
     fn push_wanted_clock(&mut self) {
         if let Some(seq) = self.wanted
-            && self.skipped.is_none()
+            && !self.pace.is_slow()
             && let Some(input) = &mut self.input
             && let clock = input.caught_up_to()
             && clock > self.told
@@ -216,25 +209,29 @@ impl<T: Message> Account<T> {
     }
 }
 
-impl<T: Message> Books<T> for Account<T> {
-    const READ_BYTES: usize = 1 << 10;
+impl<T: Message> Source for Account<T> {
+    fn read_bytes(&self) -> usize {
+        1 << 10
+    }
 
     /// While a chunk is on its way, the next one gathers in the group, unless no subscriber may block the group.
     fn can_take(&self) -> bool {
         let is_free = !self.open.outgoing.has_unwritten() && !self.open.is_full();
-        self.input.is_some() && (is_free || self.open.topic.settings.slow != Slow::Wait)
+        self.input.is_some() && (is_free || !self.pace.waits())
     }
 
-    async fn take(&mut self) -> Result<(), Halt> {
-        match &mut self.input {
-            _ if self.skipped.is_some() => self.skip().await,
-            Some(input) if self.open.is_full() => {
-                input.overrun(self.open.topic.settings.patience).await;
-                self.skipped = Some(Skipped::default());
-                Ok(())
+    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>> {
+        Box::pin(async {
+            match &mut self.input {
+                _ if self.pace.is_slow() => self.skip().await,
+                Some(input) if self.open.is_full() => {
+                    input.extend_replay().await;
+                    self.pace.overrun().await;
+                    Ok(())
+                }
+                _ => self.take_chunk().await,
             }
-            _ => self.take_chunk().await,
-        }
+        })
     }
 
     fn next_write(&mut self) -> Option<Bytes> {
@@ -286,7 +283,7 @@ impl<T: Message> Books<T> for Account<T> {
         self.open.outgoing.is_settled() && self.input.as_ref().is_none_or(Input::is_empty)
     }
 
-    fn close(mut self, reason: Ended) {
+    fn close(mut self: Box<Self>, reason: Ended) {
         self.reason = reason;
     }
 }
@@ -300,7 +297,7 @@ impl<T: Message> Drop for Account<T> {
         let unsettled = rest.len();
         rest.extend(self.input.take().into_iter().flat_map(Input::into_rest));
         let undelivered = rest.len() as u64;
-        let untold = self.skipped.map_or(0, |skipped| skipped.count);
+        let untold = self.pace.missed();
         let messages = self.open.outgoing.sent() + untold + undelivered - unsettled as u64;
         // A note counts as one message. The subscriber cannot count what it lacks if it lacks a note.
         let is_countable =
@@ -316,8 +313,12 @@ impl<T: Message> Drop for Account<T> {
 impl<T: Message> Open<T> {
     /// Whether the bytes or the copies have reached their limit.
     fn is_full(&self) -> bool {
+        self.backlog() >= self.topic.core.limits.unhandled_bytes
+    }
+
+    fn backlog(&self) -> usize {
         let copied = self.copies.len() * size_of::<Option<T>>() / COPIES_FACTOR;
-        self.outgoing.kept_bytes().max(copied) >= self.topic.core.limits.unhandled_bytes
+        self.outgoing.kept_bytes().max(copied)
     }
 
     fn pusher(&mut self) -> impl FnMut(Seq, &T) + Unpin {
@@ -404,7 +405,7 @@ impl<T: Message> Open<T> {
     }
 
     fn report(&self, messages: Vec<Unsettled<T>>, reason: &Undeliverable) {
-        self.topic.report(messages.into_iter(), &self.remote.peer.id, reason);
+        self.topic.report(messages, &self.remote.peer.id, reason);
     }
 }
 

@@ -1,60 +1,69 @@
 //! `Feeder`: the task that moves messages from the topic's group into a pool.
 //!
-//! A pool is a member of the group while it has an active worker. A worker may join while the last one still drains.
-//! The pool then joins the group again, and the new feeder begins when the old one has ended.
+//! A worker may join a pool that has left the group while the last one still drains. The pool then joins the group
+//! again, and the new feeder begins when the old one has ended.
 
 use std::sync::Arc;
 
 use tokio::task::yield_now;
-use tokio::time::timeout;
 
-use crate::engine::MemberOptions;
-use crate::node::codec::Message;
-use crate::node::topic::feed::{Slow, Visit};
-use crate::node::topic::loss::{Undeliverable, Undelivered};
+use crate::engine::Selectable;
+use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{Inlets, Job, Pool};
-use crate::node::topic::reports::{Reporter, try_clone};
-use crate::node::topic::state::TopicState;
+use crate::node::topic::reports::Reporter;
+use crate::node::topic::state::{JobReader, TopicState};
 use crate::node::topic::subscription::share;
-use crate::{Receiver, RecvError, Seq, TryRecvError};
+use crate::{Address, RecvError};
 
 /// How many jobs a feeder adds at once.
 const JOBS: usize = 1024;
 /// So many messages at once are taken for a stream, of which more is about to come.
 const STREAM: usize = 64;
 
-struct Feeder<T: Message> {
-    topic: Arc<TopicState<T>>,
+struct Feeder {
+    topic: Arc<TopicState>,
     /// Keeps the receivers of what is undelivered open until the last report.
-    _reporter: Reporter<Undelivered<T>>,
-    pool: Arc<Pool<T>>,
-    /// A stage: a message is handled when the pool has it. None only in the drop.
-    member: Option<Receiver<T>>,
-    jobs: Vec<Job<T>>,
+    _reporter: Reporter,
+    pool: Arc<Pool>,
+    address: Address<()>,
+    /// None only in the drop.
+    member: Option<Box<dyn JobReader>>,
+    jobs: Vec<Job>,
 }
 
-/// Makes a pool a member of the group.
-pub(super) fn open_inlet<T: Message>(
-    topic: &Arc<TopicState<T>>,
-    pool: &Arc<Pool<T>>,
-    name: &str,
-    inlets: &mut Inlets<T>,
+/// Begins a pool of a new topic, before it has a worker.
+pub(in crate::node::topic) fn require_pool(topic: &Arc<TopicState>, name: &str) {
+    let pool = topic.pool(name);
+    let Some(period) = pool.begin_lingering() else { return };
+    join_group(topic, &pool, &mut pool.inlets.lock(), Selectable::AsFallback);
+    topic.linger(&pool, period);
+}
+
+/// Makes a pool a member of the group, unless it is one.
+pub(super) fn join_group(
+    topic: &Arc<TopicState>,
+    pool: &Arc<Pool>,
+    inlets: &mut Inlets,
+    selectable: Selectable,
 ) {
-    let share = share(Some(name), &topic.core.id, 0);
-    let (mut member, _) = topic.group.admit(
-        format!("{}, pool {name}", topic.name),
-        share,
-        MemberOptions { gets_keys: true, ..MemberOptions::default() },
-    );
-    inlets.member = Some(member.address());
+    let member = inlets.member.take().unwrap_or_else(|| start_feeder(topic, pool, inlets));
+    topic.group.set_selectable(inlets.member.insert(member), selectable);
+}
+
+fn start_feeder(topic: &Arc<TopicState>, pool: &Arc<Pool>, inlets: &mut Inlets) -> Address<()> {
+    let name = format!("{}, pool {}", topic.name, pool.name);
+    let share = share(Some(&pool.name), &topic.core.id, 0);
+    let mut member = topic.messages.admit_pool(topic, (name, share));
+    let (address, progress) = member.become_stage();
     inlets.receivers.retain(|(address, _)| !address.has_left());
-    inlets.receivers.push((member.address(), member.stage()));
+    inlets.receivers.push((address.clone(), progress));
 
     pool.add_feeder();
     let feeder = Feeder {
         topic: topic.clone(),
-        _reporter: topic.undelivered.reporter(),
+        _reporter: topic.messages.reporter(),
         pool: pool.clone(),
+        address: address.clone(),
         member: Some(member),
         jobs: Vec::new(),
     };
@@ -67,14 +76,14 @@ pub(super) fn open_inlet<T: Message>(
         feeder.run().await;
         drop(running);
     });
+    address
 }
 
-impl<T: Message> Feeder<T> {
+impl Feeder {
     async fn run(mut self) {
         while self.feed().await.is_ok() {}
         // The pool has not left the group: the engine is closed.
-        let is_member =
-            self.pool.inlets.lock().member == self.member.as_ref().map(Receiver::address);
+        let is_member = self.pool.inlets.lock().member.as_ref() == Some(&self.address);
         if is_member {
             self.topic.change_workers(&self.pool, || self.pool.close(None));
         }
@@ -82,19 +91,13 @@ impl<T: Message> Feeder<T> {
 
     /// Adds some jobs, or waits for space.
     async fn feed(&mut self) -> Result<(), RecvError> {
-        let (pool, settings) = (self.pool.clone(), &self.topic.settings);
-        match pool.free_space() {
-            0 if settings.slow == Slow::Wait => pool.half_free().await,
-            0 => {
-                if timeout(settings.patience, pool.half_free()).await.is_err() {
-                    self.skip().await?;
-                }
-            }
-            space => {
-                self.take(space.min(JOBS)).await?;
-                self.gather(space.min(JOBS)).await;
-                self.add_jobs();
-            }
+        let space = self.pool.free_space().min(JOBS);
+        if space > 0 {
+            self.take(space).await?;
+            self.gather(space).await;
+            self.add_jobs();
+        } else if !self.topic.pace().is_relieved(self.pool.half_free()).await {
+            self.skip().await?;
         }
         Ok(())
     }
@@ -111,16 +114,16 @@ impl<T: Message> Feeder<T> {
 
     /// Until the pool has space again, reports the messages whose workers are far behind.
     async fn skip(&mut self) -> Result<(), RecvError> {
-        let pool = self.pool.clone();
+        let (topic, pool) = (self.topic.clone(), self.pool.clone());
         loop {
             tokio::select! {
                 biased;
                 () = pool.half_free() => return Ok(()),
                 taken = self.take(JOBS) => taken?,
             }
-            self.topic.give_up_orphans(&pool, pool.add_some(&mut self.jobs));
-            let skipped = self.jobs.drain(..).map(|job| (job.seq, Some(job.message)));
-            self.topic.report(skipped, &self.topic.core.id, &Undeliverable::Skipped);
+            pool.add_some(&mut self.jobs);
+            let skipped = std::mem::take(&mut self.jobs);
+            topic.messages.report_jobs(&topic, skipped, &topic.core.id, &Undeliverable::Skipped);
             self.mark_handled();
         }
     }
@@ -128,70 +131,32 @@ impl<T: Message> Feeder<T> {
     /// Waits for messages, and makes jobs of `max` at most. Cancel safe.
     async fn take(&mut self, max: usize) -> Result<(), RecvError> {
         let member = self.member.as_mut().ok_or(RecvError::Closed)?;
-        match member.recv_ref_async().await {
-            Ok(it) => self.jobs.extend(to_job(&self.topic, it.seq(), &*it, it.key_hash())),
-            Err(RecvError::Notice) => {}
-            Err(closed) => return Err(closed),
-        }
+        member.take_next(&self.topic, &mut self.jobs).await?;
         self.take_present(max);
         Ok(())
     }
 
     fn take_present(&mut self, max: usize) {
-        let Self { member: Some(member), topic, jobs, .. } = self else { return };
-        while jobs.len() < max {
-            let taken = member.try_recv_ref().map(|it| {
-                jobs.extend(to_job(topic, it.seq(), &*it, it.key_hash()));
-                it.followers_without_key()
-            });
-            match taken {
-                // A batch is faster, and has no keys.
-                Ok(followers) => {
-                    let count = followers.min(max - jobs.len());
-                    let keep: Visit<'_, T> =
-                        &mut |seq, it| jobs.extend(to_job(topic, seq, it, None));
-                    member.try_recv_batch_ref(count, keep).ok();
-                }
-                Err(TryRecvError::Notice) => drop(member.try_recv_event()),
-                Err(_) => break,
-            }
-        }
+        self.member.iter_mut().for_each(|it| it.take_present(&self.topic, max, &mut self.jobs));
     }
 
     fn add_jobs(&mut self) {
-        self.topic.give_up_orphans(&self.pool, self.pool.add(&mut self.jobs));
+        self.pool.add(&mut self.jobs);
         self.mark_handled();
     }
 
     fn mark_handled(&mut self) {
-        if let Some(member) = &mut self.member {
-            member.handled(Seq::MAX);
-        }
+        self.topic.give_up_orphans(&self.pool);
+        self.member.iter_mut().for_each(|member| member.mark_handled());
     }
 }
 
-/// A message whose `clone` panics is only counted as undelivered.
-#[inline]
-fn to_job<T: Message>(
-    topic: &TopicState<T>,
-    seq: Seq,
-    message: &T,
-    key: Option<u64>,
-) -> Option<Job<T>> {
-    let copy = try_clone(message);
-    if copy.is_none() {
-        topic.report([(None, None)].into_iter(), &topic.core.id, &Undeliverable::Skipped);
-    }
-    Some(Job::new(copy?, Some(seq), key))
-}
-
-impl<T: Message> Drop for Feeder<T> {
+impl Drop for Feeder {
     fn drop(&mut self) {
         // The task may have been cancelled with its runtime.
         self.take_present(usize::MAX);
         self.add_jobs();
-        let unread = self.member.take().into_iter().flat_map(Receiver::into_unread);
-        self.jobs.extend(unread.map(|message| Job::new(message, None, None)));
+        self.member.take().into_iter().for_each(|member| member.take_rest(&mut self.jobs));
         self.add_jobs();
         self.pool.remove_feeder();
     }

@@ -6,13 +6,11 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use tokio::time::timeout;
-
 use crate::node::codec::Message;
 use crate::node::link::Label;
 use crate::node::reason::Ended;
-use crate::node::topic::feed::{Slow, Visit};
-use crate::node::topic::loss::{Gap, Undeliverable};
+use crate::node::topic::feed::{Pace, Visit};
+use crate::node::topic::loss::Gap;
 use crate::node::topic::reports::{push, try_clone};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscription::{Subscription, Wrap};
@@ -22,27 +20,26 @@ use crate::{Address, Receiver, RecvError, Sender, Seq, Ticket};
 const MESSAGES: usize = 256;
 
 pub(in crate::node::topic) struct Forwarder<T: Message, U: Wrap<T>> {
-    topic: Arc<TopicState<T>>,
+    topic: Arc<TopicState>,
     subscription: Arc<Subscription>,
     /// A stage: a message has its new number before it counts as handled. `reached` relies on that.
     member: Receiver<T>,
     sender: Sender<U>,
-    address: Address<U>,
+    address: Address<()>,
     /// The messages that were taken from the group just now.
     batch: Vec<(Seq, Option<T>)>,
-    /// How many messages the subscriber lacks, and has yet to be told of.
-    skipped: u64,
+    pace: Pace,
 }
 
 impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
     pub(in crate::node::topic) fn new(
-        topic: Arc<TopicState<T>>,
+        topic: Arc<TopicState>,
         subscription: Arc<Subscription>,
         mut member: Receiver<T>,
-        (sender, address): (Sender<U>, Address<U>),
+        (sender, address): (Sender<U>, Address<()>),
     ) -> Self {
         member.stage();
-        Self { topic, subscription, member, sender, address, batch: Vec::new(), skipped: 0 }
+        Self { pace: topic.pace(), topic, subscription, member, sender, address, batch: Vec::new() }
     }
 
     /// Ends with the subscription, which removes the member from the group, or with the receiver.
@@ -70,8 +67,8 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
 
     /// Waits until the lane has a free slot, or deals with a slow subscriber.
     async fn wait_for_space(&mut self) -> Option<()> {
-        let Self { topic, subscription, member, sender, .. } = self;
-        if topic.settings.slow == Slow::Wait {
+        let Self { pace, subscription, member, sender, .. } = self;
+        if pace.waits() {
             sender.stamped_async().await.ok();
             member.handled(Seq::MAX);
             return sender.reserve_async().await.ok().map(drop);
@@ -86,32 +83,33 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
                 subscription.progress.reached(last).await.ok();
             }
         };
-        let is_in_time = timeout(topic.settings.patience, caught_up).await.is_ok();
+        let is_in_time = pace.is_relieved(caught_up).await;
         if is_in_time || (is_numbered && sender.len() <= sender.capacity() / 2) {
+            pace.recover();
             return Some(());
         }
 
         self.skip().await;
-        if self.skipped > 0 {
-            if self.topic.settings.slow == Slow::Remove {
+        if self.pace.missed() > 0 {
+            if self.pace.removes() {
                 self.topic.end_subscription(self.address.id(), Ended::Removed);
             }
             self.sender.stamped_async().await.ok();
             self.tell_gap()?.await.ok()?;
         }
+        self.pace.recover();
         self.member.handled(Seq::MAX);
         Some(())
     }
 
     /// Skips messages until the subscriber has handled what it has, or until there is a reason to remove it.
     async fn skip(&mut self) {
-        let reason = self.reason();
-        let Self { topic, subscription, member, sender, batch, skipped, .. } = self;
+        let Self { topic, subscription, member, sender, batch, pace, .. } = self;
         let mut caught_up = pin!(async {
             let last = sender.stamped_async().await.unwrap_or_default();
             subscription.progress.reached(last).await.ok();
         });
-        while topic.settings.slow != Slow::Remove || *skipped == 0 {
+        while !pace.removes() || pace.missed() == 0 {
             tokio::select! {
                 biased;
                 () = &mut caught_up => return,
@@ -120,22 +118,16 @@ impl<T: Message, U: Wrap<T>> Forwarder<T, U> {
             if let (Some((first, _)), Some((last, _))) = (batch.first(), batch.last()) {
                 subscription.own.add_gap(*first..=*last);
             }
-            *skipped += batch.len() as u64;
-            topic.report(batch.drain(..).map(|(seq, it)| (Some(seq), it)), &topic.core.id, &reason);
-        }
-    }
-
-    fn reason(&self) -> Undeliverable {
-        match self.topic.settings.slow {
-            Slow::Remove => Undeliverable::Ended(Ended::Removed),
-            _ => Undeliverable::Skipped,
+            batch.iter().for_each(|(seq, _)| pace.miss(*seq));
+            let missed = batch.drain(..).map(|(seq, it)| (Some(seq), it)).collect();
+            topic.report(missed, &topic.core.id, &pace.reason());
         }
     }
 
     fn tell_gap(&mut self) -> Option<Ticket> {
-        let (node, count) = (self.topic.core.id.clone(), Some(std::mem::take(&mut self.skipped)));
-        self.topic
-            .tell_gap(&self.address, Gap { node, count, reason: self.reason(), was_silent: false })
+        let (node, count) = (self.topic.core.id.clone(), Some(self.pace.recover()?.count));
+        let gap = Gap { node, count, reason: self.pace.reason(), was_silent: false };
+        self.topic.tell_gap(&self.address, gap)
     }
 }
 
@@ -156,7 +148,7 @@ async fn take<T: Message>(
 impl<T: Message, U: Wrap<T>> Drop for Forwarder<T, U> {
     /// The task may be cancelled with the node's runtime. The subscriber still gets what was sent to it.
     fn drop(&mut self) {
-        if self.skipped > 0 {
+        if self.pace.missed() > 0 {
             self.address.assign_sent();
             drop(self.tell_gap());
             self.address.assign_sent();

@@ -11,27 +11,26 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `books` | what the task needs of an account |
 //! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
-//! | `feeder`, `seat` | how jobs get into a pool; the jobs of one worker |
-//! | `shift`, `local_shift` | the account of a worker on another node; the task for one on this node |
+//! | `feeder`, `in_flight` | how jobs get into a pool; the jobs of one worker |
+//! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
 //! | `forward` | the task for a plain subscriber on this node that needs one |
+//! | `typed` | makes accounts and jobs for the parts that know no type of messages |
 
 mod account;
-mod books;
 mod copies;
 mod feeder;
 mod forward;
-mod local_shift;
-mod seat;
-mod shift;
+mod in_flight;
+mod local_worker;
+mod typed;
+mod worker_link;
 
-pub(super) use account::Account;
-pub(super) use books::Books;
+pub(super) use feeder::require_pool;
 pub(super) use forward::Forwarder;
-pub(super) use local_shift::LocalShift;
-pub(super) use seat::Seat;
-pub(super) use shift::{Responses, Shift};
+pub(super) use in_flight::InFlight;
+pub(super) use local_worker::LocalWorker;
+pub(super) use worker_link::{Responses, WorkerLink};
 
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
@@ -44,32 +43,30 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::remote::{Command, Remote};
-use super::state::TopicState;
-use crate::node::codec::Message;
+use super::state::{Halt, Source, TopicState};
 use crate::node::core::GOODBYE;
 use crate::node::link::Request;
 use crate::node::peers::Place;
 use crate::node::reason::Ended;
 use crate::node::wire::{Question, ask_for_subscription, skip_to_end};
-use books::Halt;
 
 /// How long a subscriber may be without a stream while its node is connected.
 const DETACHED_MAX: Duration = Duration::from_secs(10);
 
 /// What a link begins with, beside its account.
-pub(super) struct Beginning<T> {
-    pub(super) remote: Arc<Remote<T>>,
+pub(super) struct Beginning {
+    pub(super) remote: Arc<Remote>,
     pub(super) commands: mpsc::UnboundedReceiver<Command>,
     pub(super) place: Place,
     pub(super) answer: Bytes,
 }
 
 /// Serves one subscriber, until the link ends.
-pub(super) struct Publishing<T: Message, B> {
-    topic: Arc<TopicState<T>>,
-    remote: Arc<Remote<T>>,
+pub(super) struct Publishing {
+    topic: Arc<TopicState>,
+    remote: Arc<Remote>,
     /// Dropped before `commands`, so that a flush in there ends after the report.
-    account: B,
+    account: Box<dyn Source>,
     /// What the subscriber is told on each new stream.
     answer: Bytes,
     commands: mpsc::UnboundedReceiver<Command>,
@@ -101,8 +98,12 @@ enum Step {
     Written(bool),
 }
 
-impl<T: Message, B: Books<T>> Publishing<T, B> {
-    pub(super) fn new(topic: Arc<TopicState<T>>, account: B, beginning: Beginning<T>) -> Self {
+impl Publishing {
+    pub(super) fn new(
+        topic: Arc<TopicState>,
+        account: Box<dyn Source>,
+        beginning: Beginning,
+    ) -> Self {
         let Beginning { remote, commands, place, answer } = beginning;
         let subscribers_reason = Ended::Dropped;
         Self { topic, remote, account, answer, commands, stopping: None, subscribers_reason, place }
@@ -111,7 +112,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
     pub(super) async fn run(mut self) {
         let peer = self.remote.peer.clone();
         let mut over = pin!(peer.over());
-        let (mut streams, mut requests) = (Streams::default(), vec![0; B::READ_BYTES]);
+        let (mut streams, mut requests) = (Streams::default(), vec![0; self.account.read_bytes()]);
         let reason = loop {
             let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
                 Step::Command(Some(command)) => self.follow(command, &mut streams),
@@ -167,7 +168,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
             // After the last acknowledgements of a node that has gone.
             reason = over => Step::Over(reason),
             written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
-            taken = self.account.take(), if can_take => Step::Taken(taken),
+            taken = async { self.account.take().await }, if can_take => Step::Taken(taken),
             () = gone(&self.topic.name, &self.remote), if recv.is_none() => Step::Over(Ended::Dropped),
         }
     }
@@ -219,7 +220,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
 
     async fn end(self, reason: Ended, streams: Streams) {
         // The account can take back only the broadcasts that have their numbers.
-        if self.remote.post.is_none() {
+        if self.remote.worker.is_none() {
             self.topic.dismiss(&self.remote);
             timeout(GOODBYE, self.topic.group.dismissed(&self.remote.address)).await.ok();
         }
@@ -241,7 +242,7 @@ impl<T: Message, B: Books<T>> Publishing<T, B> {
 /// Waits until the node of a subscriber without a stream says that there is no such subscription.
 ///
 /// The subscriber's goodbye may have been lost. Or the subscriber is only busy with what it has received.
-async fn gone<T>(topic: &str, remote: &Remote<T>) {
+async fn gone(topic: &str, remote: &Remote) {
     let question = Question { topic: topic.to_owned(), subscription: remote.subscription };
     loop {
         tokio::time::sleep(DETACHED_MAX).await;

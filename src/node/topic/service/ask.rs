@@ -28,29 +28,14 @@ use crate::sync::{Sleep, block_on};
 pub struct Ask<A> {
     outcome: oneshot::Receiver<Result<Responded, AskError>>,
     /// None when the request has ended.
-    open: Option<(Arc<dyn AnyPool>, Tag)>,
+    open: Option<(Arc<Pool>, Tag)>,
     limit: Option<Sleep>,
     answer: PhantomData<fn() -> A>,
 }
 
-/// A pool for requests of any type.
-trait AnyPool: Send + Sync {
-    /// Returns whether the request was still on this node.
-    fn withdraw(&self, tag: Tag) -> bool;
-}
-
-impl<Q: Message> AnyPool for Pool<Q> {
-    fn withdraw(&self, tag: Tag) -> bool {
-        let Some(asker) = self.abandon(tag).and_then(|job| job.asker) else { return false };
-        // The ask may have gone.
-        drop(asker.send(Err(AskError::Timeout { may_have_run: false })));
-        true
-    }
-}
-
 /// Withdraws a request at its time limit, if nothing has polled the ask by then.
 struct Expiry {
-    pool: Arc<dyn AnyPool>,
+    pool: Arc<Pool>,
     tag: Tag,
     due: Instant,
 }
@@ -58,17 +43,19 @@ struct Expiry {
 impl Wake for Expiry {
     fn wake(self: Arc<Self>) {
         if self.due <= now() {
-            self.pool.withdraw(self.tag);
+            self.pool.abandon(self.tag);
         }
     }
 }
 
 impl<A> Ask<A> {
-    pub(super) fn send<Q: Message>(pool: &Arc<Pool<Q>>, request: Q, key: Option<u64>) -> Self {
+    pub(super) fn send<Q: Message>(pool: &Arc<Pool>, request: Q, key: Option<u64>) -> Self {
         let (asker, outcome) = oneshot::channel();
-        let mut job = Some(Job { asker: Some(asker), ..Job::new(request, None, key) });
+        let mut job = Job::new(Box::new(request), None, key);
+        job.asker = Some(asker);
+        let mut job = Some(job);
         let open = match pool.ask(&mut job) {
-            Ok(tag) => Some((pool.clone() as Arc<dyn AnyPool>, tag)),
+            Ok(tag) => Some((pool.clone(), tag)),
             Err(error) => {
                 job.and_then(|job| job.asker).and_then(|asker| asker.send(Err(error)).ok());
                 None
@@ -94,9 +81,9 @@ impl<A> Ask<A> {
 
     /// Returns whether the request was still on this node.
     fn abandon(&mut self) -> bool {
-        // First this: it is how a seat finds the request.
+        // First this: it is how a link finds the request.
         self.outcome.close();
-        self.open.take().is_some_and(|(pool, tag)| pool.withdraw(tag))
+        self.open.take().is_some_and(|(pool, tag)| pool.abandon(tag))
     }
 }
 
@@ -150,6 +137,7 @@ fn read_answer<A: Message>(Responded { server: node, response }: Responded) -> R
             let answer = format.decode(&bytes, |error| cause = error);
             answer.ok_or(AskError::BadAnswer { node, reason: Undeliverable::NotDecodable(cause) })
         }
+        Response::Recalled => unreachable!("a recalled request goes to another server"),
         Response::Unanswered => Err(AskError::Unanswered { node }),
         Response::BadRequest(reason) => Err(AskError::Undeliverable(reason)),
         Response::BadAnswer(reason) => Err(AskError::BadAnswer { node, reason }),

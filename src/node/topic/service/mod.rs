@@ -53,7 +53,7 @@ const SERVERS: &str = "servers";
 /// ```
 pub struct Service<Q: Message, A: Message> {
     requests: Topic<Q>,
-    servers: Arc<Pool<Q>>,
+    servers: Arc<Pool>,
     answer: PhantomData<fn() -> A>,
 }
 
@@ -251,7 +251,11 @@ impl<Q: Message, A: Message> ServeOptions<'_, Q, A> {
     ///
     /// If the id or the prefetch is not valid, or the node has left.
     pub fn open(self) -> Result<Receiver<(Q, Reply<A>)>, TopicError> {
-        self.options.topic.state.subscribe(self.options.into_plan()?).ok_or(TopicError::Left)
+        self.options
+            .topic
+            .state
+            .subscribe::<Q, _>(self.options.into_plan()?)
+            .ok_or(TopicError::Left)
     }
 }
 

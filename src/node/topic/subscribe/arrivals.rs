@@ -1,40 +1,42 @@
 //! `Arrivals`: hands the messages of a link to the subscriber, and a gap for each one that is missing.
 //!
-//! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places, and tells the
-//! [ledger](Ledger) the number of each message. All waits are cancel safe.
+//! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places. All waits are cancel
+//! safe.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::Destination;
-use crate::node::codec::{Agreed, Format, Message};
+use crate::node::codec::Agreed;
+use crate::node::core::quic::Limits;
 use crate::node::event::Event;
-use crate::node::link::{Incoming, Label, Note, Record, Unreadable};
+use crate::node::link::{Incoming, Label, Note, Unreadable};
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
-use crate::node::topic::subscription::{Followed, Ledger, Wrap};
-use crate::{Sender, Seq, Ticket};
+use crate::node::topic::subscription::{Followed, Handover, Outcomes, Records, Supply};
+use crate::{Seq, Ticket};
 
 /// After so many bytes, the publisher should hear what is handled: it keeps the messages until then.
 const MUCH: usize = 128 << 10;
 /// So many gaps apply backpressure until the subscriber has passed the first. A notice itself never waits.
 const GAPS_MAX: usize = 1024;
+/// The most that a publisher may state as its limit.
+const BACKLOG_MAX: u64 = 1 << 30;
 
-pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
-    to: Arc<Destination<T, U>>,
+pub(super) struct Arrivals {
+    to: Arc<Destination>,
     from: Arc<Followed>,
     incoming: Incoming,
-    format: Format<T>,
-    sender: Sender<U>,
-    ledger: Ledger,
+    format: Agreed,
+    handover: Handover,
+    /// How many bytes the publisher sends before it waits for an acknowledgement.
+    pub(super) backlog_max: usize,
     /// The link has everything for it above this number.
     pub(super) joined_at: Seq,
     /// `incoming` may have a whole record.
     has_input: bool,
-    /// How many messages the run has that waits for its numbers.
-    run: Option<u64>,
-    /// The messages behind that run that are missing.
+    /// The messages behind the last run that are missing.
     missing: Option<Missing>,
     /// The gap that waits for its number.
     ticket: Option<Ticket>,
@@ -48,6 +50,8 @@ pub(super) struct Arrivals<T: Message, U: Wrap<T>> {
     has_rejected: bool,
     /// The publisher waits for the acknowledgement of what has arrived.
     is_awaited: bool,
+    /// The publisher waits to hear which jobs were withdrawn.
+    is_recalled: bool,
 }
 
 #[derive(Clone)]
@@ -68,29 +72,29 @@ pub(super) enum Failure {
     Undecodable(String),
 }
 
-impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
+impl Arrivals {
     pub(super) fn new(
-        to: Arc<Destination<T, U>>,
+        to: Arc<Destination>,
         from: Arc<Followed>,
         joined_at: Seq,
-        (format, answers): (Format<T>, Option<Agreed>),
+        (format, answers): (Agreed, Option<Agreed>),
     ) -> Self {
-        let ledger = match answers {
-            Some(_) => Ledger::of_server(&to.topic.core.engine, answers),
+        let outcomes = match answers {
+            Some(_) => Outcomes::of_server(&to.topic.core.engine, answers),
             None => to.subscription.new_receipts(from.peer.abilities.has_accounts()),
         };
         let label_max = if to.subscription.is_worker() { Label::BYTES_MAX } else { 0 };
-        let wire_max = format.wire_max(to.topic.settings.message_max).saturating_add(label_max);
+        let wire_max = format.wire_max.saturating_add(label_max);
+        let reports_recalls = to.subscription.is_worker() && from.peer.abilities.has_recalls();
         Self {
             incoming: Incoming::new(joined_at, wire_max),
-            sender: to.source.clone(),
+            handover: Handover::new(to.source.new_lane(), outcomes, reports_recalls),
+            backlog_max: to.topic.core.limits.unhandled_bytes.max(Limits::DEFAULT.unhandled_bytes),
             to,
             from,
             format,
-            ledger,
             joined_at,
             has_input: false,
-            run: None,
             missing: None,
             ticket: None,
             gaps: VecDeque::new(),
@@ -99,6 +103,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
             new_bytes: 0,
             has_rejected: false,
             is_awaited: false,
+            is_recalled: false,
         }
     }
 
@@ -110,12 +115,12 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Goes on with another stream.
     pub(super) fn resume(&mut self) {
         self.incoming.resume();
-        self.ledger.resume();
+        self.handover.outcomes.resume();
     }
 
     /// Where the next bytes of the stream go. None while there is something to [deliver](Self::deliver).
     pub(super) fn free_space(&mut self) -> Option<&mut [u8]> {
-        let is_placing = self.run.is_some() || self.missing.is_some() || self.ticket.is_some();
+        let is_placing = self.handover.has_run() || self.missing.is_some() || self.ticket.is_some();
         (!self.has_input && !is_placing).then(|| self.incoming.free_space())
     }
 
@@ -128,7 +133,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
 
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
     pub(super) async fn deliver(&mut self) -> Result<(), Failure> {
-        if self.run.is_none() && self.missing.is_none() && self.ticket.is_none() {
+        if !self.handover.has_run() && self.missing.is_none() && self.ticket.is_none() {
             if self.gaps.len() == GAPS_MAX {
                 let passed = self.to.subscription.progress.reached(self.gaps[0]);
                 passed.await.map_err(|_| Failure::Closed)?;
@@ -145,29 +150,21 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     }
 
     async fn send_run(&mut self) -> Result<(), Failure> {
-        let Self { to, from, incoming, format, sender, ledger, missing, .. } = self;
-        let permit = sender.reserve_async().await.map_err(|_| Failure::Closed)?;
-        let (node, is_worker, mut unreadable) = (&from.peer.id, to.subscription.is_worker(), None);
-        ledger.begin_run();
-        let messages = std::iter::from_fn(|| {
-            let record = incoming.next_record().map_err(|error| unreadable = Some(error));
-            let Record::Message(seq, mut bytes) = record.ok()?? else { return None };
-            let label =
-                if is_worker { Label::take(&mut bytes) } else { Ok(Label { seq, repeats: 0 }) };
-            let label = label.map_err(|error| unreadable = Some(error.into())).ok()?;
-            let refuse = |error| {
-                *missing = Some(Missing {
-                    seqs: seq..=seq,
-                    count: 1,
-                    reason: Undeliverable::NotDecodable(error),
-                });
-            };
-            format.decode(bytes, refuse).map(|message| U::wrap(node, label, ledger.desk(), message))
+        let mut records = Records {
+            incoming: &mut self.incoming,
+            agreed: &self.format,
+            has_labels: self.to.subscription.is_worker(),
+            undecodable: None,
+            unreadable: None,
+        };
+        let sent = self.handover.send_run(&self.from.peer.id, Supply::Link(&mut records)).await;
+        self.to.topic.count_received(sent.ok_or(Failure::Closed)?);
+        self.missing = records.undecodable.map(|(seq, error)| Missing {
+            seqs: seq..=seq,
+            count: 1,
+            reason: Undeliverable::NotDecodable(error),
         });
-        let len = permit.send_run(messages).ok_or(Failure::Closed)?;
-        to.topic.count_received(len);
-        self.run = Some(len);
-        unreadable.map_or(Ok(()), |error| Err(Failure::Unreadable(error)))
+        records.unreadable.map_or(Ok(()), |error| Err(Failure::Unreadable(error)))
     }
 
     /// Reads a note, or the clock.
@@ -183,11 +180,20 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
                     reason: Undeliverable::from_wire(cause),
                 });
             }
-            Some(Note::Confirmed(number)) => self.ledger.confirm(number),
+            Some(Note::Confirmed(number)) => self.handover.outcomes.confirm(number),
             Some(Note::Abandoned(index)) => {
-                self.ledger.desk().into_iter().for_each(|desk| desk.abandon(index));
+                self.handover
+                    .outcomes
+                    .responder()
+                    .into_iter()
+                    .for_each(|responder| responder.abandon(index));
             }
             Some(Note::Full) => self.is_awaited = true,
+            Some(Note::Recall(number)) => {
+                self.handover.answer_recall(number);
+                self.is_recalled = true;
+            }
+            Some(Note::Limit(bytes)) => self.backlog_max = bytes.min(BACKLOG_MAX) as usize,
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
         }
@@ -196,15 +202,10 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
 
     /// Waits until everything that was taken from the streams has its sequence number.
     pub(super) async fn place(&mut self) -> Result<(), Failure> {
-        if let Some(len) = self.run {
-            if len > 0 {
-                self.last = self.sender.stamped_async().await.map_err(|_| Failure::Closed)?;
-            }
-            self.ledger.end_run(len, self.last);
-            self.run = None;
-        }
+        self.handover.place().await.ok_or(Failure::Closed)?;
+        self.last = self.last.max(self.handover.last);
         if let Some(Missing { seqs, count, reason }) = self.missing.clone() {
-            self.book_gap(seqs, &reason)?;
+            self.record_gap(seqs, &reason)?;
             let node = self.from.peer.id.clone();
             self.ticket = self.to.tell(Gap { node, count: Some(count), reason, was_silent: false });
             self.missing = None;
@@ -218,7 +219,7 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         Ok(())
     }
 
-    fn book_gap(
+    fn record_gap(
         &mut self,
         seqs: RangeInclusive<Seq>,
         reason: &Undeliverable,
@@ -226,13 +227,13 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
         let Followed { peer, origin, .. } = &*self.from;
         origin.frontier.add_gap(seqs);
         let Undeliverable::NotDecodable(error) = reason else {
-            self.ledger.add_gap(None);
+            self.handover.add_gap(None);
             return Ok(());
         };
         if !peer.abilities.has_accounts() {
             return Err(Failure::Undecodable(error.clone()));
         }
-        self.ledger.add_gap(Some(reason));
+        self.handover.add_gap(Some(reason));
         // A failed request is the asker's to deal with.
         if !self.to.topic.is_service() {
             self.to.subscription.note_loss();
@@ -248,8 +249,8 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Delivers nothing more, and [places](Self::place) the rest without waiting for the subscriber.
     pub(super) async fn seal(&mut self) {
         let engine = &self.to.topic.core.engine;
-        if self.run.is_some()
-            && let Ok(fence) = engine.marker().fence(&[self.sender.source()])
+        if self.handover.has_run()
+            && let Ok(fence) = engine.marker().fence(&[self.handover.sink.source()])
         {
             fence.await.ok();
         }
@@ -266,15 +267,18 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
     /// Looks what the subscriber has handled. Returns the requests that tell the publisher.
     pub(super) fn take_news(&mut self) -> Vec<u8> {
         self.new_bytes = 0;
-        let news = self.ledger.take_news(&self.to.subscription.progress);
+        self.is_recalled = false;
+        self.handover.recall_if_dropped();
+        let mut news = self.handover.outcomes.take_news(&self.to.subscription.progress);
+        news.extend(self.handover.take_ready().into_iter().flat_map(Incoming::ready));
         self.is_awaited = self.is_awaited && self.is_open();
         news
     }
 
     /// Waits until there may be [news](Self::take_news) of the messages that are placed by now. Progress is
     /// news when it has passed `count` of them, or all.
-    pub(super) fn news(&self, count: u64) -> impl Future<Output = ()> + Send + use<T, U> {
-        self.ledger.news(&self.to.subscription.progress, count)
+    pub(super) fn news(&self, count: u64) -> impl Future<Output = ()> + Send + use<> {
+        self.handover.outcomes.news(&self.to.subscription.progress, count)
     }
 
     /// After how many handled messages the publisher has to hear at once. Otherwise a worker would run out of jobs,
@@ -287,11 +291,23 @@ impl<T: Message, U: Wrap<T>> Arrivals<T, U> {
 
     /// Whether the present stream has yet to acknowledge a message.
     pub(super) fn is_open(&self) -> bool {
-        self.ledger.is_open()
+        self.handover.is_open()
     }
 
-    /// Whether much has arrived since the link last looked what is handled.
-    pub(super) fn is_much(&self) -> bool {
-        self.new_bytes >= MUCH
+    /// Whether the publisher should hear the news now: after a recall, or because much has arrived.
+    pub(super) fn is_news_due(&self) -> bool {
+        self.is_recalled || self.new_bytes >= MUCH
+    }
+
+    /// Gives the jobs that a worker has not begun back to the publisher, with the next news.
+    pub(super) fn give_back_unbegun(&mut self) {
+        self.handover.recall();
+    }
+
+    /// The link has ended, and other workers get its unfinished jobs. So this one must begin none of them.
+    pub(super) fn withdraw_unbegun(&self) {
+        if self.to.subscription.is_worker() {
+            self.handover.sink.recall();
+        }
     }
 }

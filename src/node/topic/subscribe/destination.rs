@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
-use crate::node::codec::{Agreed, Format, Message};
+use crate::node::codec::Agreed;
 use crate::node::identity::NodeId;
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
 use crate::node::topic::state::TopicState;
-use crate::node::topic::subscription::{Followed, History, Start, Subscription, Wrap};
+use crate::node::topic::subscription::{Followed, History, Sink, Start, Subscription};
 use crate::node::wire::{PublisherTerms, SubscriberTerms, Wishes};
-use crate::{Address, Sender, Ticket};
+use crate::{Address, Ticket};
 
 /// Where the messages of other nodes go.
-pub(in crate::node::topic) struct Destination<T: Message, U: Wrap<T>> {
-    pub(in crate::node::topic) topic: Arc<TopicState<T>>,
+pub(in crate::node::topic) struct Destination {
+    pub(in crate::node::topic) topic: Arc<TopicState>,
     pub(in crate::node::topic) subscription: Arc<Subscription>,
-    pub(in crate::node::topic) address: Address<U>,
+    pub(in crate::node::topic) address: Address<()>,
     /// Keeps the receiver open between two links, and for the gap after the last one.
-    pub(in crate::node::topic) source: Sender<U>,
+    pub(in crate::node::topic) source: Box<dyn Sink>,
 }
 
-impl<T: Message, U: Wrap<T>> Destination<T, U> {
+impl Destination {
     /// Returns what a publisher is told beyond the topic. Its link begins at `start`, or with the next message.
     pub(super) fn terms(&self, start: Option<Start>) -> SubscriberTerms {
         let (settings, plan) = (&self.topic.settings, &self.subscription.plan);
@@ -41,8 +41,9 @@ impl<T: Message, U: Wrap<T>> Destination<T, U> {
     pub(super) fn agree(
         &self,
         terms: Option<&PublisherTerms>,
-    ) -> Result<(Format<T>, Option<Agreed>), Refusal> {
-        let format = self.topic.settings.encoding.receiving(terms.map(|terms| &terms.offer));
+    ) -> Result<(Agreed, Option<Agreed>), Refusal> {
+        let (settings, offer) = (&self.topic.settings, terms.map(|terms| &terms.offer));
+        let format = settings.encoding.receiving(offer, settings.message_max);
         let format = format.map_err(|mismatch| self.topic.other_codec(mismatch))?;
         match terms.and_then(|terms| terms.answers.as_ref()) {
             Some(answers) => Ok((format, Some(self.topic.agree_on_answers(answers)?))),

@@ -25,9 +25,8 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::loss::Undeliverable;
-use super::subscription::{Followed, History, Phase, Standing, Wrap};
+use super::subscription::{Followed, History, Phase, Standing, Start};
 use crate::Seq;
-use crate::node::codec::Message;
 use crate::node::core::GOODBYE;
 use crate::node::event::Event;
 use crate::node::identity::random;
@@ -46,7 +45,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// Subscribes at another node, unless a task does so.
-pub(super) fn follow<T: Message, U: Wrap<T>>(to: &Arc<Destination<T, U>>, peer: &Arc<Peer>) {
+pub(super) fn follow(to: &Arc<Destination>, peer: &Arc<Peer>) {
     let phase = to.subscription.watch_phase();
     let Some(from) = to.subscription.follow(peer) else { return };
     let (core, to) = (to.topic.core.clone(), to.clone());
@@ -58,12 +57,12 @@ pub(super) fn follow<T: Message, U: Wrap<T>>(to: &Arc<Destination<T, U>>, peer: 
     });
 }
 
-struct Subscribing<'a, T: Message, U: Wrap<T>> {
-    link: Option<Arrivals<T, U>>,
+struct Subscribing<'a> {
+    link: Option<Arrivals>,
     link_id: u64,
     /// The publisher may have begun this link, and will say so. A drain waits for that.
     is_asking: bool,
-    to: Arc<Destination<T, U>>,
+    to: Arc<Destination>,
     from: Arc<Followed>,
     history: &'a mut History,
     phase: watch::Receiver<Phase>,
@@ -83,7 +82,7 @@ enum Outcome {
 
 const BROKEN: Outcome = Outcome::Stopped(Stop::Broken);
 
-impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
+impl Subscribing<'_> {
     async fn run(mut self) {
         self.from.origin.frontier.set_standing(Standing::Asking);
         self.to.tell_of_earlier_runs(&self.from.peer.id).await;
@@ -346,6 +345,16 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
                 self.to.subscription.note_loss();
             }
             received = link.received();
+
+            // A publisher that has gone repeats no job, so the worker runs those that it has.
+            let has_publisher = reason != Ended::Left && !self.from.peer.is_over();
+            if has_publisher || matches!(*self.phase.borrow(), Phase::Ended(_)) {
+                link.withdraw_unbegun();
+            }
+            if self.to.subscription.plan.has_start() {
+                let after = self.from.origin.frontier.remote();
+                self.history.start = Some(Start { after, is_exact: false });
+            }
         }
         let had_link = self.link.take().is_some();
         self.link_id = random();
@@ -379,7 +388,7 @@ impl<T: Message, U: Wrap<T>> Subscribing<'_, T, U> {
     }
 }
 
-impl<T: Message, U: Wrap<T>> Drop for Subscribing<'_, T, U> {
+impl Drop for Subscribing<'_> {
     fn drop(&mut self) {
         // The task was cancelled with its runtime, or it has panicked.
         if let Some(link) = &self.link {

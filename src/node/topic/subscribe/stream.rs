@@ -1,5 +1,8 @@
 //! One stream of a link, at the subscriber's node: reads messages, and answers what the subscriber has handled.
 
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io::Read;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
@@ -8,12 +11,11 @@ use tokio::sync::watch;
 
 use super::arrivals::{Arrivals, Failure};
 use crate::Seq;
-use crate::node::codec::Message;
 use crate::node::link::{Incoming, Unreadable};
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::time::now;
-use crate::node::topic::subscription::{Followed, Phase, Wrap};
+use crate::node::topic::subscription::{Followed, Phase};
 use crate::node::wire::{LinkEnd, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.
@@ -51,9 +53,9 @@ pub(super) fn announce(phase: Phase, peer: &Peer) -> Vec<u8> {
 
 impl Stream {
     /// Receives messages until the stream or the link ends.
-    pub(super) async fn receive<T: Message, U: Wrap<T>>(
+    pub(super) async fn receive(
         mut self,
-        link: &mut Arrivals<T, U>,
+        link: &mut Arrivals,
         from: &Followed,
         phase: &mut watch::Receiver<Phase>,
     ) -> Stop {
@@ -62,6 +64,7 @@ impl Stream {
         wanted.mark_changed();
         phase.mark_changed();
         let mut is_wanted = false;
+        let mut read_ahead = VecDeque::new();
 
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
         // It always waits for urgent news.
@@ -101,10 +104,10 @@ impl Stream {
                     news = None;
                     link.take_news()
                 }
-                step = step(&mut self.recv, link) => {
+                step = step(&mut self.recv, &mut read_ahead, link) => {
                     news = None;
                     match step {
-                        Ok(()) if link.is_much() => link.take_news(),
+                        Ok(()) if link.is_news_due() => link.take_news(),
                         Ok(()) => Vec::new(),
                         Err(Stop::Failed(failure)) => return self.fail(link, from, failure).await,
                         Err(stop) => return stop,
@@ -120,12 +123,7 @@ impl Stream {
         }
     }
 
-    async fn fail<T: Message, U: Wrap<T>>(
-        self,
-        link: &mut Arrivals<T, U>,
-        from: &Followed,
-        failure: Failure,
-    ) -> Stop {
+    async fn fail(self, link: &mut Arrivals, from: &Followed, failure: Failure) -> Stop {
         let request = match failure {
             Failure::Unreadable(Unreadable::Malformed) => {
                 from.peer.reject();
@@ -142,12 +140,9 @@ impl Stream {
     }
 
     /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
-    async fn finish<T: Message, U: Wrap<T>>(
-        mut self,
-        link: &mut Arrivals<T, U>,
-        request: &[u8],
-    ) -> Option<LinkEnd> {
+    async fn finish(mut self, link: &mut Arrivals, request: &[u8]) -> Option<LinkEnd> {
         link.seal().await;
+        link.give_back_unbegun();
         // If this half has broken, the other one tells why.
         self.send.write_all(&[&link.take_news(), request].concat()).await.ok();
         self.send.finish().ok();
@@ -156,21 +151,48 @@ impl Stream {
 }
 
 /// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
-async fn step<T: Message, U: Wrap<T>>(
+async fn step(
     recv: &mut RecvStream,
-    link: &mut Arrivals<T, U>,
+    read_ahead: &mut VecDeque<u8>,
+    link: &mut Arrivals,
 ) -> Result<(), Stop> {
     if let Some(space) = link.free_space() {
-        match recv.read(space).await {
-            Ok(Some(len)) => link.add_received(len),
-            Err(ReadError::Reset(code)) => return Err(LinkEnd::from_code(code).into()),
-            Ok(None) | Err(_) => return Err(Stop::Broken),
-        }
+        let len = match read_ahead.read(space) {
+            Ok(len @ 1..) => len,
+            _ => {
+                *read_ahead = VecDeque::new();
+                or_stop(recv.read(space).await)?
+            }
+        };
+        link.add_received(len);
     }
+    let backlog_max = link.backlog_max;
     tokio::select! {
         biased;
         delivered = link.deliver() => delivered.map_err(Stop::Failed),
         // A subscriber that does not read learns of the end, too.
-        code = recv.received_reset() => Err(code.ok().flatten().and_then(LinkEnd::from_code).into()),
+        Err(stop) = read_until_end(recv, read_ahead, backlog_max) => Err(stop),
+    }
+}
+
+/// Takes up to `max` bytes out of quinn while the subscriber does not read, and waits for the end of the stream.
+///
+/// quinn keeps a piece for each packet, and closes the whole connection if a stream has more than 1,024 unread ones.
+async fn read_until_end(
+    recv: &mut RecvStream,
+    bytes: &mut VecDeque<u8>,
+    max: usize,
+) -> Result<Infallible, Stop> {
+    while bytes.len() < max {
+        bytes.extend(&or_stop(recv.read_chunk(max - bytes.len(), true).await)?.bytes[..]);
+    }
+    Err(recv.received_reset().await.ok().flatten().and_then(LinkEnd::from_code).into())
+}
+
+fn or_stop<R>(read: Result<Option<R>, ReadError>) -> Result<R, Stop> {
+    match read {
+        Ok(Some(read)) => Ok(read),
+        Err(ReadError::Reset(code)) => Err(LinkEnd::from_code(code).into()),
+        Ok(None) | Err(_) => Err(Stop::Broken),
     }
 }

@@ -6,49 +6,49 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::engine::MemberOptions;
 use crate::node::codec::Message;
 use crate::node::identity::{NodeId, random};
 use crate::node::link::Label;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::registry::Stage;
-use crate::node::topic::feed::{Replay, Slow};
+use crate::node::topic::feed::Slow;
 use crate::node::topic::local::{Follow, Local, Reader, Route};
 use crate::node::topic::loss::{Gap, Undeliverable};
-use crate::node::topic::pool::Rank;
-use crate::node::topic::publish::{Forwarder, LocalShift, Seat};
+use crate::node::topic::pool::Profile;
+use crate::node::topic::publish::{Forwarder, InFlight, LocalWorker};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscribe::{Destination, follow};
-use crate::node::topic::subscription::{Plan, Start, Subscription, Wrap, share};
+use crate::node::topic::subscription::{Plan, Sink, Start, Subscription, Wrap, share, sink};
 use crate::{Address, Receiver, Seq};
 
 /// The default limit of a subscriber that may be skipped or removed, in messages.
 const SLOW_CAPACITY: usize = 1 << 14;
+/// A worker's inbox holds at least so many runs.
+const WORKER_RUNS_MIN: usize = 512;
 /// How long a subscriber waits for the node of a starting number. A node without seeds has to be dialled first.
 const SEARCH: Duration = Duration::from_secs(5);
 
-impl<T: Message> TopicState<T> {
+impl TopicState {
     /// Creates a subscriber that gets the bare messages. None if the node leaves.
-    pub(in crate::node::topic) fn subscribe_bare(
+    pub(in crate::node::topic) fn subscribe_bare<T: Message>(
         self: &Arc<Self>,
         plan: Plan,
     ) -> Option<Receiver<T>> {
         let has_start = plan.start_at(&self.core.id).is_some();
-        if plan.pool.is_some() || has_start || self.settings.slow != Slow::Wait {
-            return self.subscribe(plan);
+        if plan.pool.is_some() || has_start || self.settings.policy.slow != Slow::Wait {
+            return self.subscribe::<T, T>(plan);
         }
         let id = random();
         let share = share(plan.id.as_deref(), &self.core.id, id);
-        let (mut receiver, _) =
-            self.group.admit(self.name.clone(), share, MemberOptions::default());
+        let (mut receiver, _) = self.admit((self.name.clone(), share), None);
         let subscription = Subscription::of(id, plan, &mut receiver);
-        let member = receiver.address();
-        self.add_local(subscription, receiver, member, Route::Member)
+        let member = receiver.address().cast();
+        self.add_receiver::<T, T>(subscription, receiver, member, Route::Member)
     }
 
     /// Creates a subscriber to which a task passes the messages of this node. None if the node leaves.
-    pub(in crate::node::topic) fn subscribe<U: Wrap<T>>(
+    pub(in crate::node::topic) fn subscribe<T: Message, U: Wrap<T>>(
         self: &Arc<Self>,
         plan: Plan,
     ) -> Option<Receiver<U>> {
@@ -59,24 +59,49 @@ impl<T: Message> TopicState<T> {
             return None;
         }
 
-        let mut receiver = self.new_receiver(terms.prefetch, None);
-        let sender = self.core.engine.sender(&receiver.address()).ok()?;
+        // A recall waits behind the jobs before it. So these must not wait for the inbox.
+        let mut receiver =
+            self.new_receiver(terms.prefetch, Some(terms.prefetch.max(WORKER_RUNS_MIN)));
+        let sink = sink(self.core.engine.sender(&receiver.address()).ok()?);
+        let node = self.core.id.clone();
+        let profile = Profile {
+            node,
+            name: plan.id.clone(),
+            subscription: id,
+            share,
+            prefetch: terms.prefetch,
+        };
         let subscription = Subscription::of(id, plan, &mut receiver);
-        let rank = Rank { share, life: self.core.id.life, subscription: id };
-        let seat = Seat::new(self, &terms, &self.core.id, rank);
-        let (running, ended) = watch::channel(());
-        let (member, route) = (seat.address(), Route::Worker { post: seat.post.clone(), ended });
-
-        let receiver = self.add_local(subscription.clone(), receiver, member, route)?;
-        let shift = LocalShift::new(self.clone(), subscription, seat, sender);
-        self.core.tasks.spawn_link(async move {
-            shift.run().await;
-            drop(running);
-        });
+        let in_flight = InFlight::new(self, &terms.name, profile, true);
+        self.add_worker(subscription, Reader::of(&mut receiver), in_flight, sink)?;
         Some(receiver)
     }
 
-    fn add_forwarded<U: Wrap<T>>(
+    fn add_worker(
+        self: &Arc<Self>,
+        subscription: Arc<Subscription>,
+        receiver: Reader,
+        in_flight: InFlight,
+        sink: Box<dyn Sink>,
+    ) -> Option<()> {
+        let (running, ended) = watch::channel(());
+        let route = Route::Worker { worker: in_flight.worker.clone(), ended };
+        self.add_local(
+            subscription.clone(),
+            receiver,
+            Some(sink.new_lane()),
+            in_flight.address(),
+            route,
+        )?;
+        let worker = LocalWorker::new(self, subscription, in_flight, sink);
+        self.core.tasks.spawn_link(async move {
+            worker.run().await;
+            drop(running);
+        });
+        Some(())
+    }
+
+    fn add_forwarded<T: Message, U: Wrap<T>>(
         self: &Arc<Self>,
         id: u64,
         share: u64,
@@ -84,21 +109,21 @@ impl<T: Message> TopicState<T> {
     ) -> Option<Receiver<U>> {
         let start = plan.start_at(&self.core.id);
         let name = format!("{}, forwarded", self.name);
-        let (mut member, replay) = self.admit((name, share), start.map(|start| start.after));
+        let (mut member, replay) = self.admit::<T>((name, share), start.map(|start| start.after));
 
         // The lane takes the whole replay, so that the subscriber has it from the beginning.
         let limit = self.settings.capacity.unwrap_or(SLOW_CAPACITY);
-        let limit = (self.settings.slow != Slow::Wait).then_some(limit);
+        let limit = (self.settings.policy.slow != Slow::Wait).then_some(limit);
         let mut receiver = self.new_receiver(replay.messages.len() + limit.unwrap_or(0), limit);
-        let address = receiver.address();
-        let mut sender = self.core.engine.sender(&address).ok()?;
+        let address = receiver.address().cast();
+        let mut sender = self.core.engine.sender(&receiver.address()).ok()?;
         let subscription = Subscription::of(id, plan, &mut receiver);
         for gap in subscription.take_missing(|node| node.is_earlier_run_of(&self.core.id)) {
             drop(self.tell_gap(&address, gap));
             address.assign_sent();
         }
         if let Some(start) = start {
-            self.tell_too_old(&subscription, &address, start, &replay);
+            self.tell_too_old(&subscription, &address, start, replay.lacks);
         }
         for (seq, message) in replay.messages {
             let label = Label { seq, repeats: 0 };
@@ -107,21 +132,26 @@ impl<T: Message> TopicState<T> {
         address.assign_sent();
 
         let route = Route::Forwarder(Reader::of(&mut member));
-        let receiver = self.add_local(subscription.clone(), receiver, member.address(), route)?;
+        let receiver = self.add_receiver::<T, U>(
+            subscription.clone(),
+            receiver,
+            member.address().cast(),
+            route,
+        )?;
         let forwarder = Forwarder::new(self.clone(), subscription, member, (sender, address));
         self.core.tasks.spawn_detached(forwarder.run());
         Some(receiver)
     }
 
     /// Tells a subscriber if it lacks messages of this node after its starting number.
-    fn tell_too_old<U: Wrap<T>>(
+    fn tell_too_old(
         &self,
         subscription: &Subscription,
-        address: &Address<U>,
+        address: &Address<()>,
         start: Start,
-        replay: &Replay<T>,
+        lacks: Seq,
     ) {
-        let lacks = replay.lacks.max(self.sent_earlier);
+        let lacks = lacks.max(self.sent_earlier);
         if start.is_exact && lacks > start.after {
             subscription.own.add_gap(Seq::new(start.after.get() + 1)..=lacks);
             let node = self.core.id.clone();
@@ -133,17 +163,31 @@ impl<T: Message> TopicState<T> {
         }
     }
 
-    /// Adds a subscription of this node, which gets this node's messages by a route. None if the node leaves.
-    fn add_local<U: Wrap<T>>(
+    fn add_receiver<T: Message, U: Wrap<T>>(
         self: &Arc<Self>,
         subscription: Arc<Subscription>,
         mut receiver: Receiver<U>,
-        member: Address<T>,
-        route: Route<T>,
+        member: Address<()>,
+        route: Route,
     ) -> Option<Receiver<U>> {
-        let (address, member_id) = (receiver.address(), member.id());
         // A closed engine has no sender, and the receiver gets nothing.
-        let follow = self.core.engine.sender(&address).ok().map(|source| {
+        let source = self.core.engine.sender(&receiver.address()).ok().map(sink);
+        self.add_local(subscription, Reader::of(&mut receiver), source, member, route)?;
+        Some(receiver)
+    }
+
+    /// Adds a subscription of this node, which gets this node's messages by a route, and those of others by lanes like
+    /// `source`. None if the node leaves.
+    fn add_local(
+        self: &Arc<Self>,
+        subscription: Arc<Subscription>,
+        receiver: Reader,
+        source: Option<Box<dyn Sink>>,
+        member: Address<()>,
+        route: Route,
+    ) -> Option<()> {
+        let (address, member_id) = (receiver.address.clone(), member.id());
+        let follow = source.map(|source| {
             let (topic, subscription) = (self.clone(), subscription.clone());
             let to = Arc::new(Destination { topic, subscription, address, source });
             Arc::new(move |peer: &Arc<Peer>| follow(&to, peer)) as Follow
@@ -159,9 +203,9 @@ impl<T: Message> TopicState<T> {
             subscription: subscription.clone(),
             member,
             route,
-            receiver: Reader::of(&mut receiver),
+            receiver,
             follow: Mutex::new(follow),
-            listener: Mutex::new(Some(self.audience.add_local())),
+            listener: Mutex::new(Some(self.presence.add_local())),
         });
         locals.push(local.clone());
         drop(locals);
@@ -169,7 +213,7 @@ impl<T: Message> TopicState<T> {
 
         // A node that comes now finds the subscription, or is found here.
         self.core.peers.all().iter().for_each(|peer| local.meet(peer));
-        let (topic, address) = (self.clone(), receiver.address());
+        let (topic, address) = (self.clone(), local.receiver.address.clone());
         self.core.tasks.spawn(async move {
             let searching = async {
                 topic.tell_of_ended_runs(&subscription, &address).await;
@@ -184,15 +228,11 @@ impl<T: Message> TopicState<T> {
             }
             topic.end_subscription(member_id, Ended::Dropped);
         });
-        Some(receiver)
+        Some(())
     }
 
     /// Tells a subscriber of the starting numbers whose nodes are not in the cluster.
-    async fn tell_of_ended_runs<U: Wrap<T>>(
-        &self,
-        subscription: &Subscription,
-        address: &Address<U>,
-    ) {
+    async fn tell_of_ended_runs(&self, subscription: &Subscription, address: &Address<()>) {
         let is_other = |node: &NodeId| *node != self.core.id;
         let may_come =
             |node| is_other(node) && !subscription.has_met(node) && !self.core.peers.is_past(node);

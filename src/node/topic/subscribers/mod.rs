@@ -7,13 +7,14 @@ mod there;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::audience::is_subscriber;
+use tokio::sync::oneshot;
+
 use super::local::Local;
-use super::pool::Post;
+use super::pool::WorkerHandle;
+use super::presence::is_subscriber;
 use super::remote::{Command, Remote};
 use super::state::TopicState;
 use super::subscription::Phase;
-use crate::node::codec::Message;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
@@ -35,9 +36,32 @@ pub struct Subscriber<T> {
     pub behind: u64,
 }
 
-impl<T: Message> TopicState<T> {
+impl TopicState {
+    /// Waits until the links and the pools have settled what was sent by now.
+    pub(super) fn flush(&self) -> Waiting<()> {
+        self.group.assign_sent();
+        let remotes = self.remotes.lock().clone();
+        let wait_for = |remote: &Arc<Remote>| {
+            let (done, wait) = oneshot::channel();
+            remote.tell(Command::Flush(remote.address.backlog(), done));
+            wait
+        };
+        let waits: Vec<_> = remotes.iter().map(wait_for).collect();
+        let pools = self.all_pools().into_iter();
+        let pools: Vec<_> = pools.map(|pool| pool.flush(self.core.engine.clock())).collect();
+        Waiting::new(async move {
+            for pool in pools {
+                pool.await;
+            }
+            for wait in waits {
+                // A link that has ended has reported what is undelivered.
+                drop(wait.await);
+            }
+        })
+    }
+
     /// Returns the subscribers that take new messages.
-    pub(super) fn subscribers(&self) -> Vec<Subscriber<T>> {
+    pub(super) fn subscribers(&self) -> Vec<Subscriber<()>> {
         let (remotes, locals) = (self.remotes.lock().clone(), self.locals.lock().clone());
         let members = self.group.find_members(is_subscriber).into_iter().map(|address| {
             let remote = remotes.iter().find(|remote| remote.address == address);
@@ -51,18 +75,18 @@ impl<T: Message> TopicState<T> {
             Subscriber { node, address, behind }
         });
 
-        let worker = |node: &NodeId, address: &Address<T>, post: Option<&Post<T>>| {
-            let behind = post?.held_if_active()?;
+        let of_worker = |node: &NodeId, address: &Address<()>, worker: Option<&WorkerHandle>| {
+            let behind = worker?.held_if_active()?;
             Some(Subscriber { node: node.clone(), address: address.clone(), behind })
         };
-        let here = locals.iter().filter_map(|it| worker(&self.core.id, &it.member, it.post()));
+        let here = locals.iter().filter_map(|it| of_worker(&self.core.id, &it.member, it.worker()));
         let there =
-            remotes.iter().filter_map(|it| worker(&it.peer.id, &it.address, it.post.as_ref()));
+            remotes.iter().filter_map(|it| of_worker(&it.peer.id, &it.address, it.worker.as_ref()));
         members.chain(here).chain(there).collect()
     }
 }
 
-impl<T: Message> AnyTopic for TopicState<T> {
+impl AnyTopic for TopicState {
     fn serve(self: Arc<Self>, arrived: Arrived) {
         self.serve_remote(arrived);
     }
@@ -101,7 +125,7 @@ impl<T: Message> AnyTopic for TopicState<T> {
         let source = self.source.lock().take();
         let closed = self.group.close();
         drop(source);
-        self.audience.close();
+        self.presence.close();
         self.all_pools().iter().for_each(|pool| self.change_workers(pool, || pool.close(None)));
         let locals = self.locals.lock().clone();
         for local in locals {
@@ -113,14 +137,17 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn end_links(&self, at_once: bool) {
         let command = if at_once { Command::End } else { Command::Stop };
-        self.remotes.lock().iter().for_each(|remote| remote.tell(command(Ended::Left)));
+        // A worker goes on until its pool has finished.
+        for remote in self.remotes.lock().iter().filter(|it| at_once || it.worker.is_none()) {
+            remote.tell(command(Ended::Left));
+        }
         for pool in self.all_pools() {
             self.change_workers(&pool, || pool.close(at_once.then_some(Ended::Left)));
         }
     }
 
     fn end(&self) {
-        self.undelivered.end();
+        self.messages.end_reports();
     }
 
     fn cut(&self, peer: &Arc<Peer>) {
@@ -133,8 +160,8 @@ impl<T: Message> AnyTopic for TopicState<T> {
     fn is_unused(&self) -> bool {
         // Each broadcaster and each outbox has a handle of the group. The topic has two: its own, and the source's.
         let has_sender = Arc::strong_count(&self.group.state) > 2;
-        let retains = !self.settings.is_temporary && !self.retained.is_empty();
-        !has_sender && !retains && self.group.is_empty() && !self.undelivered.has_receiver()
+        let retains = !self.settings.is_temporary && self.messages.retains_any();
+        !has_sender && !retains && self.group.is_empty() && !self.messages.has_receiver_of_reports()
     }
 
     fn assign_sent(&self) {
@@ -153,14 +180,16 @@ impl<T: Message> AnyTopic for TopicState<T> {
 
     fn stats(&self) -> TopicStats {
         self.group.assign_sent();
-        let with_earlier = |it: &Arc<Remote<T>>| (it.clone(), self.earlier.lock().of(&it.peer.id));
+        let with_earlier = |it: &Arc<Remote>| (it.clone(), self.earlier.lock().of(&it.peer.id));
         let remotes: Vec<_> = self.remotes.lock().iter().map(with_earlier).collect();
         let subscribers = remotes.into_iter().map(|(remote, sent_earlier)| {
             let (sent, handled) = remote.counts();
             let waiting = remote.address.unread();
             SubscriberStats { node: remote.peer.id.clone(), sent, handled, waiting, sent_earlier }
         });
-        let is_open = |it: &&Arc<Local<T>>| it.subscription.is_open();
+        let is_open = |it: &&Arc<Local>| it.subscription.is_open();
+        // Before the lock of the subscriptions.
+        let pools = self.all_pools().iter().map(|pool| pool.stats()).collect();
         TopicStats {
             name: self.name.clone(),
             subscriptions: self.locals.lock().iter().filter(is_open).count(),
@@ -169,6 +198,7 @@ impl<T: Message> AnyTopic for TopicState<T> {
             undelivered: self.undelivered_count.load(Relaxed),
             subscribers: subscribers.collect(),
             unheard: self.group.unheard(),
+            pools,
         }
     }
 

@@ -3,20 +3,21 @@
 use std::sync::Arc;
 
 use crate::Seq;
-use crate::node::codec::{Format, Message};
+use crate::node::codec::Agreed;
+use crate::node::core::quic::Limits;
 use crate::node::event::Event;
-use crate::node::peers::remember;
+use crate::node::link::Outgoing;
+use crate::node::peers::{Peer, remember};
 use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
-use crate::node::topic::feed::Input;
-use crate::node::topic::pool::Rank;
-use crate::node::topic::publish::{Account, Beginning, Books, Publishing, Responses, Seat, Shift};
+use crate::node::topic::pool::Profile;
+use crate::node::topic::publish::{Beginning, InFlight, Publishing, Responses, WorkerLink};
 use crate::node::topic::remote::{Command, Remote};
-use crate::node::topic::state::TopicState;
+use crate::node::topic::state::{NewAccount, Source, TopicState};
 use crate::node::topic::subscription::share;
 use crate::node::wire::{LinkEnd, PublisherTerms, Subscribe, Subscribed, Wishes, encode_frame};
 
-impl<T: Message> TopicState<T> {
+impl TopicState {
     /// Begins a link to a subscriber, or lets its link go on over a new stream.
     pub(super) fn serve_remote(self: Arc<Self>, arrived: Arrived) {
         let agreed = self.agree(&arrived);
@@ -26,14 +27,15 @@ impl<T: Message> TopicState<T> {
             Err(reason) => return self.core.refuse(&peer, send, reason),
         };
 
+        let Wishes { id, pool, after, .. } = terms.map(|terms| terms.wishes).unwrap_or_default();
         let received = request.received;
         let mut remotes = self.remotes.lock();
         // The link of an earlier peer is about to end. It drops the stream, and the subscriber asks again.
-        let is_it = |it: &&Arc<Remote<T>>| it.peer.id == peer.id && it.link == request.link;
+        let is_it = |it: &&Arc<Remote>| it.peer.id == peer.id && it.link == request.link;
         if let Some(known) = remotes.iter().find(is_it) {
             return known.tell(Command::Attach { received, send, recv });
         }
-        if let Some(end) = self.find_end(&request) {
+        if let Some(end) = self.find_end(&request, pool.as_ref().map(|pool| &*pool.name)) {
             return self.core.tell_end(&peer, send, end);
         }
         let Some(place) = peer.take_place(self.core.limits.subscriptions) else {
@@ -42,39 +44,48 @@ impl<T: Message> TopicState<T> {
         };
 
         let had_message = self.end_earlier(&remotes, request.subscription);
-        let encoder =
-            (format, self.message_max_with(terms.as_ref().map(|terms| terms.message_max)));
-        let Wishes { id, pool, after, .. } = terms.map(|terms| terms.wishes).unwrap_or_default();
         let share = share(id.as_deref(), &peer.id, request.subscription);
-        let add_remote = |address, post| {
+        let add_remote = |address, worker| {
             let (remote, commands) =
-                Remote::new(peer.clone(), &request, address, post, self.audience.add_remote());
+                Remote::new(peer.clone(), &request, address, worker, self.presence.add_remote());
             remote.tell(Command::Attach { received, send, recv });
             remotes.push(remote.clone());
             (remote, commands)
         };
 
         if let Some(pool) = pool {
-            let rank = Rank { share, life: peer.id.life, subscription: request.subscription };
-            let seat = Seat::new(&self, &pool, &peer.id, rank);
-            let (remote, commands) = add_remote(seat.address(), Some(seat.post.clone()));
+            let profile = Profile {
+                node: peer.id.clone(),
+                name: id,
+                subscription: request.subscription,
+                share,
+                prefetch: pool.prefetch,
+            };
+            let in_flight = InFlight::new(&self, &pool.name, profile, peer.abilities.has_recalls());
+            let (remote, commands) =
+                add_remote(in_flight.address(), Some(in_flight.worker.clone()));
             drop(remotes);
             let joined_at = self.core.engine.clock().now();
-            let shift =
-                Shift::new(self.clone(), remote.clone(), (seat, joined_at), encoder, responses);
-            let answer = self.accept(joined_at, Seq::ZERO);
-            return self.begin(shift, Beginning { remote, commands, place, answer });
+            let link = WorkerLink::new(
+                self.clone(),
+                remote.clone(),
+                (in_flight, joined_at),
+                format,
+                responses,
+            );
+            let answer = self.accept(&peer, joined_at, Seq::ZERO);
+            return self.begin(Box::new(link), Beginning { remote, commands, place, answer });
         }
 
-        let (member, replay) = self.admit((format!("{} at {}", self.name, peer.id), share), after);
-        let (remote, commands) = add_remote(member.address(), None);
+        let member = (format!("{} at {}", self.name, peer.id), share);
+        let NewAccount { address, begins_after: joined_at, lacks, open } =
+            self.messages.admit_remote(&self, member, after, format);
+        let (remote, commands) = add_remote(address, None);
         drop(remotes);
-        let joined_at = replay.begins_after;
-        let lacks = if had_message { replay.lacks.max(joined_at) } else { replay.lacks };
+        let lacks = if had_message { lacks.max(joined_at) } else { lacks };
         let lacks = if has_waited { lacks } else { lacks.max(self.sent_earlier) };
-        let input = Input::new(member, replay.messages, self.settings.retain);
-        let account = Account::new(self.clone(), remote.clone(), (input, joined_at), encoder);
-        let answer = self.accept(joined_at, lacks);
+        let account = open(remote.clone());
+        let answer = self.accept(&peer, joined_at, lacks);
         self.begin(account, Beginning { remote, commands, place, answer });
     }
 
@@ -82,7 +93,7 @@ impl<T: Message> TopicState<T> {
     fn agree(
         &self,
         Arrived { peer, request, terms, .. }: &Arrived,
-    ) -> Result<(Format<T>, Option<Responses>), Refusal> {
+    ) -> Result<(Agreed, Option<Responses>), Refusal> {
         let wishes = terms.as_ref().map(|terms| &terms.wishes);
         let of_server = wishes.and_then(|wishes| wishes.pool.as_ref().and(wishes.answers.as_ref()));
         if of_server.is_some() != self.is_service() {
@@ -96,26 +107,32 @@ impl<T: Message> TopicState<T> {
             return Err(Refusal::OtherSchema { topic, expected, found });
         }
 
-        let format = self.settings.encoding.sending(terms.as_ref().map(|terms| &terms.offer));
+        let message_max = self.message_max_with(terms.as_ref().map(|terms| terms.message_max));
+        let format =
+            self.settings.encoding.sending(terms.as_ref().map(|it| &it.offer), message_max);
         let format = format.map_err(|mismatch| self.other_codec(mismatch))?;
         let answers = of_server.map(|terms| self.agree_on_answers(terms)).transpose()?;
         Ok((format, answers.map(|answers| Responses::new(answers.format, answers.wire_max))))
     }
 
     /// Why the link that is asked for cannot begin. It is not running.
-    fn find_end(&self, request: &Subscribe) -> Option<LinkEnd> {
+    fn find_end(&self, request: &Subscribe, pool: Option<&str>) -> Option<LinkEnd> {
         if let Some(end) = self.past_links.lock().iter().find_map(|past| past.end_for(request)) {
             return Some(end);
         }
         if request.received > 0 {
             return Some(LinkEnd::uncounted(Ended::Down));
         }
-        let has_left = self.source.lock().is_none() || self.core.engine.is_closed();
+        // A node that leaves still takes workers for the jobs that it has.
+        let is_needed =
+            || self.all_pools().iter().any(|it| Some(&*it.name) == pool && it.takes_workers());
+        let is_leaving = self.source.lock().is_none();
+        let has_left = is_leaving && !is_needed() || self.core.engine.is_closed();
         has_left.then(|| LinkEnd::uncounted(Ended::Left))
     }
 
     /// Ends the links that a subscription has given up. Returns whether any of its earlier links had a message.
-    fn end_earlier(&self, remotes: &[Arc<Remote<T>>], subscription: u64) -> bool {
+    fn end_earlier(&self, remotes: &[Arc<Remote>], subscription: u64) -> bool {
         let mut had_message = false;
         for earlier in remotes.iter().filter(|it| it.subscription == subscription) {
             earlier.tell(Command::End(Ended::Down));
@@ -128,14 +145,19 @@ impl<T: Message> TopicState<T> {
     }
 
     /// Returns what the subscriber is told on each stream of its link.
-    fn accept(&self, joined_at: Seq, sent_before: Seq) -> bytes::Bytes {
+    fn accept(&self, peer: &Peer, joined_at: Seq, sent_before: Seq) -> bytes::Bytes {
         let offer = self.settings.encoding.offer();
         let terms = PublisherTerms { sent_before, offer, answers: self.answer_terms() };
         let answer = encode_frame(&(Subscribed::Accepted { joined_at }, terms));
-        answer.expect("two offers fit into a frame").into()
+        let mut answer = answer.expect("two offers fit into a frame");
+        let limit = self.core.limits.unhandled_bytes;
+        if limit > Limits::DEFAULT.unhandled_bytes && peer.abilities.has_accounts() {
+            answer.extend(Outgoing::limit(limit as u64));
+        }
+        answer.into()
     }
 
-    fn begin(self: &Arc<Self>, account: impl Books<T>, start: Beginning<T>) {
+    fn begin(self: &Arc<Self>, account: Box<dyn Source>, start: Beginning) {
         self.count_subscribers();
         let node = start.remote.peer.id.clone();
         self.core.tell(&Event::Subscribed { node, topic: self.name.clone() });

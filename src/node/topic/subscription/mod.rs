@@ -4,22 +4,27 @@
 //! |---|---|
 //! | `plan` | what the subscriber has chosen |
 //! | `frontier` | how far it has come with the messages of one node |
-//! | `receipts`, `desk`, `ledger` | what it has handled; what a server has answered; either of the two |
+//! | `receipts`, `responder`, `outcomes` | what it has handled; what a server has answered; either of the two |
 //! | `received` | the forms in which it gets a message |
+//! | `sink`, `handover` | a lane to it; runs and recalls on that lane |
 
-mod desk;
 mod frontier;
-mod ledger;
+mod handover;
+mod outcomes;
 mod plan;
 mod receipts;
 mod received;
+mod responder;
+mod sink;
 
 pub use frontier::ReachedError;
 pub(super) use frontier::Standing;
-pub(super) use ledger::Ledger;
+pub(super) use handover::Handover;
+pub(super) use outcomes::Outcomes;
 pub(super) use plan::{Plan, Start, share};
 pub(super) use received::Wrap;
 pub use received::{Delivery, Received};
+pub(super) use sink::{Records, Sink, Supply, sink};
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -29,13 +34,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::loss::{Gap, Undeliverable};
-use crate::engine::Outcome;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
-use receipts::SharedReceipts;
+use receipts::{SharedReceipts, Verdict};
 
 pub(super) struct Subscription {
     /// Names it among those of this node.
@@ -82,7 +86,7 @@ pub(super) struct History {
     pub(super) has_sent: bool,
     /// The subscriber was told of a gap of unknown size, and no link has begun since.
     pub(super) is_in_gap: bool,
-    /// Where the first link begins. None when it has begun.
+    /// Where the next link begins, among the retained messages. None when it has begun.
     pub(super) start: Option<Start>,
 }
 
@@ -110,20 +114,27 @@ impl Subscription {
         plan: Plan,
         receiver: &mut Receiver<U>,
     ) -> Arc<Self> {
-        let subscription = Arc::new(Self {
+        let subscription = Self::new(id, plan, receiver.progress());
+        let observer = subscription.clone();
+        receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome.into()));
+        if subscription.is_worker() {
+            receiver.allow_recalls();
+        }
+        subscription
+    }
+
+    fn new(id: u64, plan: Plan, progress: Progress) -> Arc<Self> {
+        Arc::new(Self {
             id,
             plan,
-            progress: receiver.progress(),
+            progress,
             own: Frontier::default(),
             phase: watch::Sender::new(Phase::Open),
             origins: Mutex::default(),
             met: Mutex::default(),
             observers: Mutex::default(),
             has_lost: AtomicBool::new(false),
-        });
-        let observer = subscription.clone();
-        receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome));
-        subscription
+        })
     }
 
     pub(super) fn is_worker(&self) -> bool {
@@ -227,19 +238,28 @@ impl Subscription {
     }
 
     /// Creates the receipts of a link. If its publisher `has_accounts`, they get the outcomes of single messages.
-    pub(super) fn new_receipts(&self, has_accounts: bool) -> Ledger {
-        let receipts = Arc::default();
+    pub(super) fn new_receipts(&self, has_accounts: bool) -> Outcomes {
+        let receipts = Arc::new(SharedReceipts::new(self.plan.pool.as_ref().map(|it| it.prefetch)));
         if has_accounts {
             let mut observers = self.observers.lock();
             observers.retain(|observer| observer.strong_count() > 0);
             observers.push(Arc::downgrade(&receipts));
         }
-        Ledger::Receipts(receipts)
+        Outcomes::Receipts(receipts)
+    }
+
+    /// A worker gives a job back to its publisher. False if this is no worker, or the job counts as finished.
+    pub(super) fn give_back(&self, seq: Seq) -> bool {
+        let is_open = self.is_worker() && self.progress.handled() < seq;
+        if is_open {
+            self.add_outcome(seq, Verdict::GivenBack);
+        }
+        is_open
     }
 
     /// Passes the outcome of a message to the link over which it came.
-    fn add_outcome(&self, seq: Seq, outcome: Outcome) {
-        if outcome == Outcome::GivenUp {
+    fn add_outcome(&self, seq: Seq, outcome: Verdict) {
+        if outcome == Verdict::SetAside {
             self.note_loss();
         }
         for link in self.observers.lock().iter().filter_map(Weak::upgrade) {

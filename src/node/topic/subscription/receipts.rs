@@ -13,13 +13,42 @@ use tokio::sync::Notify;
 use crate::Seq;
 use crate::engine::Outcome;
 use crate::node::link::Incoming;
-use crate::node::topic::loss::Undeliverable;
+use crate::node::topic::loss::{Undeliverable, recall_cause};
 
 /// The receipts of a link, to which the subscriber's workers add.
-#[derive(Default)]
 pub(in crate::node::topic) struct SharedReceipts {
     pub(super) receipts: Mutex<Receipts>,
     pub(super) changed: Arc<Notify>,
+}
+
+impl SharedReceipts {
+    pub(super) fn new(prefetch: Option<usize>) -> Self {
+        Self {
+            receipts: Mutex::new(Receipts { prefetch, ..Receipts::default() }),
+            changed: Arc::default(),
+        }
+    }
+}
+
+/// What a subscriber says of a single message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Finished,
+    SetAside,
+    /// Its receiver has dropped the recalled message.
+    PassedOver,
+    /// The publisher is to repeat the job. Another verdict can follow.
+    GivenBack,
+}
+
+impl From<Outcome> for Verdict {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Handled => Self::Finished,
+            Outcome::GivenUp => Self::SetAside,
+            Outcome::Recalled => Self::PassedOver,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -29,7 +58,7 @@ pub(super) struct Receipts {
     /// How many messages have their numbers, or are gaps.
     placed: u64,
     /// While a run waits for its numbers: the outcomes that may be of this run.
-    early: Option<Vec<(Seq, Outcome)>>,
+    early: Option<Vec<(Seq, Verdict)>>,
     /// Messages that are handled ahead of the progress, until it passes them.
     finished: BTreeSet<u64>,
     /// Messages that will not be handled, until the publisher confirms that. Otherwise a broken stream could lose a
@@ -39,6 +68,10 @@ pub(super) struct Receipts {
     untold: Vec<u64>,
     /// The last acknowledgement of the present stream.
     acknowledged: u64,
+    /// Of a worker: its prefetch, and the last indices of both kinds. The publisher has heard of the earlier
+    /// ones, or it would not have sent the later jobs. So nothing piles up behind a job that hangs.
+    prefetch: Option<usize>,
+    recent: VecDeque<u64>,
 }
 
 /// Messages with adjacent indices and adjacent numbers.
@@ -47,6 +80,8 @@ struct Run {
     index: u64,
     seq: u64,
     len: u64,
+    /// At most so many of them have no verdict.
+    open: u64,
 }
 
 impl Receipts {
@@ -58,7 +93,8 @@ impl Receipts {
     /// The run has so many messages, and ends with this number.
     pub(super) fn end_run(&mut self, len: u64, last: Seq) {
         if len > 0 {
-            self.runs.push_back(Run { index: self.placed, seq: last.get() + 1 - len, len });
+            let seq = last.get() + 1 - len;
+            self.runs.push_back(Run { index: self.placed, seq, len, open: len });
             self.placed += len;
         }
         for (seq, outcome) in self.early.take().into_iter().flatten() {
@@ -69,28 +105,58 @@ impl Receipts {
     /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
     pub(super) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
         if let Some(reason) = rejection {
-            self.rejected.insert(self.placed, reason.to_wire());
-            self.untold.push(self.placed);
+            self.tell(self.placed, Some(reason.to_wire()));
         }
         self.placed += 1;
     }
 
     /// A worker is through with a message, which may be of another link. Returns whether it is of this one.
-    pub(super) fn add_outcome(&mut self, seq: Seq, outcome: Outcome) -> bool {
+    pub(super) fn add_outcome(&mut self, seq: Seq, outcome: Verdict) -> bool {
         let before = self.runs.partition_point(|run| run.seq + run.len <= seq.get());
-        let Some(run) = self.runs.get(before).filter(|run| run.seq <= seq.get()) else {
+        let Some(run) = self.runs.get_mut(before).filter(|run| run.seq <= seq.get()) else {
             if let Some(early) = &mut self.early {
                 early.push((seq, outcome));
             }
             return false;
         };
         let index = run.index + (seq.get() - run.seq);
+        run.open -= u64::from(outcome != Verdict::GivenBack);
+        if run.open == 0 && self.prefetch.is_some() {
+            self.runs.remove(before);
+        }
         match outcome {
-            Outcome::Handled | Outcome::Recalled => _ = self.finished.insert(index),
-            Outcome::GivenUp => _ = self.rejected.insert(index, Undeliverable::SetAside.to_wire()),
+            Verdict::Finished => self.tell(index, None),
+            Verdict::SetAside => self.tell(index, Some(Undeliverable::SetAside.to_wire())),
+            Verdict::GivenBack => self.tell(index, Some(Undeliverable::GivenBack.to_wire())),
+            Verdict::PassedOver => {}
+        }
+        true
+    }
+
+    pub(super) fn add_recalled(&mut self, index: u64) {
+        self.tell(index, Some(recall_cause()));
+    }
+
+    /// Notes that a message is finished, or is rejected for a `cause`.
+    fn tell(&mut self, index: u64, cause: Option<Vec<u8>>) {
+        if self.rejected.contains_key(&index) || self.finished.contains(&index) {
+            return;
+        }
+        match cause {
+            Some(cause) => _ = self.rejected.insert(index, cause),
+            None => _ = self.finished.insert(index),
         }
         self.untold.push(index);
-        true
+
+        let Some(prefetch) = self.prefetch else { return };
+        self.recent.push_back(index);
+        // Twice, because a job that was given back can be finished much later.
+        if self.recent.len() > 2 * prefetch
+            && let Some(heard) = self.recent.pop_front()
+        {
+            self.rejected.remove(&heard);
+            self.finished.remove(&heard);
+        }
     }
 
     /// Returns the requests that tell the publisher what is new. The subscriber's `progress` was read before this
@@ -100,7 +166,12 @@ impl Receipts {
             && run.seq <= progress.get()
         {
             let passed = run.len.min(progress.get() - run.seq + 1);
-            *run = Run { index: run.index + passed, seq: run.seq + passed, len: run.len - passed };
+            *run = Run {
+                index: run.index + passed,
+                seq: run.seq + passed,
+                len: run.len - passed,
+                ..*run
+            };
             if run.len == 0 {
                 self.runs.pop_front();
             }
@@ -130,7 +201,10 @@ impl Receipts {
 
     /// Another stream takes over. What the last one has carried may be lost.
     pub(super) fn resume(&mut self) {
-        self.untold = self.rejected.keys().chain(&self.finished).copied().collect();
+        self.untold = match self.prefetch {
+            Some(_) => self.recent.iter().copied().collect(),
+            None => self.rejected.keys().chain(&self.finished).copied().collect(),
+        };
         self.acknowledged = 0;
     }
 

@@ -1,6 +1,6 @@
 //! What a subscriber receives: the bare message, the message with its origin, or a request with its reply.
 
-use super::desk::Desk;
+use super::responder::Responder;
 use crate::node::codec::Message;
 use crate::node::identity::NodeId;
 use crate::node::link::Label;
@@ -35,20 +35,20 @@ pub struct Delivery<T> {
 
 /// What a subscriber receives for a message of the type `T`.
 pub(in crate::node::topic) trait Wrap<T>: Send + 'static {
-    /// The message comes from `node`. A server has a desk.
-    fn wrap(node: &NodeId, label: Label, desk: Option<&mut Desk>, message: T) -> Self;
+    /// The message comes from `node`. A server has a responder.
+    fn wrap(node: &NodeId, label: Label, responder: Option<&mut Responder>, message: T) -> Self;
 }
 
 impl<T: Send + 'static> Wrap<T> for T {
     #[inline]
-    fn wrap(_: &NodeId, _: Label, _: Option<&mut Desk>, message: T) -> Self {
+    fn wrap(_: &NodeId, _: Label, _: Option<&mut Responder>, message: T) -> Self {
         message
     }
 }
 
 impl<T: Send + 'static> Wrap<T> for Received<T> {
     #[inline]
-    fn wrap(node: &NodeId, label: Label, _: Option<&mut Desk>, message: T) -> Self {
+    fn wrap(node: &NodeId, label: Label, _: Option<&mut Responder>, message: T) -> Self {
         Self { node: node.clone(), seq: label.seq, message }
     }
 }
@@ -58,7 +58,7 @@ impl<T: Send + 'static> Wrap<T> for Delivery<T> {
     fn wrap(
         node: &NodeId,
         Label { seq, repeats }: Label,
-        _: Option<&mut Desk>,
+        _: Option<&mut Responder>,
         message: T,
     ) -> Self {
         Self { node: node.clone(), seq, repeats, message }
@@ -67,7 +67,7 @@ impl<T: Send + 'static> Wrap<T> for Delivery<T> {
 
 impl<T: Send + 'static, A: Message> Wrap<T> for (T, Reply<A>) {
     #[inline]
-    fn wrap(_: &NodeId, _: Label, desk: Option<&mut Desk>, request: T) -> Self {
-        (request, desk.expect("a server has a desk").reply())
+    fn wrap(_: &NodeId, _: Label, responder: Option<&mut Responder>, request: T) -> Self {
+        (request, responder.expect("a server has a responder").reply())
     }
 }

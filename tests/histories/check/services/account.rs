@@ -90,7 +90,8 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
 
     let subscribers = record.team(None).filter(|it| is_around(it) && !has_surely_finished(it));
     let pools = record.pools().into_iter().filter(|&pool| {
-        record.team(Some(pool)).any(is_around) && !record.team(Some(pool)).any(has_surely_finished)
+        record.may_have_got(pool, message, last.line)
+            && !record.team(Some(pool)).any(has_surely_finished)
     });
     let most = subscribers.count() + pools.count();
     demand!(
@@ -102,17 +103,24 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
     Ok(())
 }
 
-/// A report has a cause. In particular, a pool loses no job while it has a worker and the job has repeats left.
+/// A report has a cause. In particular, a pool that has a worker, or lingers, loses no job that has repeats left.
 fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Verdict {
     let Message { line, node, job, .. } = *message;
     let policy = record.policies[&node];
     let may_lose = |player: &Player<'_>| record.may_lose(player, node, line, report.line);
     let may_give_up = |pool: Team| {
         let workers = || record.team(Some(pool));
-        let has_worker = workers().any(|it| record.is_steady(it, node, line, report.line));
-        let lost = workers().filter(|it| may_lose(it)).count();
-        workers().any(|it| record.is_around(it, line, report.line))
-            && (!has_worker
+        let lingers_after = |it: &Player<'_>| {
+            let ending = record.ending(it).min(report.line);
+            record.is_steady(it, node, line, ending - 1)
+                && !record.facts.has_fault(line, report.line)
+                && record.ms(ending, report.line) < policy.linger_ms
+        };
+        let lasts =
+            workers().any(|it| record.is_steady(it, node, line, report.line) || lingers_after(it));
+        let lost = workers().filter(|it| may_lose(it)).count() + record.refusals(pool, message);
+        record.may_have_got(pool, message, report.line)
+            && (!lasts
                 || lost > policy.redeliver as usize
                 || record.facts.may_break([node, node], line, report.line))
     };

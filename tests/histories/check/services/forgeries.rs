@@ -21,6 +21,7 @@ const POLICY: Policy = Policy {
     patience_ms: 4,
     retain: 0,
     redeliver: 1,
+    linger_ms: 0,
     has_keys: true,
     waiting_max: 1024,
 };

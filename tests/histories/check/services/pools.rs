@@ -1,4 +1,4 @@
-//! A pool gets a job again only after the loss of a worker, and keeps the order of a key through planned changes.
+//! A pool repeats a job only for a lost or refusing worker, and keeps the order of a key through planned changes.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,8 @@ fn repeats(record: &Record<'_>, pool: Team, message: &Message<'_>) -> Verdict {
             "line {line}: job {job:?} has {repeats} repeats"
         );
         demand!(
-            repeats as usize <= losses(record, pool, node, message.line, line),
+            (repeats as usize).saturating_sub(record.refusals(pool, message))
+                <= losses(record, pool, node, message.line, line),
             "no needless repeat",
             "line {line}: job {job:?} has {repeats} repeats"
         );

@@ -257,6 +257,15 @@ impl<'a> Record<'a> {
         player.began < to && *self.facts.window(from, to).start() < self.gone(player)
     }
 
+    /// Whether a pool may have got a message: it had a worker before the line `to`, or it lingered after one.
+    pub fn may_have_got(&self, pool: Team, message: &Message<'_>, to: Line) -> bool {
+        let linger_ms = self.policies[&message.node].linger_ms;
+        let is_within = |line: &Line| linger_ms > 0 && self.ms(*line, message.line) <= linger_ms;
+        let from =
+            (0..=message.line).find(is_within).map_or(message.line, |it| it.saturating_sub(1));
+        self.team(Some(pool)).any(|it| self.is_around(it, from, to))
+    }
+
     /// Where a player may have begun an end that does not wait for its messages.
     pub fn aborted(&self, player: &Player<'_>) -> Line {
         player.dropped.min(self.facts.nodes[&player.node].aborted).min(self.removed(player))
@@ -297,6 +306,12 @@ impl<'a> Record<'a> {
     pub fn may_lose(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
         self.is_around(player, from, to)
             && (self.aborted(player) <= to || self.facts.may_break([at, player.node], from, to))
+    }
+
+    /// How many workers of a pool may have refused a job, so that it went on to another one.
+    pub fn refusals(&self, pool: Team, message: &Message<'_>) -> usize {
+        let moves_on = message.key.is_none() && message.job.flaw.stops_decoding();
+        self.team(Some(pool)).filter(|it| moves_on && it.node != message.node).count()
     }
 
     /// Whether a message itself gives this reason not to pass between two nodes.

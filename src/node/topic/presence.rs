@@ -15,7 +15,7 @@ pub(super) fn is_subscriber(member: MemberOptions) -> bool {
 
 /// Counts the subscribers that have joined the topic's group, and have not begun to leave it.
 #[derive(Debug, Default)]
-pub(super) struct Audience(watch::Sender<Listeners>);
+pub(super) struct Presence(watch::Sender<Listeners>);
 
 #[derive(Debug, Default)]
 struct Listeners {
@@ -30,7 +30,7 @@ pub(super) struct Listener {
     is_remote: bool,
 }
 
-impl Audience {
+impl Presence {
     pub(super) fn add_local(&self) -> Listener {
         self.add(false)
     }
@@ -53,13 +53,11 @@ impl Audience {
     }
 
     /// Returns a guard if there is a subscriber. No subscriber begins to leave while the guard lives.
-    pub(super) fn hold<'a, T: Send + 'static>(
-        &'a self,
-        group: &Group<T>,
-    ) -> Option<impl Sized + use<'a, T>> {
-        // The audience learns a moment later that a receiver of this node was dropped.
-        Some(self.0.borrow())
-            .filter(|count| count.remote > 0 || (count.all > 0 && !group.is_empty()))
+    #[inline]
+    pub(super) fn hold<'a>(&'a self, group: &Group<()>) -> Option<impl Sized + use<'a>> {
+        let has_member = || group.count_members(|it| it.selectable == Selectable::Always) > 0;
+        // The count learns a moment later that a receiver of this node was dropped.
+        Some(self.0.borrow()).filter(|count| count.remote > 0 || (count.all > 0 && has_member()))
     }
 
     /// Waits until there is a subscriber.
@@ -79,19 +77,19 @@ impl Drop for Listener {
 
 /// Counts the subscribers that take new messages: the members of the group, and the active workers of its pools.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Census {
+pub(super) struct SubscriberCount {
     count: watch::Sender<usize>,
     workers: Arc<AtomicIsize>,
 }
 
-impl Census {
+impl SubscriberCount {
     /// [`recount`](Self::recount) has to follow.
     pub(super) fn add_workers(&self, workers: isize) {
         // Relaxed, here and below: the lock of the count orders them.
         self.workers.fetch_add(workers, Relaxed);
     }
 
-    pub(super) fn recount<T: Send + 'static>(&self, group: &Group<T>) {
+    pub(super) fn recount(&self, group: &Group<()>) {
         // Counted under the lock, so that the last change wins.
         self.count.send_modify(|count| {
             *count = group

@@ -1,28 +1,28 @@
-//! `Ledger`: what has become of the messages that one node has given to a subscriber.
+//! `Outcomes`: what has become of the messages that one node has given to a subscriber.
 
 use std::future::pending;
 use std::sync::Arc;
 
-use super::desk::Desk;
 use super::receipts::SharedReceipts;
+use super::responder::Responder;
 use crate::node::codec::Agreed;
 use crate::node::topic::loss::Undeliverable;
 use crate::{Engine, Progress, Seq};
 
-pub(in crate::node::topic) enum Ledger {
+pub(in crate::node::topic) enum Outcomes {
     /// A message is finished when the subscriber has handled it.
     Receipts(Arc<SharedReceipts>),
     /// A request is finished by its reply.
-    Desk(Box<Desk>),
+    Responder(Box<Responder>),
 }
 
-impl Ledger {
+impl Outcomes {
     pub(in crate::node::topic) fn of_server(engine: &Engine, encoder: Option<Agreed>) -> Self {
-        Self::Desk(Box::new(Desk::new(engine.clone(), encoder)))
+        Self::Responder(Box::new(Responder::new(engine.clone(), encoder)))
     }
 
-    pub(in crate::node::topic) fn desk(&mut self) -> Option<&mut Desk> {
-        if let Self::Desk(desk) = self { Some(desk) } else { None }
+    pub(in crate::node::topic) fn responder(&mut self) -> Option<&mut Responder> {
+        if let Self::Responder(responder) = self { Some(responder) } else { None }
     }
 
     /// A run is about to be sent to the subscriber.
@@ -43,7 +43,17 @@ impl Ledger {
     pub(in crate::node::topic) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
         match self {
             Self::Receipts(shared) => shared.receipts.lock().add_gap(rejection),
-            Self::Desk(desk) => desk.refuse(rejection.cloned().unwrap_or(Undeliverable::Skipped)),
+            Self::Responder(responder) => {
+                responder.refuse(rejection.cloned().unwrap_or(Undeliverable::Skipped));
+            }
+        }
+    }
+
+    /// The worker will not begin the message with this index.
+    pub(super) fn add_recalled(&mut self, index: u64) {
+        match self {
+            Self::Receipts(shared) => shared.receipts.lock().add_recalled(index),
+            Self::Responder(responder) => responder.add_recalled(index),
         }
     }
 
@@ -51,7 +61,7 @@ impl Ledger {
     pub(in crate::node::topic) fn confirm(&mut self, number: u64) {
         match self {
             Self::Receipts(shared) => shared.receipts.lock().confirm(number),
-            Self::Desk(desk) => desk.confirm(number),
+            Self::Responder(responder) => responder.confirm(number),
         }
     }
 
@@ -59,7 +69,7 @@ impl Ledger {
     pub(in crate::node::topic) fn resume(&mut self) {
         match self {
             Self::Receipts(shared) => shared.receipts.lock().resume(),
-            Self::Desk(desk) => desk.resume(),
+            Self::Responder(responder) => responder.resume(),
         }
     }
 
@@ -67,7 +77,7 @@ impl Ledger {
     pub(in crate::node::topic) fn is_open(&self) -> bool {
         match self {
             Self::Receipts(shared) => shared.receipts.lock().is_open(),
-            Self::Desk(desk) => desk.is_open(),
+            Self::Responder(responder) => responder.is_open(),
         }
     }
 
@@ -76,7 +86,7 @@ impl Ledger {
         let progress = progress.handled();
         match self {
             Self::Receipts(shared) => shared.receipts.lock().take_news(progress),
-            Self::Desk(desk) => desk.take_news(),
+            Self::Responder(responder) => responder.take_news(),
         }
     }
 
@@ -92,9 +102,9 @@ impl Ledger {
                 let first = shared.receipts.lock().last_of_unhandled(count).unwrap_or_default();
                 (Some(first), shared.changed.clone())
             }
-            Self::Desk(desk) => {
-                let first = desk.has_news().then_some(Seq::ZERO);
-                (first, desk.signal.changed.clone())
+            Self::Responder(responder) => {
+                let first = responder.has_news().then_some(Seq::ZERO);
+                (first, responder.signal.changed.clone())
             }
         };
         let progress = progress.clone();

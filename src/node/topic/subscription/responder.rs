@@ -1,13 +1,13 @@
-//! `Desk`: the requests of one node that a server holds, and their responses.
+//! `Responder`: the requests of one node that a server holds, and their responses.
 //!
 //! ```text
 //!   reply ──▶ open ──the Reply is sent or dropped──▶ responded ──the asker's node confirms──▶ forgotten
 //! ```
 //!
-//! The desk keeps the `Answer` of each request, and drops it to close the reply of an abandoned one. Such a request
+//! The responder keeps the `Answer` of each request, and drops it to close the reply of an abandoned one. Such a request
 //! stays open until the server has let go of that reply. So requests that time out cannot pile up at a stuck server.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -15,21 +15,21 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::node::codec::{Agreed, Format, Message};
+use crate::node::codec::{Agreed, Message};
 use crate::node::link::Incoming;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::Response;
 use crate::{Answer, Engine, Reply, TryAnswerError};
 
-pub(in crate::node::topic) struct Desk {
+pub(in crate::node::topic) struct Responder {
     engine: Engine,
     /// None for the requests of this node.
     encoder: Option<Agreed>,
     /// How many requests have come.
     requests: u64,
     open: BTreeMap<u64, Open>,
-    /// How many abandoned requests still have their replies.
-    abandoned: usize,
+    /// The abandoned requests that still have their replies.
+    abandoned: BTreeSet<u64>,
     responses: Vec<(u64, Response)>,
     /// The responses that were written to a stream, and are not confirmed.
     written: VecDeque<(u64, Vec<u8>)>,
@@ -105,28 +105,24 @@ impl<A: Message> AnyAnswer for Answer<A> {
             answer => answer.ok(),
         };
         let Some((_, answer)) = answer else { return Some(Response::Unanswered) };
-        let Some(Agreed { format: any_format, message_max, .. }) = encoder else {
-            return Some(Response::Value(Box::new(answer)));
-        };
+        let Some(agreed) = encoder else { return Some(Response::Value(Box::new(answer))) };
 
-        let format: &Format<A> =
-            any_format.downcast_ref().expect("a service has one type of answers");
         let mut bytes = Vec::new();
-        Some(match format.encode(&answer, *message_max, &mut bytes) {
-            Ok(()) => Response::Encoded(bytes, any_format.clone()),
+        Some(match agreed.format().encode(&answer, agreed.message_max, &mut bytes) {
+            Ok(()) => Response::Encoded(bytes, agreed.format.clone()),
             Err(error) => Response::BadAnswer(Undeliverable::not_encoded(*error)),
         })
     }
 }
 
-impl Desk {
+impl Responder {
     pub(super) fn new(engine: Engine, encoder: Option<Agreed>) -> Self {
         Self {
             engine,
             encoder,
             requests: 0,
             open: BTreeMap::new(),
-            abandoned: 0,
+            abandoned: BTreeSet::new(),
             responses: Vec::new(),
             written: VecDeque::new(),
             is_resumed: false,
@@ -158,10 +154,18 @@ impl Desk {
     /// Closes the reply of a request.
     pub(in crate::node::topic) fn abandon(&mut self, index: u64) {
         if let Some(Open { answer, .. }) = self.open.remove(&index) {
-            self.abandoned += 1;
+            self.abandoned.insert(index);
             answer.abandon(
                 Arc::new(Witness(AnswerWaker { signal: self.signal.clone(), index })).into(),
             );
+        }
+    }
+
+    /// The server will not begin a request. The drop of its reply still wakes the link: the server is ready then.
+    pub(super) fn add_recalled(&mut self, index: u64) {
+        self.abandon(index);
+        if self.abandoned.remove(&index) {
+            self.responses.push((index, Response::Recalled));
         }
     }
 
@@ -179,8 +183,9 @@ impl Desk {
         let woken = std::mem::take(&mut *self.signal.woken.lock());
         woken.into_iter().for_each(|index| self.look_at(index));
         for index in std::mem::take(&mut *self.signal.released.lock()) {
-            self.abandoned -= 1;
-            self.responses.push((index, Response::Unanswered));
+            if self.abandoned.remove(&index) {
+                self.responses.push((index, Response::Unanswered));
+            }
         }
         std::mem::take(&mut self.responses)
     }
@@ -212,7 +217,7 @@ impl Desk {
 
     /// Whether the present stream has yet to carry a response.
     pub(super) fn is_open(&self) -> bool {
-        self.has_news() || !self.open.is_empty() || self.abandoned > 0
+        self.has_news() || !self.open.is_empty() || !self.abandoned.is_empty()
     }
 
     /// Whether there is something to tell without a further wait.

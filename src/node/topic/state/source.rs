@@ -1,9 +1,10 @@
-//! `Books`: what the task of a link needs of its account, whether the subscriber is a plain one or a worker.
+//! `Source`: what the task of a link needs of its account, whether the subscriber is a plain one or a worker.
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::engine::Backlog;
+use crate::node::core::BoxFuture;
 use crate::node::link::{Malformed, Request};
 use crate::node::reason::Ended;
 
@@ -15,9 +16,9 @@ pub(in crate::node::topic) enum Halt {
     End(Ended),
 }
 
-pub(in crate::node::topic) trait Books<T>: Send + 'static {
+pub(in crate::node::topic) trait Source: Send + 'static {
     /// The size of the buffer for the subscriber's requests.
-    const READ_BYTES: usize;
+    fn read_bytes(&self) -> usize;
 
     /// Whether [`take`](Self::take) may be called.
     fn can_take(&self) -> bool;
@@ -25,7 +26,7 @@ pub(in crate::node::topic) trait Books<T>: Send + 'static {
     /// Waits for messages, or for another change, and makes a chunk of what is there.
     ///
     /// Cancel safe: it takes nothing before its last wait is over.
-    fn take(&mut self) -> impl Future<Output = Result<(), Halt>> + Send;
+    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>>;
 
     /// Returns what the stream has to take next.
     fn next_write(&mut self) -> Option<Bytes>;
@@ -33,7 +34,7 @@ pub(in crate::node::topic) trait Books<T>: Send + 'static {
     /// Another stream takes over, for a subscriber that has received so many messages.
     fn resume(&mut self, received: u64) -> Result<(), Malformed>;
 
-    /// Books what the subscriber says. Returns its requests.
+    /// Handles what the subscriber says. Returns its requests.
     fn handle_data(&mut self, data: &[u8]) -> Result<Vec<Request>, Malformed>;
 
     /// Drops `done` when these messages are handled or reported, and those before them. A worker's pool does that
@@ -47,5 +48,5 @@ pub(in crate::node::topic) trait Books<T>: Send + 'static {
     fn is_empty(&self) -> bool;
 
     /// Drops the account, for this reason.
-    fn close(self, reason: Ended);
+    fn close(self: Box<Self>, reason: Ended);
 }

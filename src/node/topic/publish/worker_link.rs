@@ -1,22 +1,22 @@
-//! `Shift`: the account of a link to a worker or a server on another node.
+//! `WorkerLink`: the account of a link to a worker or a server on another node.
 //!
-//! The [seat](super::seat) owns the jobs. The shift turns them into the bytes of the link, and reads the outcomes.
+//! [`InFlight`] owns the jobs. The link turns them into bytes, and reads the outcomes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::books::{Books, Halt};
-use super::seat::Seat;
+use super::in_flight::{InFlight, News};
 use crate::Seq;
-use crate::node::codec::{Format, Message};
-use crate::node::link::{Label, Malformed, Outgoing, Request};
+use crate::node::codec::Agreed;
+use crate::node::core::BoxFuture;
+use crate::node::link::{Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyFormat, Job, Response};
 use crate::node::topic::remote::Remote;
-use crate::node::topic::state::TopicState;
+use crate::node::topic::state::{Halt, Source, TopicState};
 use crate::node::wire::LinkEnd;
 
 /// A server keeps its responses until they are confirmed. That happens after so many, or after so many bytes.
@@ -25,16 +25,15 @@ const UNCONFIRMED_BYTES_MAX: usize = 64 << 10;
 /// What a response may take beyond the largest answer: its kind, or a cause.
 const RESPONSE_EXTRA: usize = 1 << 10;
 
-pub(in crate::node::topic) struct Shift<T: Message> {
-    topic: Arc<TopicState<T>>,
-    remote: Arc<Remote<T>>,
-    seat: Seat<T>,
-    format: Format<T>,
-    message_max: usize,
+pub(in crate::node::topic) struct WorkerLink {
+    topic: Arc<TopicState>,
+    remote: Arc<Remote>,
+    in_flight: InFlight,
+    agreed: Agreed,
     outgoing: Outgoing,
     joined_at: Seq,
     /// The jobs that were taken from the pool just now.
-    jobs: VecDeque<Job<T>>,
+    jobs: VecDeque<Job>,
     /// Of a server.
     responses: Option<Responses>,
     /// What the drop reports as the reason.
@@ -74,20 +73,19 @@ impl Responses {
     }
 }
 
-impl<T: Message> Shift<T> {
+impl WorkerLink {
     pub(in crate::node::topic) fn new(
-        topic: Arc<TopicState<T>>,
-        remote: Arc<Remote<T>>,
-        (seat, joined_at): (Seat<T>, Seq),
-        (format, message_max): (Format<T>, usize),
+        topic: Arc<TopicState>,
+        remote: Arc<Remote>,
+        (in_flight, joined_at): (InFlight, Seq),
+        agreed: Agreed,
         responses: Option<Responses>,
     ) -> Self {
         Self {
             topic,
             remote,
-            seat,
-            format,
-            message_max,
+            in_flight,
+            agreed,
             outgoing: Outgoing::new(joined_at),
             joined_at,
             jobs: VecDeque::new(),
@@ -98,65 +96,76 @@ impl<T: Message> Shift<T> {
 
     /// Makes a chunk of the jobs that were taken.
     fn push_jobs(&mut self) {
-        let Self { seat, format, message_max, outgoing, joined_at, jobs, .. } = self;
+        let Self { in_flight, agreed, outgoing, joined_at, jobs, .. } = self;
         for job in jobs.drain(..) {
-            let number = Seq::new(joined_at.get() + seat.given() + 1);
+            let number = Seq::new(joined_at.get() + in_flight.given() + 1);
+            let before = outgoing.buffered_bytes();
             let pushed = outgoing.push(number, |out| {
-                Label { seq: job.seq.unwrap_or_default(), repeats: job.repeats }.put(out);
-                format.encode(&job.message, *message_max, out)
+                job.label().put(out);
+                job.message.encode(agreed, out)
             });
             match pushed {
-                Ok(()) => seat.hold(job),
-                Err(error) => seat.refuse(job, &Undeliverable::not_encoded(*error)),
+                Ok(()) => in_flight.hold(job, outgoing.buffered_bytes() - before),
+                Err(error) => in_flight.give_up(job, &Undeliverable::not_encoded(*error)),
             }
         }
         outgoing.flush();
     }
 
     fn handle_request(&mut self, request: &Request) -> Result<(), Malformed> {
-        let Self { seat, outgoing, responses, .. } = self;
+        let Self { in_flight, outgoing, responses, .. } = self;
         outgoing.handle_request(request)?;
         match (request, responses) {
             (Request::Part(part), Some(responses)) => responses.add_part(part)?,
             (&Request::Response(index, ref part), Some(responses)) => {
                 responses.add_part(part)?;
                 let (response, is_due) = responses.take();
-                seat.respond(index, response);
+                in_flight.respond(index, response);
                 if is_due {
                     outgoing.push_confirmed(index);
                 }
-                // The server has all requests up to this one, so no stream has to carry them again.
-                outgoing.handle_request(&Request::Acknowledged(
-                    outgoing.acknowledged().max(index + 1),
-                ))?;
             }
+            (Request::Ready(_), _) | (_, None) => in_flight.handle_request(request),
             (_, Some(_)) => {}
-            (_, None) => seat.handle_request(request),
         }
+        if let Request::Finished(index)
+        | Request::Rejected(index, _)
+        | Request::Response(index, _) = request
+        {
+            // The worker has all jobs up to this one, so no stream has to carry them again.
+            outgoing.release(index + 1);
+        }
+        Ok(())
+    }
+
+    async fn take_news(&mut self) -> Result<(), Halt> {
+        let is_full = self.in_flight.unfinished_bytes() >= self.topic.core.limits.unhandled_bytes;
+        // Only the prefetch limits the link of a server.
+        let can_take = !self.outgoing.has_unwritten() && (!is_full || self.responses.is_some());
+        let news = self.in_flight.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
+
+        self.push_jobs();
+        if news == News::Change {
+            for index in self.in_flight.find_abandoned() {
+                self.outgoing.push_abandoned(index);
+            }
+        }
+        self.in_flight.review(news).into_iter().for_each(|it| self.outgoing.push_recall(it));
         Ok(())
     }
 }
 
-impl<T: Message> Books<T> for Shift<T> {
-    const READ_BYTES: usize = 16 << 10;
+impl Source for WorkerLink {
+    fn read_bytes(&self) -> usize {
+        16 << 10
+    }
 
     fn can_take(&self) -> bool {
         true
     }
 
-    async fn take(&mut self) -> Result<(), Halt> {
-        let is_full = self.outgoing.kept_bytes() >= self.topic.core.limits.unhandled_bytes;
-        // A server says nothing of a request before its response, so only the prefetch limits its link.
-        let can_take = !self.outgoing.has_unwritten() && (!is_full || self.responses.is_some());
-        let news = self.seat.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
-
-        self.push_jobs();
-        if news.has_changed {
-            for index in self.seat.find_abandoned() {
-                self.outgoing.push_abandoned(index);
-            }
-        }
-        if news.is_closed { Err(Halt::Closed) } else { Ok(()) }
+    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>> {
+        Box::pin(self.take_news())
     }
 
     fn next_write(&mut self) -> Option<Bytes> {
@@ -165,9 +174,10 @@ impl<T: Message> Books<T> for Shift<T> {
 
     fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.outgoing.resume(received)?;
+        self.in_flight.open_recall().into_iter().for_each(|it| self.outgoing.push_recall(it));
         if let Some(responses) = &mut self.responses {
             responses.partial.clear();
-            self.seat.abandoned().for_each(|index| self.outgoing.push_abandoned(index));
+            self.in_flight.abandoned().for_each(|index| self.outgoing.push_abandoned(index));
         }
         Ok(())
     }
@@ -179,25 +189,26 @@ impl<T: Message> Books<T> for Shift<T> {
     }
 
     fn update(&mut self) {
-        self.seat.update();
-        self.remote.count(self.seat.given(), self.seat.given() - self.seat.unfinished());
+        self.in_flight.update();
+        self.remote
+            .count(self.in_flight.given(), self.in_flight.given() - self.in_flight.unfinished());
     }
 
     fn is_empty(&self) -> bool {
-        self.seat.post.is_through()
+        self.in_flight.worker.is_through()
     }
 
-    fn close(mut self, reason: Ended) {
+    fn close(mut self: Box<Self>, reason: Ended) {
         self.reason = reason;
     }
 }
 
-impl<T: Message> Drop for Shift<T> {
+impl Drop for WorkerLink {
     fn drop(&mut self) {
         self.remote.stop_listening();
-        self.jobs.drain(..).for_each(|job| self.seat.hold(job));
-        let end = LinkEnd { reason: self.reason, messages: Some(self.seat.unfinished()) };
-        let undelivered = self.seat.end(self.reason);
+        self.jobs.drain(..).for_each(|job| self.in_flight.hold(job, 0));
+        let end = LinkEnd { reason: self.reason, messages: Some(self.in_flight.unfinished()) };
+        let undelivered = self.in_flight.end(self.reason);
         self.topic.forget(&self.remote, end, undelivered);
     }
 }

@@ -1,0 +1,126 @@
+//! `WorkerHandle`: what the link of one worker asks of its pool, and tells it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use super::Pool;
+use super::job::{Asker, Job, Tag};
+use super::schedule::move_jobs;
+use super::worker::{Duty, Health};
+use crate::node::identity::NodeId;
+use crate::node::reason::Ended;
+use crate::node::topic::reports::discard;
+
+/// Names a worker of a pool.
+#[derive(Clone)]
+pub(in crate::node::topic) struct WorkerHandle {
+    pub(in crate::node::topic) pool: Arc<Pool>,
+    pub(in crate::node::topic) id: u64,
+}
+
+impl WorkerHandle {
+    /// The worker finishes what it has begun. It gets further jobs only if no other worker is active.
+    pub(in crate::node::topic) fn drain(&self) {
+        self.set_duty(Duty::Draining);
+    }
+
+    /// The worker's link has to end at once.
+    pub(in crate::node::topic) fn end(&self, reason: Ended) {
+        self.set_duty(Duty::Ended(reason));
+    }
+
+    fn set_duty(&self, duty: Duty) {
+        self.pool.change(|state| state.schedule.set_duty(|id| id == self.id, duty));
+    }
+
+    /// Returns how many jobs the worker holds, if it is active.
+    pub(in crate::node::topic) fn held_if_active(&self) -> Option<u64> {
+        let mut state = self.pool.state.lock();
+        let worker = state.schedule.worker(self.id)?;
+        (worker.duty == Duty::Active).then(|| worker.load() as u64)
+    }
+
+    /// Moves at most `max` assigned jobs to `jobs`. Is ready if there were some, and with true if something else has
+    /// changed. The error says that the link has to end.
+    pub(in crate::node::topic) fn poll_news(
+        &self,
+        cx: &Context<'_>,
+        max: usize,
+        jobs: &mut VecDeque<Job>,
+    ) -> Poll<Result<bool, Ended>> {
+        let state = &mut *self.pool.state.lock();
+        let is_finished = state.is_finished();
+        let worker = state.schedule.worker(self.id).expect("only its link removes a worker");
+        match worker.duty {
+            Duty::Ended(reason) => return Poll::Ready(Err(reason)),
+            _ if is_finished => return Poll::Ready(Err(Ended::Left)),
+            _ => {}
+        }
+
+        let has_changed = std::mem::take(&mut worker.has_news);
+        if !has_changed && (max == 0 || worker.assigned.is_empty()) {
+            worker.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        move_jobs(&mut worker.assigned, max, jobs);
+        Poll::Ready(Ok(has_changed))
+    }
+
+    /// Whether another worker should have one of these jobs, or of those that the link has yet to take.
+    pub(in crate::node::topic) fn should_recall<'a>(
+        &'a self,
+        mut taken: impl Iterator<Item = &'a Job>,
+        have_waited: bool,
+    ) -> bool {
+        let schedule = &self.pool.state.lock().schedule;
+        let Some(holder) = schedule.workers().iter().find(|it| it.id == self.id) else {
+            return false;
+        };
+        let should_move = |job: &Job| schedule.should_move(job, holder, have_waited);
+        taken.any(should_move) || holder.assigned.iter().any(should_move)
+    }
+
+    /// Whether the pool has a worker that has not failed at this job.
+    pub(in crate::node::topic) fn has_untried_worker(&self, job: &Job) -> bool {
+        self.pool.state.lock().schedule.untried(job).next().is_some()
+    }
+
+    /// The `finished` jobs of the worker are handled or reported, and the `returned` ones wait again. Takes both.
+    pub(in crate::node::topic) fn update(
+        &self,
+        health: Health,
+        finished: &mut Vec<Tag>,
+        mut returned: Vec<Job>,
+    ) {
+        let abandoned = self.pool.change(|state| {
+            // Under the lock: an ask that is abandoned later finds its request in the schedule.
+            let is_abandoned = |job: &mut Job| job.asker.as_ref().is_some_and(Asker::is_closed);
+            let abandoned: Vec<_> = returned.extract_if(.., is_abandoned).collect();
+            finished.extend(abandoned.iter().map(|job| job.tag));
+            state.schedule.update(self.id, health, finished, returned);
+            state.settle(finished);
+            abandoned
+        });
+        finished.clear();
+        abandoned.into_iter().for_each(discard);
+    }
+
+    /// Whether the worker drains, holds no job, and is not needed for the rest.
+    pub(in crate::node::topic) fn is_through(&self) -> bool {
+        let state = &mut *self.pool.state.lock();
+        let worker = state.schedule.worker(self.id);
+        let is_idle = worker.is_none_or(|it| it.duty == Duty::Draining && it.held == 0);
+        let schedule = &state.schedule;
+        let expects_more = state.feeders > 0 && schedule.drain_limit.is_none();
+        is_idle && (schedule.count_active() > 0 || !expects_more && !schedule.has_jobs_to_drain())
+    }
+
+    /// Removes the worker, which was on this node. It has ended, and has returned its jobs.
+    pub(in crate::node::topic) fn leave(&self, node: NodeId, reason: Ended) {
+        self.pool.change(|state| {
+            state.last_end = Some((node, reason));
+            state.schedule.remove(self.id);
+        });
+    }
+}

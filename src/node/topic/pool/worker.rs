@@ -1,0 +1,130 @@
+//! `Worker`: what the schedule knows of one worker, and the jobs that wait for this worker alone.
+
+use std::collections::{HashSet, VecDeque};
+use std::task::Waker;
+
+use super::job::{Job, Tag};
+use crate::engine::key_hash::mix;
+use crate::node::identity::NodeId;
+use crate::node::reason::Ended;
+
+/// What a worker joins with.
+pub(in crate::node::topic) struct Profile {
+    pub(in crate::node::topic) node: NodeId,
+    /// The id that its program has chosen.
+    pub(in crate::node::topic) name: Option<String>,
+    pub(in crate::node::topic) subscription: u64,
+    /// Decides over its keys.
+    pub(in crate::node::topic) share: u64,
+    pub(in crate::node::topic) prefetch: usize,
+}
+
+/// In the order of preference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Duty {
+    Active,
+    /// The worker gets further jobs only if no worker is active.
+    Draining,
+    /// The worker has to end at once.
+    Ended(Ended),
+}
+
+/// What the link of a worker has found out about it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::node::topic) struct Health {
+    /// Its jobs were recalled. It gets none until it asks for the next one.
+    pub(in crate::node::topic) is_paused: bool,
+    /// How many jobs it runs beyond their time limit. They use up its credit, and its keys move meanwhile.
+    pub(in crate::node::topic) overdue: usize,
+    /// It has refused its last jobs. Beside a better worker, it gets one job at a time.
+    pub(in crate::node::topic) is_failing: bool,
+    /// It has refused a job just now. If it is failing, it gets not even that one.
+    pub(in crate::node::topic) has_just_refused: bool,
+}
+
+pub(super) struct Worker {
+    pub(super) id: u64,
+    pub(super) profile: Profile,
+    pub(super) duty: Duty,
+    pub(super) health: Health,
+    /// How many jobs are assigned or taken, and not finished.
+    pub(super) held: usize,
+    holds_repeated: bool,
+    pub(super) assigned: VecDeque<Job>,
+    /// The jobs whose keys it owns, until it has credit.
+    pub(super) keyed: VecDeque<Job>,
+    /// Repeated jobs of its keys while it holds another repeated one, and the later jobs of the same keys.
+    pub(super) deferred: Vec<Job>,
+    deferred_keys: HashSet<u64>,
+    /// Something other than its assigned jobs has changed since its link last looked.
+    pub(super) has_news: bool,
+    pub(super) waker: Option<Waker>,
+}
+
+impl Worker {
+    pub(super) fn new(id: u64, profile: Profile, duty: Duty) -> Self {
+        Self {
+            id,
+            profile,
+            duty,
+            health: Health::default(),
+            held: 0,
+            holds_repeated: false,
+            assigned: VecDeque::new(),
+            keyed: VecDeque::new(),
+            deferred: Vec::new(),
+            deferred_keys: HashSet::new(),
+            has_news: false,
+            waker: None,
+        }
+    }
+
+    pub(super) fn load(&self) -> usize {
+        self.held + self.health.overdue
+    }
+
+    /// Returns how many further jobs it may hold.
+    pub(super) fn credit(&self) -> usize {
+        if self.health.is_paused { 0 } else { self.profile.prefetch.saturating_sub(self.load()) }
+    }
+
+    /// A worker holds one repeated job at a time.
+    pub(super) fn admits(&self, tag: Tag) -> bool {
+        !(tag.is_repeated && self.holds_repeated)
+    }
+
+    /// The greatest weight owns a key. Of two workers with one id, that of the later process does.
+    pub(super) fn weight(&self, key: u64) -> impl Ord + use<> {
+        let Profile { share, subscription, ref node, .. } = self.profile;
+        (self.health.overdue == 0, mix(key ^ mix(share)), node.life, subscription)
+    }
+
+    pub(super) fn assign(&mut self, job: Job) {
+        self.holds_repeated |= job.tag.is_repeated;
+        self.assigned.push_back(job);
+    }
+
+    /// Defers a job that must wait for the repeated job that the worker holds. Returns any other job.
+    pub(super) fn defer_if_blocked(&mut self, key: u64, job: Job) -> Option<Job> {
+        if self.admits(job.tag) && !self.deferred_keys.contains(&key) {
+            return Some(job);
+        }
+        self.deferred_keys.insert(key);
+        self.deferred.push(job);
+        None
+    }
+
+    /// The worker no longer holds these jobs.
+    pub(super) fn release(&mut self, tags: &[Tag]) {
+        self.held -= tags.len();
+        if self.holds_repeated && tags.iter().any(|tag| tag.is_repeated) {
+            self.holds_repeated = false;
+            self.requeue_deferred();
+        }
+    }
+
+    pub(super) fn requeue_deferred(&mut self) {
+        self.deferred_keys.clear();
+        self.deferred.drain(..).rev().for_each(|job| self.keyed.push_front(job));
+    }
+}

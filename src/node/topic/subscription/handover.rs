@@ -1,0 +1,156 @@
+//! `Handover`: gives the messages of one link to a subscriber, and recalls those that a worker has not begun.
+//!
+//! One run at a time waits for its sequence numbers. That tells the [`Outcomes`] the number of each message.
+//!
+//! The lane counts the messages that it has carried: their *positions*. The link also counts those that could not be
+//! decoded: its *indices*. All waits are cancel safe, and None says that the receiver has gone.
+
+use std::collections::VecDeque;
+
+use super::outcomes::Outcomes;
+use super::sink::{Sink, Supply};
+use crate::Seq;
+use crate::node::identity::NodeId;
+use crate::node::link::Label;
+use crate::node::topic::loss::Undeliverable;
+use crate::node::topic::pool::AnyMessage;
+
+pub(in crate::node::topic) struct Handover {
+    pub(in crate::node::topic) sink: Box<dyn Sink>,
+    pub(in crate::node::topic) outcomes: Outcomes,
+    /// How many messages the run has that waits for its numbers.
+    run: Option<u64>,
+    /// How many messages have their numbers, and the number of the last.
+    placed: u64,
+    pub(in crate::node::topic) last: Seq,
+    /// The subscriber is a worker, and its publisher knows recalls.
+    reports_recalls: bool,
+    /// For the gaps that matter to unread messages: the position after one, and how many there have been by then.
+    gaps: VecDeque<(u64, u64)>,
+    /// The position after the last message that was recalled.
+    recalled_below: u64,
+    /// The number of the recall after which the publisher waits to hear that the worker is ready.
+    open_recall: Option<u64>,
+}
+
+impl Handover {
+    pub(in crate::node::topic) fn new(
+        sink: Box<dyn Sink>,
+        outcomes: Outcomes,
+        reports_recalls: bool,
+    ) -> Self {
+        Self {
+            sink,
+            outcomes,
+            run: None,
+            placed: 0,
+            last: Seq::ZERO,
+            reports_recalls,
+            gaps: VecDeque::new(),
+            recalled_below: 0,
+            open_recall: None,
+        }
+    }
+
+    /// Whether a run has yet to be [placed](Self::place).
+    pub(in crate::node::topic) fn has_run(&self) -> bool {
+        self.run.is_some()
+    }
+
+    /// Waits for a free slot, and sends one run. Returns how many messages it has.
+    pub(in crate::node::topic) async fn send_run(
+        &mut self,
+        node: &NodeId,
+        supply: Supply<'_, '_>,
+    ) -> Option<u64> {
+        self.sink.wait_for_slot().await?;
+        self.outcomes.begin_run();
+        self.run = self.sink.send_run(node, self.outcomes.responder(), supply);
+        self.run
+    }
+
+    /// Waits until the last run has its numbers.
+    pub(in crate::node::topic) async fn place(&mut self) -> Option<()> {
+        if let Some(len) = self.run {
+            if len > 0 {
+                self.last = self.sink.stamped().await?;
+            }
+            self.outcomes.end_run(len, self.last);
+            self.placed += len;
+            self.run = None;
+        }
+        Some(())
+    }
+
+    /// Sends one run of jobs of this node, and places it.
+    pub(in crate::node::topic) async fn place_copies(
+        &mut self,
+        node: &NodeId,
+        copies: &mut VecDeque<(Label, Box<dyn AnyMessage>)>,
+    ) -> Option<()> {
+        if !self.has_run() {
+            self.send_run(node, Supply::Copies(copies)).await?;
+        }
+        self.place().await
+    }
+
+    /// The next message does not reach the subscriber. The publisher is told the `rejection`, if there is one.
+    pub(in crate::node::topic) fn add_gap(&mut self, rejection: Option<&Undeliverable>) {
+        self.outcomes.add_gap(rejection);
+        let count = self.gaps_before(self.placed) + 1;
+        self.gaps.pop_back_if(|(position, _)| *position == self.placed);
+        self.gaps.push_back((self.placed, count));
+        // A receiver that is dropped empties its lane, and its messages can still be recalled.
+        let read = self.read();
+        while !self.sink.is_closed() && self.gaps.get(1).is_some_and(|(next, _)| *next <= read) {
+            self.gaps.pop_front();
+        }
+    }
+
+    fn gaps_before(&self, position: u64) -> u64 {
+        let before = self.gaps.partition_point(|(after, _)| *after <= position);
+        before.checked_sub(1).map_or(0, |last| self.gaps[last].1)
+    }
+
+    /// Returns a position up to which the subscriber has emptied the lane.
+    fn read(&self) -> u64 {
+        self.placed.saturating_sub(self.sink.unread())
+    }
+
+    /// Withdraws the jobs that the worker has not begun. The publisher is told which, of those that were placed.
+    pub(in crate::node::topic) fn recall(&mut self) {
+        if !self.reports_recalls {
+            return;
+        }
+        for position in self.sink.recall().take_while(|position| *position < self.placed) {
+            self.outcomes.add_recalled(position + self.gaps_before(position));
+            self.recalled_below = position + 1;
+        }
+    }
+
+    /// A receiver that is dropped drops the replies of its unread requests. That must not count as a response.
+    pub(in crate::node::topic) fn recall_if_dropped(&mut self) {
+        if self.reports_recalls && self.sink.has_lost_receiver() {
+            self.recall();
+        }
+    }
+
+    /// Follows the publisher's recall with this number.
+    pub(in crate::node::topic) fn answer_recall(&mut self, number: u64) {
+        self.recall();
+        self.open_recall = Some(number);
+    }
+
+    /// Returns the number of the last recall, once, when the worker has passed the jobs that were withdrawn.
+    pub(in crate::node::topic) fn take_ready(&mut self) -> Option<u64> {
+        self.open_recall?;
+        let has_passed = self.read() >= self.recalled_below;
+        let is_closed = self.sink.is_closed();
+        self.open_recall.take_if(|_| has_passed || is_closed).filter(|_| !is_closed)
+    }
+
+    /// Whether the publisher has yet to be told something.
+    pub(in crate::node::topic) fn is_open(&self) -> bool {
+        self.outcomes.is_open() || self.open_recall.is_some()
+    }
+}

@@ -1,0 +1,129 @@
+//! `Sink`: a lane to a subscriber, for code that knows neither the type of the messages nor the form that it receives.
+
+use std::collections::VecDeque;
+use std::marker::PhantomData;
+use std::ops::Range;
+
+use super::received::Wrap;
+use super::responder::Responder;
+use crate::node::codec::{Agreed, Message};
+use crate::node::core::BoxFuture;
+use crate::node::identity::NodeId;
+use crate::node::link::{Incoming, Label, Record, Unreadable};
+use crate::node::topic::pool::AnyMessage;
+use crate::{Sender, Seq, Source};
+
+/// Where the messages of a run come from.
+pub(in crate::node::topic) enum Supply<'a, 'b> {
+    Link(&'a mut Records<'b>),
+    /// Jobs of this node.
+    Copies(&'a mut VecDeque<(Label, Box<dyn AnyMessage>)>),
+}
+
+/// The messages that have arrived on a link, up to the first that cannot be read.
+pub(in crate::node::topic) struct Records<'a> {
+    pub(in crate::node::topic) incoming: &'a mut Incoming,
+    pub(in crate::node::topic) agreed: &'a Agreed,
+    pub(in crate::node::topic) has_labels: bool,
+    /// The number of a message that the type refuses, and why.
+    pub(in crate::node::topic) undecodable: Option<(Seq, String)>,
+    pub(in crate::node::topic) unreadable: Option<Unreadable>,
+}
+
+/// The methods are those of a [`Sender`]. None says that the receiver has gone.
+pub(in crate::node::topic) trait Sink: Send + Sync {
+    /// Opens another lane to the same subscriber.
+    fn new_lane(&self) -> Box<dyn Sink>;
+
+    fn wait_for_slot(&mut self) -> BoxFuture<'_, Option<()>>;
+
+    /// Sends as many messages of `node` as the lane takes, which has a free slot. Returns how many.
+    fn send_run(
+        &mut self,
+        node: &NodeId,
+        responder: Option<&mut Responder>,
+        supply: Supply<'_, '_>,
+    ) -> Option<u64>;
+
+    fn stamped(&mut self) -> BoxFuture<'_, Option<Seq>>;
+
+    fn recall(&self) -> Range<u64>;
+
+    fn unread(&self) -> u64;
+
+    fn is_closed(&self) -> bool;
+
+    fn has_lost_receiver(&self) -> bool;
+
+    fn source(&self) -> Source;
+}
+
+struct TypedSink<T, U: Wrap<T>>(Sender<U>, PhantomData<fn(T)>);
+
+pub(in crate::node::topic) fn sink<T: Message, U: Wrap<T>>(sender: Sender<U>) -> Box<dyn Sink> {
+    Box::new(TypedSink(sender, PhantomData))
+}
+
+impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
+    fn new_lane(&self) -> Box<dyn Sink> {
+        sink(self.0.clone())
+    }
+
+    fn wait_for_slot(&mut self) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async { self.0.reserve_async().await.ok().map(drop) })
+    }
+
+    fn send_run(
+        &mut self,
+        node: &NodeId,
+        mut responder: Option<&mut Responder>,
+        supply: Supply<'_, '_>,
+    ) -> Option<u64> {
+        let permit = self.0.try_reserve().ok()?;
+        let mut wrap = |label, message| U::wrap(node, label, responder.as_deref_mut(), message);
+        match supply {
+            Supply::Copies(copies) => permit.send_run(std::iter::from_fn(|| {
+                copies.pop_front().map(|(label, copy)| wrap(label, copy.into_typed()))
+            })),
+            Supply::Link(Records { incoming, agreed, has_labels, undecodable, unreadable }) => {
+                let (format, has_labels) = (agreed.format::<T>(), *has_labels);
+                permit.send_run(std::iter::from_fn(|| {
+                    let record = incoming.next_record().map_err(|error| *unreadable = Some(error));
+                    let Record::Message(seq, mut bytes) = record.ok()?? else { return None };
+                    let label = if has_labels {
+                        Label::take(&mut bytes)
+                    } else {
+                        Ok(Label { seq, repeats: 0 })
+                    };
+                    let label = label.map_err(|error| *unreadable = Some(error.into())).ok()?;
+                    let refuse = |error| *undecodable = Some((seq, error));
+                    format.decode(bytes, refuse).map(|message| wrap(label, message))
+                }))
+            }
+        }
+    }
+
+    fn stamped(&mut self) -> BoxFuture<'_, Option<Seq>> {
+        Box::pin(async { self.0.stamped_async().await.ok() })
+    }
+
+    fn recall(&self) -> Range<u64> {
+        self.0.recall()
+    }
+
+    fn unread(&self) -> u64 {
+        self.0.len() as u64
+    }
+
+    fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    fn has_lost_receiver(&self) -> bool {
+        self.is_closed() && self.0.address().has_left()
+    }
+
+    fn source(&self) -> Source {
+        self.0.source()
+    }
+}
