@@ -29,7 +29,7 @@ async fn check_stuck_subscriptions(unhandled_max: usize) {
     let lane = CAPACITY * MESSAGE;
     let window = unhandled_max - (768 << 10);
     let publisher = unhandled_max + (160 << 10) + 64 * MESSAGE + lane;
-    let subscriber = 2 * window + (256 << 10) + 2 * MESSAGE + lane;
+    let subscriber = 2 * window + unhandled_max + (256 << 10) + 2 * MESSAGE + lane;
 
     let builder = Node::builder().secret(Secret::generate()).runtime(Handle::current());
     let builder = builder.unhandled_max(unhandled_max);

@@ -183,8 +183,9 @@ impl<'a> TopicOptions<'a> {
 
     /// Sets how long a worker may run a job of this node before the job is repeated: without a limit by default.
     ///
-    /// The time for which a job waits does not count. The repeat can come a quarter of the limit and 300 ms late. The
-    /// worker is not interrupted, and its keys move to the other workers until it has finished.
+    /// The time for which a job waits does not count, unless its worker cannot be reached. The repeat can come a
+    /// quarter of the limit and 400 ms late. The worker is not interrupted. Until it has finished, this node gives its
+    /// keys to the other workers.
     pub fn job_timeout(mut self, time: Duration) -> Self {
         self.policy.job_timeout = Some(time);
         self

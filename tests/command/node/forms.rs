@@ -43,7 +43,7 @@ fn members_as_json_has_the_nodes_and_what_they_have_sent() {
     let [a, b] = &members["nodes"].as_array().unwrap()[..] else { panic!("{members}") };
     assert_eq!([&a["node"], &b["node"]], ["a", "b"]);
     assert!(a["address"].as_str().unwrap().starts_with("127.0.0.1:"), "{members}");
-    assert_eq!(b["topics"], json!([{"topic": "jobs", "subscribers": []}]));
+    assert_eq!(b["topics"], json!([{"topic": "jobs", "subscribers": [], "pools": []}]));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Both ends at once: whatever they do, in any order, their two accounts agree, and each value is dropped once.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Barrier};
 use std::task::Poll;
@@ -98,21 +99,28 @@ fn the_ends_agree() {
         for engine in engines() {
             let drops = Drops::default();
             let (to_answer, replies): (Sender<(Reply<Counted>, usize)>, Receiver<_>) = channel();
-            let values = drops.clone();
+            let (values, answered) = (drops.clone(), Arc::new(AtomicU64::new(0)));
+            let count = answered.clone();
             let answerer = thread::spawn(move || {
                 let mut random = fastrand::Rng::with_seed(1);
                 let said = replies.into_iter().map(|(reply, way)| {
                     (0..random.u32(0..60)).for_each(|_| std::hint::spin_loop());
-                    answer(reply, way, &values)
+                    let said = answer(reply, way, &values);
+                    count.fetch_add(1, Relaxed);
+                    said
                 });
                 said.collect::<Vec<_>>()
             });
             let mut random = fastrand::Rng::with_seed(2);
             let mut heard = Vec::new();
-            for _ in 0..rounds {
+            for round in 0..rounds {
                 let (reply, answer) = engine.reply();
                 to_answer.send((reply, random.usize(0..5))).unwrap();
                 (0..random.u32(0..60)).for_each(|_| std::hint::spin_loop());
+                // On a busy machine, the answer would never come first.
+                while round < 40 && answered.load(Relaxed) <= round {
+                    thread::yield_now();
+                }
                 heard.push(listen(answer, random.usize(0..6)));
             }
             drop(to_answer);

@@ -153,7 +153,8 @@ impl Script {
             patience_ms: base.pick([4, 4, 50]),
             retain: if is_feed { base.pick([0, 1, 8, 50, 1000]) } else { base.pick([0, 0, 8]) },
             redeliver: base.pick([0, 1, 1, 2]),
-            linger_ms: base.pick([0, 100, 1500]),
+            // Less than the quiet time after which a cluster counts as settled.
+            linger_ms: base.pick([0, 100, 400]),
             has_keys: base.rng.u8(..6) < if is_feed { 2 } else { 5 },
             waiting_max: base.pick([2, 16, 1024, 1024]),
         }

@@ -118,6 +118,23 @@ fn a_job_that_is_given_back_goes_to_another_worker_while_it_has_repeats() {
 }
 
 #[test]
+fn a_job_that_is_given_back_does_not_wait_for_a_hung_worker() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().job_timeout(Duration::from_millis(400)).redeliver(100);
+        let (jobs, mut hung) = (options.open::<u32>("jobs").unwrap(), worker(there, "a", 1));
+        jobs.publisher().send(1).unwrap();
+        next(&mut hung);
+        let mut other = worker(there, "a", 1);
+        assert_eq!(next(&mut other).message, 1);
+
+        jobs.publisher().send(2).unwrap();
+        let (seq, job) = other.recv_timeout(LONG).unwrap();
+        assert!(there.topic::<u32>("jobs").unwrap().give_back(&other, seq));
+        assert_eq!(next(&mut other).message, job.message);
+    });
+}
+
+#[test]
 fn a_worker_that_decodes_nothing_costs_no_job() {
     let (here, there) = pair();
     let texts = there.topic::<String>("jobs").unwrap();

@@ -83,7 +83,7 @@ pub(crate) struct Args {
     linger: Option<TimeOrNone>,
 
     /// A pool that gets each broadcast line, however late its workers come; can be repeated
-    #[arg(long, value_name = "POOL")]
+    #[arg(long, value_name = "NAME")]
     require_pool: Vec<String>,
 
     /// File for lines that may not have been handled [default: they are only counted]

@@ -187,10 +187,12 @@ impl Schedule {
         Some(job)
     }
 
-    /// Returns the workers that get new jobs, and have not failed at this one.
+    /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
     pub(super) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
         let duty = self.preferred_duty();
-        self.workers.iter().filter(move |it| it.duty == duty && !job.avoids.contains(&it.id))
+        self.workers.iter().filter(move |it| {
+            it.duty == duty && it.health.overdue == 0 && !job.avoids.contains(&it.id)
+        })
     }
 
     /// Whether a job that has not begun at its `holder` should go to another worker.

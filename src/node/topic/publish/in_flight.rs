@@ -37,8 +37,8 @@ const JOBS: usize = 1024;
 const TICK: Duration = Duration::from_millis(100);
 /// A worker counts as failing after so many refusals in a row.
 const REFUSALS_MAX: u32 = 2;
-/// A recall finds out whether a job has begun after this part of its time limit.
-const PROBES_PER_LIMIT: u32 = 4;
+/// A recall finds out whether a job has begun after one or two such parts of its time limit.
+const PROBES_PER_LIMIT: u32 = 8;
 
 pub(in crate::node::topic) struct InFlight {
     topic: Arc<TopicState>,
@@ -60,8 +60,8 @@ pub(in crate::node::topic) struct InFlight {
     recalled_below: u64,
     /// When the jobs below an index are overdue.
     deadlines: VecDeque<(u64, Instant)>,
-    /// The first job since the last recall, and since when it is the first.
-    first_waiting: Option<(u64, Instant)>,
+    /// The jobs below this index were given by this time.
+    given_by: Option<(u64, Instant)>,
     timer: Option<Pin<Box<Sleep>>>,
     given_at_tick: u64,
     refusals: u32,
@@ -130,7 +130,7 @@ impl InFlight {
             overdue: Vec::new(),
             recalled_below: 0,
             deadlines: VecDeque::new(),
-            first_waiting: None,
+            given_by: None,
             timer: None,
             given_at_tick: 0,
             refusals: 0,
@@ -225,11 +225,11 @@ impl InFlight {
         self.held.range(self.held.partition_point(|held| held.index < self.recalled_below)..)
     }
 
-    /// Whether a job has been the first for so long that it may reach its time limit.
+    /// Whether a job has been in flight for so long that it may reach its time limit.
     fn needs_probe(&mut self, first: u64) -> bool {
         let Some(limit) = self.topic.settings.policy.job_timeout else { return false };
-        self.first_waiting.take_if(|(index, _)| *index != first);
-        let (_, since) = *self.first_waiting.get_or_insert_with(|| (first, now()));
+        self.given_by.take_if(|(below, _)| *below <= first);
+        let (_, since) = *self.given_by.get_or_insert_with(|| (self.given, now()));
         now() - since >= limit / PROBES_PER_LIMIT
     }
 

@@ -184,7 +184,10 @@ async fn read_until_end(
     max: usize,
 ) -> Result<Infallible, Stop> {
     while bytes.len() < max {
-        bytes.extend(&or_stop(recv.read_chunk(max - bytes.len(), true).await)?.bytes[..]);
+        let chunk = or_stop(recv.read_chunk(max - bytes.len(), true).await)?.bytes;
+        // Left to itself, the queue would grow to twice the limit.
+        bytes.reserve_exact((bytes.len() + chunk.len()).next_power_of_two().min(max) - bytes.len());
+        bytes.extend(&chunk[..]);
     }
     Err(recv.received_reset().await.ok().flatten().and_then(LinkEnd::from_code).into())
 }

@@ -151,7 +151,7 @@ impl TopicState {
         let answer = encode_frame(&(Subscribed::Accepted { joined_at }, terms));
         let mut answer = answer.expect("two offers fit into a frame");
         let limit = self.core.limits.unhandled_bytes;
-        if limit > Limits::DEFAULT.unhandled_bytes && peer.abilities.has_accounts() {
+        if limit > Limits::DEFAULT.unhandled_bytes && peer.abilities.has_recalls() {
             answer.extend(Outgoing::limit(limit as u64));
         }
         answer.into()

@@ -72,6 +72,8 @@ pub(super) struct Receipts {
     /// ones, or it would not have sent the later jobs. So nothing piles up behind a job that hangs.
     prefetch: Option<usize>,
     recent: VecDeque<u64>,
+    /// Jobs that were given back, until their last verdict. The publisher is not told that one.
+    given_back: BTreeSet<u64>,
 }
 
 /// Messages with adjacent indices and adjacent numbers.
@@ -124,7 +126,12 @@ impl Receipts {
         if run.open == 0 && self.prefetch.is_some() {
             self.runs.remove(before);
         }
+        let is_told = match outcome {
+            Verdict::GivenBack => !self.given_back.insert(index),
+            _ => self.given_back.remove(&index),
+        };
         match outcome {
+            _ if is_told => {}
             Verdict::Finished => self.tell(index, None),
             Verdict::SetAside => self.tell(index, Some(Undeliverable::SetAside.to_wire())),
             Verdict::GivenBack => self.tell(index, Some(Undeliverable::GivenBack.to_wire())),
@@ -150,7 +157,7 @@ impl Receipts {
 
         let Some(prefetch) = self.prefetch else { return };
         self.recent.push_back(index);
-        // Twice, because a job that was given back can be finished much later.
+        // With a margin: a worker can give a job back by mistake after it has finished it.
         if self.recent.len() > 2 * prefetch
             && let Some(heard) = self.recent.pop_front()
         {
@@ -178,6 +185,7 @@ impl Receipts {
         }
         let passed = self.runs.front().map_or(self.placed, |run| run.index);
         self.finished = self.finished.split_off(&passed);
+        self.given_back = self.given_back.split_off(&passed);
 
         // A rejection comes before the acknowledgement that covers it.
         let mut news = Vec::new();

@@ -10,6 +10,7 @@ use crate::check::facts::NEVER;
 use crate::log::{Answer, Entry, Line};
 use crate::services::{Note, Part, Start, Team};
 use crate::step::{Call, Run};
+use crate::world::TICK_MS_MAX;
 
 pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
@@ -110,11 +111,12 @@ fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Ve
     let may_lose = |player: &Player<'_>| record.may_lose(player, node, line, report.line);
     let may_give_up = |pool: Team| {
         let workers = || record.team(Some(pool));
+        // An entry has the time at which its tick has begun.
         let lingers_after = |it: &Player<'_>| {
             let ending = record.ending(it).min(report.line);
             record.is_steady(it, node, line, ending - 1)
                 && !record.facts.has_fault(line, report.line)
-                && record.ms(ending, report.line) < policy.linger_ms
+                && record.ms(ending, report.line) + TICK_MS_MAX < policy.linger_ms
         };
         let lasts =
             workers().any(|it| record.is_steady(it, node, line, report.line) || lingers_after(it));
