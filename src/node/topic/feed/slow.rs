@@ -16,16 +16,17 @@ use crate::node::topic::loss::Undeliverable;
 
 /// What a slow or dead subscriber causes. [`TopicOptions::slow`](crate::node::TopicOptions::slow) sets it.
 ///
-/// A subscriber is slow when it stays at its limit for the topic's [`patience`](crate::node::TopicOptions::patience). On
-/// another node, the limit is [`unhandled_max`](crate::node::Builder::unhandled_max). On this node, it is a full lane.
+/// A subscriber is slow when it stays at its limit for the topic's [`patience`](crate::node::TopicOptions::patience).
+/// On another node, the limit is [`unhandled_max`](crate::node::Builder::unhandled_max). On this node, it is a full
+/// lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Slow {
     /// The publishers wait, and so do all other subscribers. Nothing is lost.
     #[default]
     Wait,
-    /// The subscriber gets nothing new until it has handled what it has. Then it gets a [`Gap`](crate::node::Gap) with the
-    /// count. The skipped messages are [undelivered](crate::node::Topic::undelivered).
+    /// The subscriber gets nothing new until it has handled what it has. Then it gets a [`Gap`](crate::node::Gap) with
+    /// the count. The skipped messages are [undelivered](crate::node::Topic::undelivered).
     Skip,
     /// The next message [removes](crate::node::Topic::remove) the subscriber. A pool is not removed; it skips.
     Remove,

@@ -58,7 +58,9 @@ impl LocalWorker {
             let outcome = handover.outcomes.news(&subscription.progress, 1);
             let news = tokio::select! {
                 biased;
-                placed = handover.place_copies(node, unsent), if is_busy => placed.map(|()| News::Jobs).ok_or(Ended::Dropped),
+                placed = handover.place_copies(node, unsent), if is_busy => {
+                    placed.map(|()| News::Jobs).ok_or(Ended::Dropped)
+                }
                 news = in_flight.news(!is_busy, &mut jobs) => news,
                 () = outcome, if is_open => Ok(News::Jobs),
             };
