@@ -221,7 +221,8 @@ async fn publish(node: Run, topic: Topic<Job>, outlet: Arc<Mutex<Outlet>>, batch
             let mut sending = pin!(timeout(PATIENCE, outlet.send(key, job.clone())));
             let sent = poll_fn(|cx| {
                 members = topic.group().len();
-                was_alone |= members == 0;
+                // A pool that lingers is a member, and no subscriber.
+                was_alone |= members == 0 || topic.subscribers().is_empty();
                 sending.as_mut().poll(cx)
             });
             sent.await == Ok(true)
