@@ -35,20 +35,22 @@ fn a_free_worker_gets_what_waits_behind_a_long_job() {
 
 #[test]
 fn the_successor_under_an_id_goes_on_with_a_key_after_the_running_job() {
-    far_and_near(|here, there| {
-        let theirs = there.topic::<u32>("jobs").unwrap();
-        let open = || theirs.subscribe_options().pool("a").id("w").open().unwrap();
-        let (mut old, jobs) = (open(), here.topic::<u32>("jobs").unwrap());
+    for publisher in 0..2 {
+        let mut nodes = <[_; 2]>::from(pair());
+        nodes.sort_by_key(|node| node.id().life());
+        let topics = nodes.each_ref().map(|node| node.topic::<u32>("jobs").unwrap());
+        let open = |node: usize| topics[node].subscribe_options().pool("a").id("w").open().unwrap();
+        let (mut old, jobs) = (open(0), &topics[publisher]);
         let mut publisher = jobs.publisher();
         (0..10).for_each(|job| publisher.send_keyed("key", job).unwrap());
         assert_eq!(next(&mut old), 0);
         until(|| jobs.stats().pools[0].workers[0].held == 10);
 
-        let mut new = open();
+        let mut new = open(1);
         until(|| jobs.stats().pools[0].waiting == 9);
         assert!(new.try_recv().is_err() && old.try_recv().is_err());
         assert!((1..10).map(|_| next(&mut new)).eq(1..10));
-    });
+    }
 }
 
 #[test]

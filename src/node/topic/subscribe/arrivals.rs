@@ -1,7 +1,7 @@
 //! `Arrivals`: hands the messages of a link to the subscriber, and a gap for each one that is missing.
 //!
-//! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places. All waits are cancel
-//! safe.
+//! One run or one gap at a time waits for its sequence number. That keeps the gaps in their places. All waits are
+//! cancel safe.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;

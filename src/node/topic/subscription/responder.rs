@@ -4,8 +4,9 @@
 //!   reply ──▶ open ──the Reply is sent or dropped──▶ responded ──the asker's node confirms──▶ forgotten
 //! ```
 //!
-//! The responder keeps the `Answer` of each request, and drops it to close the reply of an abandoned one. Such a request
-//! stays open until the server has let go of that reply. So requests that time out cannot pile up at a stuck server.
+//! The responder keeps the `Answer` of each request, and drops it to close the reply of an abandoned one. Such a
+//! request stays open until the server has let go of that reply. So requests that time out cannot pile up at a stuck
+//! server.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
