@@ -69,9 +69,11 @@ fn waits_go_on_when_a_sandbox_refuses_membarrier() {
         exchange(0..500);
         forbid_membarrier();
         exchange(500..2000);
-        let (_tx, mut rx) = engine.channel::<()>();
+        let (mut tx, mut rx) = engine.channel::<()>();
         let nothing = rx.recv_timeout(Duration::from_millis(1));
         assert!(matches!(nothing, Err(RecvTimeoutError::Timeout)), "{nothing:?}");
+        // The receiver of a new lane parks without a heavy barrier. Its sender does not.
+        while tx.send_timeout((), Duration::from_millis(500)).is_ok() {}
         assert_eq!(parts::barrier_form(), "fence");
         exchange(2000..3000);
         drop(ask);
