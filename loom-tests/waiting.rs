@@ -8,7 +8,7 @@ use crate::promises::engine;
 
 models! {
     a_parked_receiver_wakes_for_each_message, 2, 400;
-    a_parked_receiver_wakes_for_each_lane, 3, 8000;
+    a_parked_receiver_wakes_for_each_lane, 2, 2800;
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;
     a_stamping_sender_gets_its_number, 2, 400;
@@ -34,6 +34,8 @@ fn a_parked_receiver_wakes_for_each_message() {
 }
 
 /// Two senders: each finds the receiver parked, or another thread in a pass.
+///
+/// With a third preemption, the model has millions of executions and does not end within half an hour.
 fn a_parked_receiver_wakes_for_each_lane() {
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();

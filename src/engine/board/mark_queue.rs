@@ -71,6 +71,7 @@ impl<const LINK: usize> Drop for Chain<LINK> {
 
 /// Marks that were submitted and have no sequence number yet. Any thread may submit one.
 #[derive(Default)]
+#[repr(C)]
 pub(crate) struct PendingMarks {
     /// Whether there are any, or a pass is assigning the numbers of those that it has taken. Written under the lock.
     has_any: AtomicBool,

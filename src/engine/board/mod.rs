@@ -53,25 +53,20 @@ use mark_queue::PendingMarks;
 use reservations::{Reservations, Spares};
 
 /// The inputs and outputs of one shard, except lanes and inboxes. Aligned, since each claim writes the floor. What the
-/// fast path needs comes first.
+/// fast path needs fills the first cache line.
 #[repr(C, align(128))]
 pub(crate) struct Board {
     pub(crate) floor: Floor,
-    pub(crate) counts: PassCounts,
+    pub(crate) passes: Count,
+    /// Runs that receivers have assigned by the fast path.
+    pub(crate) fast_path_runs: Count,
     pub(crate) reservations: Reservations,
     pub(crate) marks: PendingMarks,
     pub(crate) topology: Topology,
     pub(crate) ready: ReadySet,
-    serves_spinning: AtomicBool,
-}
-
-/// What a shard counts for reports.
-#[derive(Default)]
-pub(crate) struct PassCounts {
-    pub(crate) passes: Count,
-    /// Runs that receivers have assigned by the fast path.
-    pub(crate) fast_path_runs: Count,
+    /// Requests for a pass.
     pub(crate) requests: Count,
+    serves_spinning: AtomicBool,
 }
 
 /// What all shards of an engine share.
@@ -142,9 +137,16 @@ impl Board {
             topology: Topology::new(seq),
             ready: ReadySet::default(),
             marks: PendingMarks::default(),
-            counts: PassCounts::default(),
+            passes: Count::default(),
+            fast_path_runs: Count::default(),
+            requests: Count::default(),
             serves_spinning: AtomicBool::new(false),
         }
+    }
+
+    /// Returns what the shard counts for reports.
+    pub(crate) fn counts(&self) -> [&Count; 3] {
+        [&self.passes, &self.fast_path_runs, &self.requests]
     }
 
     /// Whether a thread that must make no system call may run the passes of this shard.
@@ -161,7 +163,6 @@ impl Board {
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
         prefetch(&raw const self.floor);
-        prefetch(&raw const self.marks);
     }
 
     /// Whether no pass or sweep has claimed numbers that are not handed out.
@@ -181,12 +182,6 @@ impl Board {
             above < clock && self.reservations.may_be_for_others() && !has_unassigned();
         // The floor last: it covers the runs of a pass that has begun meanwhile.
         self.floor.cap_below(clock, if is_for_others { clock } else { above })
-    }
-}
-
-impl PassCounts {
-    pub(crate) fn all(&self) -> [&Count; 3] {
-        [&self.passes, &self.fast_path_runs, &self.requests]
     }
 }
 

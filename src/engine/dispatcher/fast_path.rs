@@ -48,7 +48,7 @@ impl Dispatcher {
             return None;
         }
         let len = tail - assigned;
-        self.board.counts.fast_path_runs.increment_alone();
+        self.board.fast_path_runs.increment_alone();
         let first_seq = self.sequencer.assign_at_once(len, is_alone, |last| {
             lane.set_assigned(tail, last);
             inbox.set_last_seq(last);

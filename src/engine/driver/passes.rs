@@ -63,7 +63,7 @@ impl Shard {
     /// Makes sure that a full pass begins after this moment, on any thread.
     #[cold]
     pub(crate) fn request_pass(&self) {
-        self.board.counts.requests.add(1);
+        self.board.requests.add(1);
         match &self.engine.drive {
             Drive::Callers => {
                 self.pass_or_request();

@@ -34,19 +34,19 @@ impl Shard {
     /// requested. None of them falls.
     pub(crate) fn pass_counts(&self) -> [u64; 3] {
         // In this order: a shard that is dropped meanwhile is left out, and not counted twice.
-        let mut sums = self.engine.past_counts.all().map(|count| count.get());
+        let mut sums = self.engine.past_counts.each_ref().map(|count| count.get());
         for shard in self.shards() {
-            for (sum, count) in sums.iter_mut().zip(shard.board.counts.all()) {
+            for (sum, count) in sums.iter_mut().zip(shard.board.counts()) {
                 *sum += count.get();
             }
         }
-        let reported = self.engine.reported_counts.all();
+        let reported = self.engine.reported_counts.each_ref();
         std::array::from_fn(|index| reported[index].raise(sums[index]))
     }
 
     /// How many passes the shard has run that does this one's work now.
     pub(crate) fn own_passes(&self) -> u64 {
-        self.live().board.counts.passes.get()
+        self.live().board.passes.get()
     }
 
     /// How many changes of the topology no pass has applied yet, in all shards.
@@ -102,7 +102,7 @@ impl Shard {
 
 impl Drop for Shard {
     fn drop(&mut self) {
-        for (past, own) in self.engine.past_counts.all().into_iter().zip(self.board.counts.all()) {
+        for (past, own) in self.engine.past_counts.iter().zip(self.board.counts()) {
             past.add(own.get());
         }
     }

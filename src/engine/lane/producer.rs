@@ -32,6 +32,8 @@ pub(crate) struct Producer<T> {
     returned: u32,
     /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
     is_closed: bool,
+    /// Whether the lane has subscribers. With thousands of channels, to ask the lane would be a cache miss.
+    is_broadcast: bool,
     /// In the lane of a broadcaster.
     cursors: CursorCache,
 }
@@ -41,6 +43,7 @@ impl<T> Producer<T> {
     pub(crate) fn new(lane: Arc<Lane<T>>) -> Self {
         let lane = LaneRef::new(lane);
         Self {
+            is_broadcast: lane.subscribers.is_some(),
             lane,
             tail: 0,
             limit: 0,
@@ -57,6 +60,12 @@ impl<T> Producer<T> {
     #[inline]
     pub(crate) fn state(&self) -> &LaneState {
         self.lane.state()
+    }
+
+    /// Returns how many messages the lane can hold.
+    #[inline]
+    pub(crate) fn capacity(&self) -> u64 {
+        self.lane.slot_count()
     }
 
     /// Returns how many messages were pushed since the lane began.
@@ -125,7 +134,7 @@ impl<T> Producer<T> {
     /// Reads how far the receiver has come. Returns whether there is a free slot.
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
-        if self.limit == 0 || self.lane.subscribers.is_some() {
+        if self.limit == 0 || self.is_broadcast {
             return self.prepare_and_read_head();
         }
         self.read_head()
@@ -134,7 +143,7 @@ impl<T> Producer<T> {
     #[inline(always)]
     fn read_head(&mut self) -> bool {
         self.state().waits().withdraw_slot_wait(self.tail);
-        self.limit = self.state().head() + self.lane.capacity as u64;
+        self.limit = self.state().head() + self.capacity();
         self.tail < self.limit
     }
 
@@ -160,7 +169,7 @@ impl<T> Producer<T> {
     ///
     /// Those messages need their numbers first, or the subscriber would report the one loss as two gaps.
     fn skip_older_half(&self) -> bool {
-        let capacity = self.lane.capacity as u64;
+        let capacity = self.capacity();
         let skip_to = self.tail - capacity / 2;
         self.state().assigned() >= skip_to
             && self.cursors.skip_behind(self.tail - capacity, skip_to)
@@ -176,15 +185,11 @@ impl<T> Producer<T> {
 
     fn prefault(&mut self) {
         assert!(self.tail == 0, "the lane has had a message");
-        self.cursors.reserve(if self.lane.subscribers.is_some() {
-            SUBSCRIBERS_RESERVED
-        } else {
-            0
-        });
+        self.cursors.reserve(if self.is_broadcast { SUBSCRIBERS_RESERVED } else { 0 });
         if !self.has_free_slot() {
             return;
         }
-        for slot in self.lane.span(0, self.lane.capacity as u64) {
+        for slot in self.lane.span(0, self.capacity()) {
             for offset in (0..size_of::<T>()).step_by(PAGE_LEN) {
                 // SAFETY: the byte lies within a slot, which holds no message (I1), and belongs to the producer.
                 slot.with_mut(|slot| unsafe {
@@ -203,7 +208,7 @@ impl<T> Producer<T> {
     /// Returns the receiver's head, as the producer has last read it. The producer is not closed.
     #[inline]
     pub(crate) fn known_head(&self) -> u64 {
-        self.limit - self.lane.capacity as u64
+        self.limit - self.capacity()
     }
 
     /// Whether a pass can free slots: in the lane of a broadcaster, a slot is free after its message has its sequence

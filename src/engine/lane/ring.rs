@@ -231,6 +231,11 @@ impl<T> LaneRef<T> {
         unsafe { &*self.state }
     }
 
+    #[inline(always)]
+    pub(super) fn slot_count(&self) -> u64 {
+        self.mask as u64 + 1
+    }
+
     /// Returns the slot of a position.
     #[inline(always)]
     pub(super) fn slot(&self, position: u64) -> &Slot<T> {

@@ -92,7 +92,7 @@ pub(crate) fn finish_publish_locked<T>(
 #[inline]
 pub(super) fn find_free_slot_and_pace<T>(producer: &mut Producer<T>) -> bool {
     let is_free = producer.find_free_slot();
-    let few = (producer.lane().capacity() as u64 / 16).min(FEW_SLOTS_MAX);
+    let few = (producer.capacity() / 16).min(FEW_SLOTS_MAX);
     if is_free && producer.free_slots() < few && Mechanism::Pacing.is_on() {
         (0..PACING_PAUSES).for_each(|_| pause());
     }
