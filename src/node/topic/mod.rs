@@ -265,7 +265,8 @@ impl<T: Message> Topic<T> {
     /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can
     /// run before it.
     ///
-    /// Returns false if that is no worker, or if the job counts as finished. So call it before the next `recv`.
+    /// Returns false if that is no worker, if the job's publisher has gone, or if the job is finished or was given back
+    /// before. The next `recv` finishes a job, so call this before.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;

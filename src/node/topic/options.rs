@@ -121,6 +121,9 @@ impl<'a> TopicOptions<'a> {
     /// At that limit a pool applies backpressure, and a service is [busy](super::AskError::Busy). A message counts with
     /// its size in postcard, and the last one may exceed the limit. The lane of each sender still holds the
     /// [capacity](Self::capacity).
+    ///
+    /// A service, and a pool of a topic that [skips](Self::slow), take up to twice as much: they still accept a message
+    /// with a key while its worker has less than an even share of the limit. So a stuck worker costs only its own keys.
     pub fn capacity_bytes(mut self, bytes: usize) -> Self {
         self.capacity_bytes = Some(bytes);
         self
@@ -185,7 +188,7 @@ impl<'a> TopicOptions<'a> {
     ///
     /// The time for which a job waits does not count, unless its worker cannot be reached. The repeat can come a
     /// quarter of the limit and 400 ms late. The worker is not interrupted. Until it has finished, this node gives its
-    /// keys to the other workers.
+    /// keys to the other workers. It also does that if the worker has begun none of its waiting jobs for so long.
     pub fn job_timeout(mut self, time: Duration) -> Self {
         self.policy.job_timeout = Some(time);
         self

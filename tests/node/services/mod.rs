@@ -6,6 +6,7 @@ mod pools;
 mod recalls;
 mod requests;
 mod restarts;
+mod time_limits;
 
 use std::time::{Duration, Instant};
 

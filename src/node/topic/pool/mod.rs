@@ -323,7 +323,17 @@ impl Pool {
     }
 
     fn fits(&self, state: &mut State, job: &Job, ahead_max: usize) -> bool {
-        state.schedule.ahead_of(job.tag) < ahead_max && self.has_free_bytes(state)
+        state.schedule.ahead_of(job.tag) < ahead_max
+            && (self.has_free_bytes(state) || self.is_within_share(state, job))
+    }
+
+    /// Whether the worker of a job's key has less than its even share of the limit in bytes. Then other workers have
+    /// used up that limit. The pool still takes the job, up to twice the limit.
+    fn is_within_share(&self, state: &State, job: &Job) -> bool {
+        let State { schedule, open_bytes, .. } = state;
+        let (Some(max), Some(key)) = (self.limits.bytes, job.tag.key) else { return false };
+        open_bytes / 2 < max
+            && schedule.bytes_ahead_of(key).is_some_and(|it| it < max / schedule.workers().len())
     }
 
     /// Takes a request, if a server is active and there is space. Otherwise it stays in `job`.

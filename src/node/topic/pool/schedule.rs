@@ -131,6 +131,14 @@ impl Schedule {
         parked + deferred + self.queue_for(tag).len()
     }
 
+    /// Returns how many bytes a new job with this key would wait behind. None if the key has no owner.
+    pub(super) fn bytes_ahead_of(&self, key: u64) -> Option<usize> {
+        let owner = &self.workers[self.owner_of(key)?];
+        let parked = self.holders.get(&key).into_iter().flat_map(|holder| &holder.parked);
+        let waiting = owner.keyed.iter().chain(&owner.deferred).chain(parked);
+        Some(owner.held_keyed_bytes + waiting.map(|job| job.tag.bytes as usize).sum::<usize>())
+    }
+
     /// A worker is through with the `finished` jobs, and the `returned` ones wait again.
     pub(super) fn update(
         &mut self,
@@ -140,7 +148,7 @@ impl Schedule {
         mut returned: Vec<Job>,
     ) {
         let Some(worker) = self.worker(id) else { return };
-        let moves_keys = std::mem::replace(&mut worker.health, health).overdue != health.overdue;
+        let moves_keys = std::mem::replace(&mut worker.health, health).hangs != health.hangs;
         if health.is_paused {
             returned.extend(worker.assigned.drain(..));
         }
@@ -190,9 +198,9 @@ impl Schedule {
     /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
     pub(super) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
         let duty = self.preferred_duty();
-        self.workers.iter().filter(move |it| {
-            it.duty == duty && it.health.overdue == 0 && !job.avoids.contains(&it.id)
-        })
+        self.workers
+            .iter()
+            .filter(move |it| it.duty == duty && !it.health.hangs && !job.avoids.contains(&it.id))
     }
 
     /// Whether a job that has not begun at its `holder` should go to another worker.

@@ -34,8 +34,10 @@ pub(super) enum Duty {
 pub(in crate::node::topic) struct Health {
     /// Its jobs were recalled. It gets none until it asks for the next one.
     pub(in crate::node::topic) is_paused: bool,
-    /// How many jobs it runs beyond their time limit. They use up its credit, and its keys move meanwhile.
+    /// How many jobs it runs beyond their time limit. They use up its credit.
     pub(in crate::node::topic) overdue: usize,
+    /// It has an overdue job, or has been paused for a whole time limit. Its keys move meanwhile.
+    pub(in crate::node::topic) hangs: bool,
     /// It has refused its last jobs. Beside a better worker, it gets one job at a time.
     pub(in crate::node::topic) is_failing: bool,
     /// It has refused a job just now. If it is failing, it gets not even that one.
@@ -49,6 +51,8 @@ pub(super) struct Worker {
     pub(super) health: Health,
     /// How many jobs are assigned or taken, and not finished.
     pub(super) held: usize,
+    /// The bytes of those with a key.
+    pub(super) held_keyed_bytes: usize,
     holds_repeated: bool,
     pub(super) assigned: VecDeque<Job>,
     /// The jobs whose keys it owns, until it has credit.
@@ -69,6 +73,7 @@ impl Worker {
             duty,
             health: Health::default(),
             held: 0,
+            held_keyed_bytes: 0,
             holds_repeated: false,
             assigned: VecDeque::new(),
             keyed: VecDeque::new(),
@@ -96,11 +101,12 @@ impl Worker {
     /// The greatest weight owns a key. Of two workers with one id, that of the later process does.
     pub(super) fn weight(&self, key: u64) -> impl Ord + use<> {
         let Profile { share, subscription, ref node, .. } = self.profile;
-        (self.health.overdue == 0, mix(key ^ mix(share)), node.life, subscription)
+        (!self.health.hangs, mix(key ^ mix(share)), node.life, subscription)
     }
 
     pub(super) fn assign(&mut self, job: Job) {
         self.holds_repeated |= job.tag.is_repeated;
+        self.held_keyed_bytes += keyed_bytes(&job.tag);
         self.assigned.push_back(job);
     }
 
@@ -117,6 +123,7 @@ impl Worker {
     /// The worker no longer holds these jobs.
     pub(super) fn release(&mut self, tags: &[Tag]) {
         self.held -= tags.len();
+        self.held_keyed_bytes -= tags.iter().map(keyed_bytes).sum::<usize>();
         if self.holds_repeated && tags.iter().any(|tag| tag.is_repeated) {
             self.holds_repeated = false;
             self.requeue_deferred();
@@ -127,4 +134,8 @@ impl Worker {
         self.deferred_keys.clear();
         self.deferred.drain(..).rev().for_each(|job| self.keyed.push_front(job));
     }
+}
+
+fn keyed_bytes(tag: &Tag) -> usize {
+    tag.key.map_or(0, |_| tag.bytes as usize)
 }

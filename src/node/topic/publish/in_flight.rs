@@ -60,6 +60,8 @@ pub(in crate::node::topic) struct InFlight {
     recalled_below: u64,
     /// When the jobs below an index are overdue.
     deadlines: VecDeque<(u64, Instant)>,
+    /// When the worker hangs if it is still paused. The job that keeps it busy may be of another publisher.
+    pause_limit: Option<Instant>,
     /// The jobs below this index were given by this time.
     given_by: Option<(u64, Instant)>,
     timer: Option<Pin<Box<Sleep>>>,
@@ -130,6 +132,7 @@ impl InFlight {
             overdue: Vec::new(),
             recalled_below: 0,
             deadlines: VecDeque::new(),
+            pause_limit: None,
             given_by: None,
             timer: None,
             given_at_tick: 0,
@@ -178,7 +181,9 @@ impl InFlight {
     }
 
     fn has_ticked(&mut self, cx: &mut Context<'_>) -> bool {
-        if self.timer.is_none() && (!self.held.is_empty() || self.health.has_just_refused) {
+        let is_watched =
+            !self.held.is_empty() || self.health.has_just_refused || self.pause_limit.is_some();
+        if self.timer.is_none() && is_watched {
             self.timer = Some(Box::pin(sleep(TICK)));
         }
         self.timer.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_some()
@@ -242,7 +247,9 @@ impl InFlight {
         self.health.is_paused = has_new && self.can_recall;
         self.recalled_below = self.given;
         let limit = self.topic.settings.policy.job_timeout.filter(|_| has_new);
-        self.deadlines.extend(limit.and_then(|it| Some((self.given, now().checked_add(it)?))));
+        let due = limit.and_then(|limit| now().checked_add(limit));
+        self.deadlines.extend(due.map(|due| (self.given, due)));
+        self.pause_limit = due.filter(|_| self.health.is_paused);
         self.open_recall()
     }
 
@@ -315,6 +322,7 @@ impl InFlight {
             },
             Request::Ready(recall) if recall == self.recalled_below => {
                 self.health.is_paused = false;
+                self.pause_limit = None;
             }
             _ => {}
         }
@@ -364,6 +372,8 @@ impl InFlight {
     /// Tells the pool what has changed, so that the worker has credit again.
     pub(super) fn update(&mut self) {
         self.health.overdue = self.overdue.len();
+        self.health.hangs =
+            self.health.overdue > 0 || self.pause_limit.is_some_and(|limit| limit <= now());
         self.health.is_failing = self.refusals >= REFUSALS_MAX;
         let is_told = std::mem::replace(&mut self.told_health, self.health) == self.health;
         if !(is_told && self.finished.is_empty() && self.returned.is_empty()) {

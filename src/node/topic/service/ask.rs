@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 
@@ -26,15 +27,18 @@ use crate::sync::{Sleep, block_on};
 /// [`Reply`](crate::Reply) closes. A wait on `&mut ask` can be cancelled and begun again.
 #[must_use = "dropping an ask abandons its request"]
 pub struct Ask<A> {
-    outcome: oneshot::Receiver<Result<Responded, AskError>>,
+    outcome: Arc<Outcome>,
     /// None when the request has ended.
     open: Option<(Arc<Pool>, Tag)>,
     limit: Option<Sleep>,
     answer: PhantomData<fn() -> A>,
 }
 
-/// Withdraws a request at its time limit, if nothing has polled the ask by then.
+type Outcome = Mutex<oneshot::Receiver<Result<Responded, AskError>>>;
+
+/// Abandons a request at its time limit, if nothing has polled the ask by then.
 struct Expiry {
+    outcome: Arc<Outcome>,
     pool: Arc<Pool>,
     tag: Tag,
     due: Instant,
@@ -42,7 +46,9 @@ struct Expiry {
 
 impl Wake for Expiry {
     fn wake(self: Arc<Self>) {
-        if self.due <= now() {
+        // A request that still waits gets its error through the open channel.
+        if self.due <= now() && !self.pool.abandon(self.tag) {
+            self.outcome.lock().close();
             self.pool.abandon(self.tag);
         }
     }
@@ -61,7 +67,7 @@ impl<A> Ask<A> {
                 None
             }
         };
-        Self { outcome, open, limit: None, answer: PhantomData }
+        Self { outcome: Arc::new(Mutex::new(outcome)), open, limit: None, answer: PhantomData }
     }
 
     /// Ends the request with [`Timeout`](AskError::Timeout) if there is no answer so long after this call.
@@ -71,7 +77,8 @@ impl<A> Ask<A> {
         let due = now().checked_add(limit);
         let sleep = self.limit.insert(Sleep::after(limit));
         if let (Some((pool, tag)), Some(due)) = (self.open.clone(), due) {
-            let expiry = Waker::from(Arc::new(Expiry { pool, tag, due }));
+            let expiry =
+                Waker::from(Arc::new(Expiry { outcome: self.outcome.clone(), pool, tag, due }));
             if Pin::new(sleep).poll(&mut Context::from_waker(&expiry)).is_ready() {
                 expiry.wake();
             }
@@ -82,7 +89,7 @@ impl<A> Ask<A> {
     /// Returns whether the request was still on this node.
     fn abandon(&mut self) -> bool {
         // First this: it is how a link finds the request.
-        self.outcome.close();
+        self.outcome.lock().close();
         self.open.take().is_some_and(|(pool, tag)| pool.abandon(tag))
     }
 }
@@ -108,8 +115,9 @@ impl<A: Message> Future for Ask<A> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let ask = self.get_mut();
-        let outcome = match Pin::new(&mut ask.outcome).poll(cx) {
-            // Only a panic drops a job without an outcome. Its request may have run.
+        let polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
+        let outcome = match polled {
+            // The ask has expired, or a panic has dropped the job. The request may have run.
             Poll::Ready(outcome) => {
                 outcome.unwrap_or(Err(AskError::Timeout { may_have_run: true }))
             }
@@ -118,7 +126,7 @@ impl<A: Message> Future for Ask<A> {
             {
                 let may_have_run = !ask.abandon();
                 // The outcome may have come just now.
-                ask.outcome.try_recv().unwrap_or(Err(AskError::Timeout { may_have_run }))
+                ask.outcome.lock().try_recv().unwrap_or(Err(AskError::Timeout { may_have_run }))
             }
             Poll::Pending => return Poll::Pending,
         };

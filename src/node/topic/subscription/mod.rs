@@ -250,7 +250,10 @@ impl Subscription {
 
     /// A worker gives a job back to its publisher. False if this is no worker, or the job counts as finished.
     pub(super) fn give_back(&self, seq: Seq) -> bool {
-        let is_open = self.is_worker() && self.progress.handled() < seq;
+        let awaits = |link: Arc<SharedReceipts>| link.receipts.lock().awaits_verdict(seq);
+        let is_open = self.is_worker()
+            && self.progress.handled() < seq
+            && self.observers.lock().iter().filter_map(Weak::upgrade).any(awaits);
         if is_open {
             self.add_outcome(seq, Verdict::GivenBack);
         }
@@ -264,7 +267,7 @@ impl Subscription {
         }
         for link in self.observers.lock().iter().filter_map(Weak::upgrade) {
             if link.receipts.lock().add_outcome(seq, outcome) {
-                return link.changed.notify_one();
+                link.changed.notify_one();
             }
         }
     }

@@ -37,7 +37,7 @@ pub(super) enum Verdict {
     SetAside,
     /// Its receiver has dropped the recalled message.
     PassedOver,
-    /// The publisher is to repeat the job. Another verdict can follow.
+    /// The publisher is to repeat the job.
     GivenBack,
 }
 
@@ -53,12 +53,14 @@ impl From<Outcome> for Verdict {
 
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
-    /// The messages that the subscriber's progress has not passed.
+    /// The messages that the subscriber's progress has not passed. Of a worker, only those without a verdict.
     runs: VecDeque<Run>,
     /// How many messages have their numbers, or are gaps.
     placed: u64,
     /// While a run waits for its numbers: the outcomes that may be of this run.
     early: Option<Vec<(Seq, Verdict)>>,
+    /// The numbers of that run are above this one.
+    run_above: Seq,
     /// Messages that are handled ahead of the progress, until it passes them.
     finished: BTreeSet<u64>,
     /// Messages that will not be handled, until the publisher confirms that. Otherwise a broken stream could lose a
@@ -72,8 +74,6 @@ pub(super) struct Receipts {
     /// ones, or it would not have sent the later jobs. So nothing piles up behind a job that hangs.
     prefetch: Option<usize>,
     recent: VecDeque<u64>,
-    /// Jobs that were given back, until their last verdict. The publisher is not told that one.
-    given_back: BTreeSet<u64>,
 }
 
 /// Messages with adjacent indices and adjacent numbers.
@@ -82,8 +82,13 @@ struct Run {
     index: u64,
     seq: u64,
     len: u64,
-    /// At most so many of them have no verdict.
-    open: u64,
+}
+
+impl Run {
+    /// Returns what is left without the first messages.
+    fn skip(self, count: u64) -> Self {
+        Self { index: self.index + count, seq: self.seq + count, len: self.len - count }
+    }
 }
 
 impl Receipts {
@@ -96,8 +101,9 @@ impl Receipts {
     pub(super) fn end_run(&mut self, len: u64, last: Seq) {
         if len > 0 {
             let seq = last.get() + 1 - len;
-            self.runs.push_back(Run { index: self.placed, seq, len, open: len });
+            self.runs.push_back(Run { index: self.placed, seq, len });
             self.placed += len;
+            self.run_above = last;
         }
         for (seq, outcome) in self.early.take().into_iter().flatten() {
             self.add_outcome(seq, outcome);
@@ -114,30 +120,47 @@ impl Receipts {
 
     /// A worker is through with a message, which may be of another link. Returns whether it is of this one.
     pub(super) fn add_outcome(&mut self, seq: Seq, outcome: Verdict) -> bool {
-        let before = self.runs.partition_point(|run| run.seq + run.len <= seq.get());
-        let Some(run) = self.runs.get_mut(before).filter(|run| run.seq <= seq.get()) else {
-            if let Some(early) = &mut self.early {
-                early.push((seq, outcome));
+        let Some(at) = self.find_run(seq) else {
+            match &mut self.early {
+                Some(early) => early.push((seq, outcome)),
+                None => self.run_above = self.run_above.max(seq),
             }
             return false;
         };
-        let index = run.index + (seq.get() - run.seq);
-        run.open -= u64::from(outcome != Verdict::GivenBack);
-        if run.open == 0 && self.prefetch.is_some() {
-            self.runs.remove(before);
+        let offset = seq.get() - self.runs[at].seq;
+        let index = self.runs[at].index + offset;
+        if self.prefetch.is_some() {
+            self.cut_out(at, offset);
         }
-        let is_told = match outcome {
-            Verdict::GivenBack => !self.given_back.insert(index),
-            _ => self.given_back.remove(&index),
-        };
         match outcome {
-            _ if is_told => {}
             Verdict::Finished => self.tell(index, None),
             Verdict::SetAside => self.tell(index, Some(Undeliverable::SetAside.to_wire())),
             Verdict::GivenBack => self.tell(index, Some(Undeliverable::GivenBack.to_wire())),
             Verdict::PassedOver => {}
         }
         true
+    }
+
+    /// Whether a worker's job has no verdict yet, and is of this link or may be of the run that waits for its numbers.
+    pub(super) fn awaits_verdict(&self, seq: Seq) -> bool {
+        let is_new = |early: &Vec<(Seq, Verdict)>| early.iter().all(|(other, _)| *other != seq);
+        self.find_run(seq).is_some()
+            || seq > self.run_above && self.early.as_ref().is_some_and(is_new)
+    }
+
+    fn find_run(&self, seq: Seq) -> Option<usize> {
+        let at = self.runs.partition_point(|run| run.seq + run.len <= seq.get());
+        (self.runs.get(at)?.seq <= seq.get()).then_some(at)
+    }
+
+    /// Removes one job from a run. So only its first verdict counts.
+    fn cut_out(&mut self, at: usize, offset: u64) {
+        let run = self.runs.remove(at).expect("the caller has found it");
+        for part in [run.skip(offset + 1), Run { len: offset, ..run }] {
+            if part.len > 0 {
+                self.runs.insert(at, part);
+            }
+        }
     }
 
     pub(super) fn add_recalled(&mut self, index: u64) {
@@ -157,7 +180,7 @@ impl Receipts {
 
         let Some(prefetch) = self.prefetch else { return };
         self.recent.push_back(index);
-        // With a margin: a worker can give a job back by mistake after it has finished it.
+        // The prefetch alone would do. The rest is a margin.
         if self.recent.len() > 2 * prefetch
             && let Some(heard) = self.recent.pop_front()
         {
@@ -172,20 +195,13 @@ impl Receipts {
         while let Some(run) = self.runs.front_mut()
             && run.seq <= progress.get()
         {
-            let passed = run.len.min(progress.get() - run.seq + 1);
-            *run = Run {
-                index: run.index + passed,
-                seq: run.seq + passed,
-                len: run.len - passed,
-                ..*run
-            };
+            *run = run.skip(run.len.min(progress.get() - run.seq + 1));
             if run.len == 0 {
                 self.runs.pop_front();
             }
         }
         let passed = self.runs.front().map_or(self.placed, |run| run.index);
         self.finished = self.finished.split_off(&passed);
-        self.given_back = self.given_back.split_off(&passed);
 
         // A rejection comes before the acknowledgement that covers it.
         let mut news = Vec::new();
