@@ -14,8 +14,7 @@
 
 use super::Dispatcher;
 use super::source::Phase;
-use crate::engine::lane::LaneState;
-use crate::engine::wait::Doorbell;
+use crate::engine::lane::{Inbox, LaneState};
 
 impl Dispatcher {
     /// Assigns sequence numbers to the messages of a lane, for its receiver. `has_run` says whether a run is in the
@@ -24,7 +23,7 @@ impl Dispatcher {
     pub(crate) fn assign_own_lane(
         &mut self,
         lane: &LaneState,
-        doorbell: &Doorbell,
+        inbox: &Inbox,
         has_run: impl FnOnce() -> bool,
     ) -> Option<(u64, u64)> {
         let mut is_alone = true;
@@ -52,7 +51,7 @@ impl Dispatcher {
         self.board.fast_path_runs.increment_alone();
         let first_seq = self.sequencer.assign_at_once(len, is_alone, |last| {
             lane.set_assigned(tail, last);
-            doorbell.set_last_seq(last);
+            inbox.set_last_seq(last);
         });
         Some((len, first_seq))
     }

@@ -7,8 +7,7 @@ use super::Shard;
 use super::shards::Locked;
 use crate::engine::board::Global;
 use crate::engine::clock::Seq;
-use crate::engine::lane::LaneState;
-use crate::engine::wait::Doorbell;
+use crate::engine::lane::{Inbox, LaneState};
 use crate::sync::prefetch;
 
 /// What a thread has to do after a claim, once it has released all its locks.
@@ -45,7 +44,7 @@ impl Shard {
     pub(crate) fn assign_own_lane(
         &self,
         lane: &LaneState,
-        doorbell: &Doorbell,
+        inbox: &Inbox,
         global: &Global,
         has_run: impl FnOnce() -> bool,
     ) -> SeqClaim {
@@ -56,7 +55,7 @@ impl Shard {
         let mut held = Locked { shard, dispatcher };
         let run = held.poison_on_panic(
             #[inline(always)]
-            |dispatcher| dispatcher.assign_own_lane(lane, doorbell, has_run),
+            |dispatcher| dispatcher.assign_own_lane(lane, inbox, has_run),
         );
         let needs_pass = held.dispatcher.release();
         let deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };

@@ -37,7 +37,7 @@ const UNKNOWN: u32 = u32::MAX;
 /// In `id`: the dispatcher has forgotten this lane.
 const RELEASED: u32 = u32::MAX - 1;
 
-/// See the module's documentation. A line of seldom written fields is between the two busy ones, because processors
+/// See the module's documentation. A line of seldom used fields lies between the two busy ones, because processors
 /// fetch lines in pairs. To align them to pairs would leave half of a cache's sets unused.
 #[repr(C)]
 pub(crate) struct LaneState {
@@ -52,10 +52,10 @@ pub(crate) struct LaneState {
     reserved: AtomicU64,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
+    pub(crate) stalls: StallCount,
+    pub(super) receiver: ReceiverLine,
     /// The receiver reads it after each new head. Beside the head, that load would wait for a sender's look.
     sender_waits: SenderWaits,
-    pub(super) receiver: ReceiverLine,
-    pub(crate) stalls: StallCount,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
     /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.

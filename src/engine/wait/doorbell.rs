@@ -12,13 +12,11 @@
 //!
 //! The first lanes have their bits in one word. The last bit of that word stands for all other lanes, whose own bits
 //! are in a [`ReadySet`].
-//!
-//! Two words of the receiver's inbox lie beside the bits, so that the fast path need not touch the inbox at all.
 
 use once_cell::race::OnceBox;
 
 use super::ready_set::ReadySet;
-use crate::sync::atomic::{AtomicBool, AtomicU64};
+use crate::sync::atomic::AtomicU64;
 use crate::sync::{DOORBELL_KEYS, Ordering::Relaxed};
 
 /// The bit that stands for all keys from [`DOORBELL_KEYS`] on.
@@ -26,13 +24,8 @@ const HIGH_KEYS: u64 = 1 << DOORBELL_KEYS;
 
 /// See the module's documentation.
 #[derive(Default)]
-#[repr(C)]
 pub(crate) struct Doorbell {
-    /// The inbox's word for the last sequence number that was handed to the receiver.
-    pub(crate) last_seq: AtomicU64,
     word: AtomicU64,
-    /// The inbox's flag for a notice: see `lane/inbox/notices.rs`.
-    pub(crate) has_notice: AtomicBool,
     high_keys: OnceBox<ReadySet>,
 }
 
@@ -68,21 +61,6 @@ impl Doorbell {
         // Relaxed: a caller that knows of a message has synchronised with its sender. One that parks has passed a
         // fence.
         self.word.load(Relaxed) & !taken.watched | taken.word != 0
-    }
-
-    /// Whether there may be a notice below a number that the caller has seen.
-    #[inline]
-    pub(crate) fn has_notice(&self) -> bool {
-        // Relaxed: acquired with that number.
-        self.has_notice.load(Relaxed)
-    }
-
-    /// Notes that everything handed to the receiver has at most this sequence number. The dispatcher calls this before
-    /// it lifts the shard's floor.
-    #[inline]
-    pub(crate) fn set_last_seq(&self, seq: u64) {
-        // Relaxed: released with the floor.
-        self.last_seq.store(seq, Relaxed);
     }
 
     /// Moves all bits to `keys`, which is empty.

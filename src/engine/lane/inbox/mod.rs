@@ -46,7 +46,7 @@ use crossbeam_utils::CachePadded;
 
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, lock_spinning};
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
 use notices::NoticeQueue;
 use skipping::LossLimit;
 pub(crate) use skipping::NO_LANE;
@@ -96,9 +96,12 @@ impl Run {
     }
 }
 
-/// What the dispatcher and one receiver share.
+/// What the dispatcher and one receiver share. The first cache line has what the fast path needs. Its writers, and the
+/// readers that ask for the receiver's progress, would disturb the other fields.
 #[repr(C)]
 pub(crate) struct Inbox {
+    /// The last sequence number that was handed to the receiver.
+    last_seq: AtomicU64,
     pub(crate) notices: NoticeQueue,
     /// How many entries the receiver has read.
     head: CachePadded<AtomicU64>,
@@ -149,7 +152,6 @@ impl Inbox {
     pub(crate) fn new(capacity: usize, skips: bool) -> Arc<Self> {
         assert!((1..=ENTRIES_MAX).contains(&capacity), "inbox of {capacity} entries");
         let capacity = capacity.next_power_of_two();
-        let parker = Arc::new(Parker::default());
         Arc::new(Self {
             entries: (0..capacity.max(2)).map(|_| Entry::default()).collect(),
             capacity,
@@ -162,13 +164,14 @@ impl Inbox {
                 VecDeque::new()
             }),
             loss_limit: skips.then(LossLimit::default),
-            notices: NoticeQueue::new(parker.clone()),
+            notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
             serves_spinning: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
             joined_at: AtomicU64::new(NOT_JOINED),
             destination_id: AtomicU32::new(NO_DESTINATION),
-            parker,
+            parker: Arc::new(Parker::default()),
+            last_seq: AtomicU64::new(0),
         })
     }
 
@@ -253,11 +256,19 @@ impl Inbox {
         Some(self.joined_at.load(Relaxed)).filter(|&at| at != NOT_JOINED)
     }
 
+    /// Notes that everything handed to the receiver has at most this sequence number. The dispatcher calls this before
+    /// it lifts the shard's floor.
+    #[inline]
+    pub(crate) fn set_last_seq(&self, seq: u64) {
+        // Relaxed: released with the floor.
+        self.last_seq.store(seq, Relaxed);
+    }
+
     /// Returns the last sequence number that was handed to the receiver. It covers everything that the caller has
     /// read as handed out.
     pub(crate) fn last_seq(&self) -> u64 {
         // Relaxed: acquired with the floor.
-        self.parker.doorbell.last_seq.load(Relaxed).max(self.notices.last_seq())
+        self.last_seq.load(Relaxed).max(self.notices.last_seq())
     }
 }
 
@@ -322,7 +333,7 @@ impl InboxWriter {
         entry.run.store(word, ord!("inbox.entry.publish", Release));
         self.tail += 1;
         if let Some(last) = run.last_seq() {
-            self.inbox.parker.doorbell.set_last_seq(last);
+            self.inbox.set_last_seq(last);
         }
     }
 
@@ -337,7 +348,7 @@ impl InboxWriter {
             self.skippable = self.inbox.lose_oldest(&mut overflow, self.skippable) + 1;
         }
         if let Some(last) = run.last_seq() {
-            self.inbox.parker.doorbell.set_last_seq(last);
+            self.inbox.set_last_seq(last);
         }
         overflow.push_back(run);
         // Release: pairs with `InboxReader::has_overflow`: the look at the ring that follows finds what is older. (The
@@ -384,12 +395,16 @@ impl InboxReader {
     #[inline(always)]
     pub(crate) fn has_next(&self) -> bool {
         let (entry, lap) = entry_at(&self.entries, self.head);
-        let Inbox { has_overflow, parker, .. } = &*self.inbox;
+        let Inbox { has_overflow, notices, .. } = &*self.inbox;
         // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
         // passed a barrier.
-        (entry.run.load(Relaxed) & LAP == lap)
-            | has_overflow.load(Relaxed)
-            | parker.doorbell.has_notice()
+        (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed) | notices.has_any()
+    }
+
+    /// Has the processor fetch the words that the fast path needs.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self) {
+        prefetch(&raw const self.inbox.last_seq);
     }
 
     /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to

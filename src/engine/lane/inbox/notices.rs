@@ -5,8 +5,8 @@
 //!
 //! ```text
 //!   thread that notifies, under the lock       receiver
-//!     has_notice = true                          takes the next run, or reads how far runs are handed out
-//!     claims the number                          has_notice? → under the lock: is the first notice below that?
+//!     has_any = true                             takes the next run, or reads how far runs are handed out
+//!     claims the number                          has_any? → under the lock: is the first notice below that?
 //!     appends the notice
 //! ```
 //!
@@ -15,15 +15,15 @@
 
 use std::collections::VecDeque;
 
-use crate::engine::wait::Parker;
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::atomic::{AtomicBool, AtomicU64};
+use crate::sync::{Mutex, Ordering::Relaxed};
 
 /// See the module's documentation.
+#[derive(Default)]
+#[repr(C)]
 pub(crate) struct NoticeQueue {
-    /// Its doorbell has the flag that there is a notice, or that one is about to get its number. The flag is written
-    /// under the lock.
-    receiver: Arc<Parker>,
+    /// Whether there is a notice, or one is about to get its number. Written under the lock.
+    has_any: AtomicBool,
     /// The number of the last notice; the highest number during a claim. Written under the lock.
     last_seq: AtomicU64,
     queue: Mutex<Queue>,
@@ -37,10 +37,6 @@ struct Queue {
 }
 
 impl NoticeQueue {
-    pub(super) fn new(receiver: Arc<Parker>) -> Self {
-        Self { receiver, last_seq: AtomicU64::new(0), queue: Mutex::default() }
-    }
-
     /// Makes room for so many notices in all, so that [`push`](Self::push) allocates nothing. If they are none, frees
     /// the memory, unless that is for at most `kept`.
     pub(crate) fn set_capacity(&self, notices: usize, kept: usize) {
@@ -59,18 +55,25 @@ impl NoticeQueue {
         }
         // Relaxed, all: the claim releases what is written before it. A reader that misses the last store takes the
         // notice for later than it is.
-        self.receiver.doorbell.has_notice.store(true, Relaxed);
+        self.has_any.store(true, Relaxed);
         let before = self.last_seq.swap(u64::MAX, Relaxed);
         let seq = claim();
         queue.notices.extend(seq.map(|seq| (seq, key)));
         self.last_seq.store(seq.unwrap_or(before), Relaxed);
-        self.receiver.doorbell.has_notice.store(!queue.notices.is_empty(), Relaxed);
+        self.has_any.store(!queue.notices.is_empty(), Relaxed);
         true
     }
 
     /// Refuses notices from now on.
     pub(super) fn close(&self) {
         self.queue.lock().is_closed = true;
+    }
+
+    /// Whether there may be a notice below a number that the caller has seen.
+    #[inline]
+    pub(crate) fn has_any(&self) -> bool {
+        // Relaxed: acquired with that number.
+        self.has_any.load(Relaxed)
     }
 
     /// No notice up to a clock that the caller has read has a higher number than this.
@@ -81,7 +84,7 @@ impl NoticeQueue {
 
     /// Whether a notice has a number between two that the caller has seen.
     pub(crate) fn has_between(&self, low: u64, high: u64) -> bool {
-        self.receiver.doorbell.has_notice() && {
+        self.has_any() && {
             let notices = &self.queue.lock().notices;
             notices
                 .get(notices.partition_point(|(seq, _)| *seq < low))
@@ -94,7 +97,7 @@ impl NoticeQueue {
         let notices = &mut self.queue.lock().notices;
         notices.front().filter(|(first, _)| *first <= seq)?;
         // Relaxed: only the receiver relies on false.
-        self.receiver.doorbell.has_notice.store(notices.len() > 1, Relaxed);
+        self.has_any.store(notices.len() > 1, Relaxed);
         notices.pop_front()
     }
 }

@@ -15,7 +15,7 @@ impl<T: Send + 'static> RunReader<T> {
         }
         let mut needs_pass = false;
         let mut run = self.take_run(&mut needs_pass);
-        if self.parker.doorbell.has_notice() {
+        if self.inbox().notices.has_any() {
             run = self.find_notice_before(run, &mut needs_pass);
         }
         match run {

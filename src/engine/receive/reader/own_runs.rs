@@ -76,6 +76,7 @@ impl<T: Send + 'static> RunReader<T> {
     pub(super) fn prefetch_for_claim(&self) {
         self.shard.prefetch();
         self.board.prefetch();
+        self.inbox.prefetch();
     }
 
     /// Locks the shard, and claims the numbers of a lane's new messages.
@@ -86,8 +87,8 @@ impl<T: Send + 'static> RunReader<T> {
             return SeqClaim::default();
         }
         lane.prefetch();
-        let has_run = || self.inbox.has_next();
-        self.shard.assign_own_lane(lane.state(), &self.parker.doorbell, &self.global, has_run)
+        self.shard
+            .assign_own_lane(lane.state(), self.inbox(), &self.global, || self.inbox.has_next())
     }
 
     /// Whether a claim is for one message, and [`begin_own_run`](Self::begin_own_run) would only grant that.
@@ -95,7 +96,7 @@ impl<T: Send + 'static> RunReader<T> {
     fn needs_no_run(&self, lane: &Consumer<T>, claim: SeqClaim) -> bool {
         claim.len == 1
             && claim.deferred.is_empty()
-            && !self.parker.doorbell.has_notice()
+            && !self.inbox().notices.has_any()
             && !lane.state().has_seq_waiter()
             && !lane.fences.are_unused(lane.granted() + 1)
     }
@@ -118,7 +119,7 @@ impl<T: Send + 'static> RunReader<T> {
 
             // Both reads follow the fence of the claim. A notice may have got a lower number just now.
             let run = Run { key, len: len as u32, first_seq, ..Run::default() };
-            if self.parker.doorbell.has_notice() {
+            if self.inbox().notices.has_any() {
                 self.overflow.push_back(run);
             } else {
                 self.begin_run(run);
