@@ -10,9 +10,12 @@
 //! | `tokens`, `described/` | a value as tokens; those tokens in CBOR |
 //! | `named` | the trait for codecs, postcard and JSON |
 //! | `format`, `agreement` | one end of a link; how the ends choose |
+//! | `decoding` | what a test and the fuzzer check for any bytes |
 
 mod agreement;
 mod compact;
+#[cfg(test)]
+mod decoding;
 mod depth;
 mod described;
 mod error;
