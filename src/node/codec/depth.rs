@@ -35,6 +35,10 @@ pub(super) struct Depth {
 }
 
 impl Depth {
+    pub(super) fn levels(&self) -> usize {
+        self.levels
+    }
+
     #[inline]
     pub(super) fn enter(&mut self) -> Result {
         self.levels += 1;

@@ -24,6 +24,8 @@ fn a_variant_arrives_as_itself_between_any_two_versions() {
             #[serde(alias = "Bid")] Ask(u32), #[serde(skip_deserializing)] Local, Buy(u32), Sell(u32),
             #[serde(other)] Other,
         }
+        enum Unsent { #[serde(skip_serializing)] Ask(u32), #[serde(skip)] Local, Sell(u32), Buy(u32) }
+        enum Sorted { #[serde(skip)] Local, #[serde(alias = "Ask", alias = "Bid")] Buy(u32), Sell(u32) }
     }
     macro_rules! check {
         ($from:ident, $to:ident) => {
@@ -31,7 +33,7 @@ fn a_variant_arrives_as_itself_between_any_two_versions() {
             assert_eq!(read, [Ok($to::Buy(1)), Ok($to::Sell(2))], stringify!($from to $to));
         };
     }
-    each_pair!(check: Plain Alias Skip Both Renamed Open);
+    each_pair!(check: Plain Alias Skip Both Renamed Open Unsent Sorted);
     DryRun.refuses::<Open>(Open::Local, "another value");
 }
 
@@ -43,14 +45,25 @@ fn a_field_arrives_as_itself_between_any_two_versions() {
         struct Unread { ask: u8, #[serde(skip_deserializing)] bid: u8, sum: u8 }
         struct Sparse { ask: u8, #[serde(default, skip_serializing_if = "is_zero")] bid: u8, sum: u8 }
         struct Renamed { #[serde(alias = "offer")] ask: u8, #[serde(default, rename = "x")] bid: u8, sum: u8 }
+        struct Unsent { ask: u8, #[serde(default, skip_serializing)] bid: u8, sum: u8 }
+        struct Mixed {
+            #[serde(alias = "all")] sum: u8, #[serde(default, skip_serializing_if = "is_zero")] bid: u8, ask: u8,
+        }
     }
     macro_rules! check {
         ($from:ident, $to:ident) => {
             let read = dry_run(&$from { ask: 1, bid: 0, sum: 3 });
             assert_eq!(read, Ok($to { ask: 1, bid: 0, sum: 3 }), stringify!($from to $to));
+
+            let is_written = !matches!(stringify!($from), "Skip" | "Unsent");
+            let is_read = !matches!(stringify!($to), "Skip" | "Unread");
+            let has_one_name = (stringify!($from) == "Renamed") == (stringify!($to) == "Renamed");
+            let bid = if is_written && is_read && has_one_name { 2 } else { 0 };
+            let read = dry_run(&$from { ask: 1, bid: 2, sum: 3 });
+            assert_eq!(read, Ok($to { ask: 1, bid, sum: 3 }), stringify!($from to $to));
         };
     }
-    each_pair!(check: Plain Skip Unread Sparse Renamed);
+    each_pair!(check: Plain Skip Unread Sparse Renamed Unsent Mixed);
 }
 
 #[test]
@@ -77,6 +90,31 @@ fn a_skipped_field_whose_default_is_another_value_is_refused() {
     }
     DryRun.refuses::<Job>(Job { retries: 0, delay: 0, local: 0 }, "another value");
     DryRun.converts(Job { retries: 1, delay: 0, local: 7 }, Job { retries: 1, delay: 0, local: 0 });
+}
+
+#[test]
+fn a_skipped_field_is_refused_also_if_its_default_skips_a_field() {
+    messages! {
+        struct Job { #[serde(default = "retry", skip_serializing_if = "is_zero")] retry: Option<Retry> }
+        struct Retry { #[serde(default, skip_serializing_if = "is_zero")] delay: u8 }
+    }
+    fn retry() -> Option<Retry> {
+        Some(Retry { delay: 0 })
+    }
+    DryRun.refuses::<Job>(Job { retry: None }, "another value");
+    DryRun.keeps([Job { retry: retry() }]);
+}
+
+#[test]
+fn only_an_unknown_variant_without_data_arrives_as_other() {
+    messages! {
+        enum New { Hold, Limit(u32), Buy }
+        enum Old { Buy, #[serde(other)] Other }
+    }
+    DryRun.converts(New::Buy, Old::Buy);
+    DryRun.converts(New::Hold, Old::Other);
+    DryRun.refuses::<Old>(New::Limit(1), "expected unit");
+    DryRun.refuses::<New>(Old::Other, "unknown variant");
 }
 
 fn is_zero<N: Default + PartialEq>(number: &N) -> bool {

@@ -17,7 +17,9 @@ pub(in crate::node::codec) enum Fit {
     Exact,
     /// The message fits but for fields that the reader skips. A reader that goes by name gets the others.
     Partial,
-    /// The writer has also left out so many fields, for which the reader takes defaults.
+    /// The writer has also left out fields, for which the reader takes defaults.
+    ///
+    /// The number sums up hashes of their levels. A count would miss a default that leaves out a field itself.
     Sparse(u32),
     /// The bytes are postcard, but a reader of the shape may take them for something else.
     Unproven,
@@ -99,6 +101,16 @@ impl Writer<'_> {
     #[cold]
     fn lower(&mut self, fit: Fit) {
         self.fit = self.fit.max(fit);
+    }
+
+    /// The message leaves out a field that the reader asks for.
+    #[cold]
+    fn note_skipped(&mut self) {
+        let hash = fastrand::Rng::with_seed(self.depth.levels() as u64).u32(..);
+        match &mut self.fit {
+            Fit::Sparse(sum) => *sum = sum.wrapping_add(hash),
+            _ => self.lower(Fit::Sparse(hash)),
+        }
     }
 
     /// Writes a field that the reader does not ask for, as with `skip_deserializing`. Its value need not fit.
@@ -415,12 +427,10 @@ impl Fields<'_, '_> {
 
     #[inline]
     fn skip(&mut self, name: &str) -> Result {
-        let fit = match (self.pass(name), self.writer.fit) {
-            (None, _) => Fit::Partial,
-            (Some(_), Fit::Sparse(count)) => Fit::Sparse(count.saturating_add(1)),
-            (Some(_), _) => Fit::Sparse(1),
-        };
-        self.writer.lower(fit);
+        match self.pass(name) {
+            Some(_) => self.writer.note_skipped(),
+            None => self.writer.lower(Fit::Partial),
+        }
         Ok(())
     }
 
