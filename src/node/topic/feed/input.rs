@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
 
-use crate::node::codec::Message;
+use super::retained::Capacity;
+use crate::node::codec::{Message, size_of_message};
 use crate::node::topic::reports::try_clone;
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 
@@ -21,16 +22,28 @@ pub(in crate::node::topic) struct Input<T: Message> {
     replay: VecDeque<(Seq, Arc<T>)>,
     /// While the replay is shorter than this, it takes the member's messages, too. 0 once the subscriber has caught up.
     replay_max: usize,
+    /// With a limit in bytes: the sizes of the member's messages at the end of the replay, their sum, and its limit.
+    /// These messages can be far larger than the retained ones.
+    added_sizes: VecDeque<usize>,
+    added_bytes: usize,
+    added_bytes_max: Option<usize>,
 }
 
 impl<T: Message> Input<T> {
     pub(in crate::node::topic) fn new(
         member: Receiver<T>,
         replay: VecDeque<(Seq, Arc<T>)>,
-        retain: usize,
+        retain: Capacity,
     ) -> Self {
-        let replay_max = if replay.is_empty() { 0 } else { 2 * retain };
-        Self { member, replay, replay_max }
+        let replay_max = if replay.is_empty() { 0 } else { 2 * retain.messages };
+        Self {
+            member,
+            replay,
+            replay_max,
+            added_sizes: VecDeque::new(),
+            added_bytes: 0,
+            added_bytes_max: retain.bytes.map(|bytes| bytes.saturating_mul(2)),
+        }
     }
 
     pub(in crate::node::topic) fn is_replaying(&self) -> bool {
@@ -65,6 +78,9 @@ impl<T: Message> Input<T> {
     /// Lends some messages that are there. Returns false if there are none.
     pub(in crate::node::topic) fn try_lend(&mut self, mut take: impl FnMut(Seq, &T)) -> bool {
         if let Some((seq, message)) = self.replay.pop_front() {
+            if self.added_sizes.len() > self.replay.len() {
+                self.added_bytes -= self.added_sizes.pop_front().unwrap_or(0);
+            }
             take(seq, &message);
             return true;
         }
@@ -79,9 +95,17 @@ impl<T: Message> Input<T> {
     ///
     /// A replay fills any link, and the link stays full for some time after it. The publishers go on meanwhile.
     pub(in crate::node::topic) async fn extend_replay(&mut self) {
-        while self.replay.len() < self.replay_max {
-            let keep: Visit<'_, T> =
-                &mut |seq, message: &T| self.replay.push_back((seq, Arc::new(message.clone())));
+        while self.replay.len() < self.replay_max
+            && self.added_bytes_max.is_none_or(|max| self.added_bytes < max)
+        {
+            let keep: Visit<'_, T> = &mut |seq, message: &T| {
+                self.replay.push_back((seq, Arc::new(message.clone())));
+                if self.added_bytes_max.is_some() {
+                    let size = size_of_message(message);
+                    self.added_sizes.push_back(size);
+                    self.added_bytes += size;
+                }
+            };
             match self.member.recv_batch_ref_async(MESSAGES, keep).await {
                 Ok(_) => {}
                 Err(RecvError::Notice) => drop(self.member.try_recv_event()),
@@ -94,6 +118,7 @@ impl<T: Message> Input<T> {
     pub(in crate::node::topic) fn note_caught_up(&mut self) {
         if !self.is_replaying() && std::mem::take(&mut self.replay_max) > 0 {
             self.replay = VecDeque::new();
+            self.added_sizes = VecDeque::new();
         }
     }
 

@@ -33,6 +33,13 @@ struct Log<T: Message> {
     dropped: Seq,
 }
 
+/// What a topic can retain.
+pub(in crate::node::topic) struct Capacity {
+    /// How many messages of the present size.
+    pub(super) messages: usize,
+    pub(super) bytes: Option<usize>,
+}
+
 /// What a new member of the group gets before its first message there.
 pub(in crate::node::topic) struct Replay<T> {
     /// The subscriber gets every broadcast above this number.
@@ -67,11 +74,11 @@ impl<T: Message> Retained<T> {
         self.0.lock().messages.is_empty()
     }
 
-    /// Returns how many messages of the present size the topic can retain.
-    pub(in crate::node::topic) fn capacity(&self) -> usize {
+    pub(in crate::node::topic) fn capacity(&self) -> Capacity {
         let log = self.0.lock();
         let size = log.bytes.div_ceil(log.messages.len().max(1)).max(1);
-        log.bytes_max.map_or(usize::MAX, |max| max / size).min(log.messages_max)
+        let messages = log.bytes_max.map_or(usize::MAX, |max| max / size).min(log.messages_max);
+        Capacity { messages, bytes: log.bytes_max }
     }
 
     /// Records until the group has no source.
