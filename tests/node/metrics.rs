@@ -1,11 +1,12 @@
 //! One text for Prometheus has the engine, the node and the members, and none of its counters falls.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use mainspring::Receiver;
 use mainspring::node::{Event, Node, Topic};
 
-use super::support::{LONG, connect, done, pair, wait_for};
+use super::support::{LONG, connect, done, pair, until, wait_for};
 
 /// Checks the form of a text, and returns its samples.
 fn samples(text: &str) -> BTreeMap<String, f64> {
@@ -97,4 +98,34 @@ fn no_counter_falls_when_subscriptions_end_and_begin() {
             assert_eq!(scrape(&here), expected);
         }
     }
+}
+
+#[test]
+fn a_pool_shows_its_workers_and_the_number_and_age_of_its_waiting_jobs() {
+    const HELD: &str = r#"mainspring_worker_held{topic="jobs",pool="a",node="there",id="w1"}"#;
+    let of_pool = |text: &str| {
+        let key = |name| format!(r#"mainspring_pool_{name}{{topic="jobs",pool="a"}}"#);
+        ["workers", "waiting", "oldest_seconds"].map(|name| samples(text)[&key(name)])
+    };
+    let (here, there) = pair();
+    let jobs = here.topic_options().capacity(16).open::<u32>("jobs").unwrap();
+    let theirs = there.topic::<u32>("jobs").unwrap();
+    let mut worker = theirs.subscribe_options().pool("a").id("w1").prefetch(2).open().unwrap();
+    let (mut publisher, began) = (jobs.publisher(), Instant::now());
+    // Some wait in the pool, and some in the lane.
+    (0..30).for_each(|job| publisher.send(job).unwrap());
+    let sent = Instant::now();
+    worker.recv_timeout(LONG).unwrap();
+
+    let of_here = || done(there.cluster_stats()).into_iter().find(|it| it.id == *here.id());
+    until(|| of_here().is_some_and(|it| of_pool(&it.to_open_metrics())[..2] == [1.0, 28.0]));
+    let (age_min, text) = (sent.elapsed().as_secs_f64(), here.open_metrics());
+    assert!((age_min..began.elapsed().as_secs_f64()).contains(&of_pool(&text)[2]), "{text}");
+    assert_eq!(samples(&text)[HELD], 2.0);
+
+    (1..30).for_each(|_| _ = worker.recv_timeout(LONG).unwrap());
+    assert!(worker.try_recv().is_err());
+    done(jobs.flush());
+    let text = here.open_metrics();
+    assert_eq!((of_pool(&text), samples(&text)[HELD]), ([1.0, 0.0, 0.0], 0.0));
 }

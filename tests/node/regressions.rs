@@ -353,7 +353,9 @@ fn a_subscriber_with_origins_has_what_its_own_node_has_reached() {
 #[test]
 fn a_node_that_has_left_is_not_dialled() {
     let nodes = Nodes::new();
-    let here = nodes.start("here", &[]);
+    // The promise has to outlast the membership's record that the visitor has left.
+    let forgetful = Config { forget_after: Duration::from_secs(3), ..super::support::hasty() };
+    let here = nodes.builder("here", &[]).membership(forgetful).start(&Engine::new()).unwrap();
     let mut events = here.events();
     let (visitor, relay) =
         behind_relay(nodes.builder("visitor", &[here.address()]), &Engine::new());

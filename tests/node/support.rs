@@ -198,3 +198,13 @@ pub(crate) fn behind_relay(builder: Builder, engine: &Engine) -> (Node, Relay) {
     let node = builder.listen(address.to_string()).advertise(relay.address.to_string());
     (node.start(engine).unwrap(), relay)
 }
+
+/// Waits for a state of which no event tells.
+#[track_caller]
+pub(crate) fn until(mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < LONG, "the state has not come");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}

@@ -4,11 +4,13 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainspring::node::{Ended, Gap, Node, ReachedError, Slow, Topic, Undeliverable};
-use mainspring::{Event, Receiver, Seq};
+use mainspring::node::{self, Ended, Gap, Node, ReachedError, Slow, Topic, Undeliverable};
+use mainspring::{Engine, Event, Receiver, Seq};
 
-use super::{QUICK_KEY, STUCK_KEY, far_and_near, next};
-use crate::support::{LONG, Nodes, done, messages_of, pair, read_to_end, start};
+use super::{QUICK_KEY, STUCK_KEY, far_and_near, next, until};
+use crate::support::{
+    LONG, Nodes, behind_relay, connect, done, messages_of, pair, read_to_end, start,
+};
 
 /// So many ticks are far more than a subscriber may hold.
 const TICKS: u32 = 3000;
@@ -236,4 +238,104 @@ fn a_node_retains_no_more_than_its_limit_in_bytes() {
         let mut late = ticks(there, Slow::Wait).subscribe_options().retained().open().unwrap();
         assert!((7..10).all(|number| next(&mut late) == tick(number)));
     });
+}
+
+#[test]
+fn the_stricter_of_the_two_limits_of_retained_messages_counts() {
+    let (here, _there) = pair();
+    for (messages, bytes, first) in [(2, 7000, 8), (5, 3 * 2048, 7), (5, 2047, 10)] {
+        let options = here.topic_options().retain(messages).retain_bytes(bytes);
+        let topic = options.open::<Bytes>(&format!("from {first}")).unwrap();
+        let mut feed = topic.broadcaster();
+        let seqs: Vec<_> = (0..10).map(|it| feed.send_stamped(tick(it)).unwrap()).collect();
+        let mut late = topic.subscribe_options().after(here.id(), seqs[0]).open().unwrap();
+        feed.send(tick(10)).unwrap();
+        assert_eq!(next_or_gap(&mut late).unwrap_err().reason, Undeliverable::TooOld);
+        assert!((first..=10).all(|number| next_or_gap(&mut late) == Ok(tick(number))));
+    }
+}
+
+#[test]
+fn a_late_subscriber_is_not_skipped_until_it_has_caught_up() {
+    let (here, there) = pair();
+    let options = here.topic_options().slow(Slow::Skip).patience(Duration::ZERO).capacity(64);
+    let topic = options.retain(TICKS as usize).open::<Bytes>("ticks").unwrap();
+    let mut feed = topic.broadcaster();
+    // This message is the whole replay, and leaves the link full.
+    feed.send_stamped(vec![0; 1 << 20].into()).unwrap();
+    let mut late = ticks(&there, Slow::Wait).subscribe_options().retained().open().unwrap();
+    assert_eq!(next(&mut late).len(), 1 << 20);
+
+    (0..300).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
+    assert!((0..300).all(|number| next_or_gap(&mut late) == Ok(tick(number))));
+    assert!(late.try_recv().is_err());
+    done(topic.flush());
+
+    (0..TICKS).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
+    assert!(topic.stats().undelivered > 0);
+}
+
+#[test]
+fn the_limit_in_bytes_holds_for_a_late_subscriber_when_the_messages_grow() {
+    let (here, there) = pair();
+    let options = here.topic_options().slow(Slow::Skip).capacity(64).retain_bytes(2 << 20);
+    let topic = options.open::<Bytes>("ticks").unwrap();
+    let mut feed = topic.broadcaster();
+    // The replay fills the link, but its messages are small on average.
+    feed.send_stamped(vec![0; 1 << 20].into()).unwrap();
+    (0..TICKS).for_each(|_| _ = feed.send_stamped(Bytes::new()).unwrap());
+    let _stopped = ticks(&there, Slow::Wait).subscribe_options().retained().open().unwrap();
+    done(topic.wait_for_subscribers(1)).unwrap();
+
+    // Three times the limit.
+    (0..TICKS).for_each(|number| feed.send_timeout(tick(number), LONG).unwrap());
+    assert!(topic.stats().undelivered > 0);
+}
+
+#[test]
+fn a_late_subscriber_that_was_declared_dead_goes_on_after_its_last_number() {
+    let nodes = Nodes::new();
+    let (there, relay) = behind_relay(nodes.builder("there", &[]), &Engine::new());
+    let (here, back) = behind_relay(nodes.builder("here", &[relay.address]), &Engine::new());
+    let lose = |percent| [&relay, &back].map(|relay| relay.lose(percent));
+    let topic = here.topic_options().retain(100).open::<u32>("numbers").unwrap();
+    let numbers = there.topic::<u32>("numbers").unwrap();
+    let mut reader = numbers.subscribe_options().retained().open().unwrap();
+    let mut feed = topic.broadcaster();
+    feed.send_batch(0..10).unwrap();
+    (0..10).for_each(|number| assert_eq!(next(&mut reader), number));
+
+    lose(100);
+    // The first messages are lost with the link, and the others find no subscriber.
+    feed.send_batch(10..20).unwrap();
+    until(|| topic.subscribers().is_empty());
+    (20..30).for_each(|number| _ = feed.send_stamped(number).unwrap());
+
+    lose(0);
+    done(topic.wait_for_subscribers(1)).unwrap();
+    feed.send(30).unwrap();
+    (10..=30).for_each(|number| assert_eq!(next(&mut reader), number));
+}
+
+/// quinn merges the pieces of a stream when it has 2,048, but not the large ones. It fails if over 1,024 are left.
+#[test]
+fn a_subscriber_that_does_not_read_breaks_no_connection() {
+    let line = |number: u32| tick(number).slice(..if number.is_multiple_of(3) { 600 } else { 8 });
+    let (here, there) = pair();
+    let (pings, mut pinged) = connect::<u32>(&here, &there);
+    let mut stopped = ticks(&there, Slow::Wait).subscribe().unwrap();
+    let (mut lines, mut pings) = (ticks(&here, Slow::Wait).publisher(), pings.publisher());
+    let mut events = there.events();
+    while events.try_recv().is_ok() {}
+
+    for number in 0..TICKS {
+        lines.send_timeout(line(number), LONG).unwrap();
+        // The wait for another topic gives each line a packet of its own.
+        pings.send(number).unwrap();
+        assert_eq!(next(&mut pinged), number);
+    }
+    assert!((0..TICKS).all(|number| next_or_gap(&mut stopped) == Ok(line(number))));
+    while let Ok((_, event)) = events.try_recv() {
+        assert!(!matches!(event, node::Event::Disconnected { .. }), "{event}");
+    }
 }

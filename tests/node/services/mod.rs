@@ -8,12 +8,10 @@ mod requests;
 mod restarts;
 mod time_limits;
 
-use std::time::{Duration, Instant};
-
 use mainspring::Receiver;
 use mainspring::node::{Delivery, Node};
 
-use super::support::{LONG, pair};
+use super::support::{LONG, pair, until};
 
 /// A key of the id "stuck", and one of the id "quick", if there are only these two.
 const STUCK_KEY: u8 = 0;
@@ -35,14 +33,4 @@ fn next<T: Send + 'static>(receiver: &mut Receiver<T>) -> T {
 fn worker(node: &Node, pool: &str, prefetch: usize) -> Receiver<Delivery<u32>> {
     let jobs = node.topic::<u32>("jobs").unwrap();
     jobs.subscribe_options().pool(pool).prefetch(prefetch).open_deliveries().unwrap()
-}
-
-/// Waits for a state of which no event tells.
-#[track_caller]
-fn until(mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < LONG, "the state has not come");
-        std::thread::sleep(Duration::from_millis(1));
-    }
 }

@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mainspring::node::{Delivery, Ended, Event, TopicError, Undeliverable};
 use mainspring::supervise::{Child, Kept, Supervisor};
 
@@ -179,6 +180,26 @@ fn a_job_that_a_worker_sets_aside_is_not_repeated() {
 }
 
 #[test]
+fn a_pool_at_its_limit_in_bytes_takes_a_job_for_each_finished_one() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().capacity(8).capacity_bytes(2500);
+        let jobs = options.open::<Bytes>("jobs").unwrap();
+        let theirs = there.topic::<Bytes>("jobs").unwrap();
+        let mut inbox = theirs.subscribe_options().pool("a").open().unwrap();
+        let (mut publisher, job) = (jobs.publisher(), Bytes::from(vec![0; 1000]));
+
+        // The pool takes three jobs, and the lane eight.
+        (0..10).for_each(|_| publisher.send_timeout(job.clone(), LONG).unwrap());
+        for _ in 0..4 {
+            next(&mut inbox);
+            publisher.send_timeout(job.clone(), LONG).unwrap();
+            // Only time shows that a sender stays blocked.
+            assert!(publisher.send_timeout(job.clone(), Duration::from_millis(30)).is_err());
+        }
+    });
+}
+
+#[test]
 fn bad_options_are_refused() {
     let (here, _there) = pair();
     let jobs = here.topic::<u32>("jobs").unwrap();
@@ -193,6 +214,27 @@ fn bad_options_are_refused() {
         here.topic_options().retain(usize::MAX).open::<u32>("t").unwrap_err(),
         TopicError::Size
     );
+    let topic = || here.topic_options();
+    assert_eq!(topic().capacity_bytes(0).open::<u32>("t").unwrap_err(), TopicError::Size);
+    assert_eq!(topic().job_timeout(Duration::ZERO).open::<u32>("t").unwrap_err(), TopicError::Size);
+    assert_eq!(topic().require_pool("").open::<u32>("t").unwrap_err(), TopicError::Name);
+    assert_eq!(topic().linger(LONG).open_service::<u32, u32>("t").err(), Some(TopicError::Options));
     assert!(done(here.leave(LONG)));
     assert_eq!(options().pool("a").open().unwrap_err(), TopicError::Left);
+}
+
+#[test]
+fn the_largest_limits_overflow_nothing() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().linger(Duration::MAX).job_timeout(Duration::MAX);
+        let options = options.capacity_bytes(usize::MAX).retain_bytes(usize::MAX);
+        let jobs = options.redeliver(u32::MAX).open::<u32>("jobs").unwrap();
+        let mut lost = worker(there, "a", 1);
+        jobs.publisher().send(7).unwrap();
+        next(&mut lost);
+        drop(lost);
+        assert_eq!(next(&mut worker(there, "a", 1)).message, 7);
+        let theirs = there.topic::<u32>("jobs").unwrap();
+        assert_eq!(next(&mut theirs.subscribe_options().retained().open().unwrap()), 7);
+    });
 }

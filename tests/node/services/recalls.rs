@@ -1,13 +1,13 @@
 //! A job that has not begun goes to a worker that can run it. A bad job or worker costs only itself.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mainspring::node::{AskError, Undeliverable};
 use mainspring::supervise::{Child, Kept, Supervisor};
 
-use super::{far_and_near, next, until, worker};
+use super::{QUICK_KEY, far_and_near, next, until, worker};
 use crate::support::{LONG, done, pair, read_to_end};
 
 #[test]
@@ -217,5 +217,91 @@ fn a_service_is_busy_at_its_limit_in_bytes() {
         let third = ask();
         (2..4).for_each(|answer| next(&mut inbox).1.send(answer).unwrap());
         assert_eq!(third.wait(), Ok(3));
+    });
+}
+
+#[test]
+fn a_worker_that_refuses_does_not_draw_the_queue() {
+    let (here, there) = pair();
+    let jobs = here.topic_options().redeliver(0).open::<u32>("jobs").unwrap();
+    let texts = there.topic::<String>("jobs").unwrap();
+    let mut outdated = texts.subscribe_options().pool("a").prefetch(1).open().unwrap();
+    thread::spawn(move || outdated.recv());
+    let _busy = worker(&here, "a", 1);
+    done(jobs.wait_for_subscribers(2)).unwrap();
+
+    let (mut undelivered, began) = (jobs.undelivered(), Instant::now());
+    jobs.broadcaster().send_batch(0..100).unwrap();
+    // After two refusals, the worker gets one job in 100 ms. A busy machine only adds to the time.
+    (0..10).for_each(|_| _ = next(&mut undelivered));
+    assert!(began.elapsed() >= Duration::from_millis(700), "{:?}", began.elapsed());
+}
+
+#[test]
+fn a_worker_that_drains_or_leaves_keeps_only_the_job_that_it_runs() {
+    for leaves in [false, true] {
+        let (here, there) = pair();
+        let (mut old, jobs) = (worker(&there, "a", 64), here.topic::<u32>("jobs").unwrap());
+        // The other worker has no credit, so only the end can cause a recall.
+        let mut new = worker(&here, "a", 1);
+        done(jobs.wait_for_subscribers(2)).unwrap();
+        jobs.broadcaster().send_batch(0..10).unwrap();
+        let mut got = vec![next(&mut old), next(&mut new)];
+        until(|| jobs.stats().pools[0].workers.iter().any(|worker| worker.held == 9));
+
+        let theirs = there.topic::<u32>("jobs").unwrap();
+        let ended = if leaves { there.leave(LONG) } else { theirs.drain(&old) };
+        until(|| jobs.stats().pools[0].waiting == 8);
+        assert!(read_to_end(&mut old).is_empty() && done(ended));
+        got.extend((0..8).map(|_| next(&mut new)));
+        got.sort_by_key(|job| job.message);
+        assert!(got.iter().zip(0..).all(|(job, number)| (job.message, job.repeats) == (number, 0)));
+    }
+}
+
+#[test]
+fn a_worker_whose_time_to_leave_is_up_hands_out_no_further_job() {
+    let (here, there) = pair();
+    let jobs = here.topic_options().linger(LONG).open::<u32>("jobs").unwrap();
+    let (mut old, mut publisher) = (worker(&there, "a", 64), jobs.publisher());
+    (0..10).for_each(|job| publisher.send_keyed("key", job).unwrap());
+    assert_eq!(next(&mut old).message, 0);
+    until(|| old.len() == 9);
+
+    assert!(!done(there.leave(Duration::from_millis(50))));
+    let mut new = worker(&here, "a", 64);
+    assert!((0..10).map(|_| next(&mut new).message).eq(0..10));
+    assert!(read_to_end(&mut old).is_empty());
+}
+
+#[test]
+fn no_job_waits_behind_the_long_job_of_another_publisher() {
+    let (here, there) = pair();
+    let mut busy = worker(&there, "a", 1);
+    there.topic::<u32>("jobs").unwrap().publisher().send(100).unwrap();
+    assert_eq!(next(&mut busy).message, 100);
+
+    let (mut free, jobs) = (worker(&there, "a", 1), here.topic::<u32>("jobs").unwrap());
+    done(jobs.wait_for_subscribers(2)).unwrap();
+    jobs.broadcaster().send_batch(0..10).unwrap();
+    (0..10).for_each(|_| assert_eq!(next(&mut free).repeats, 0));
+    assert!(busy.try_recv().is_err());
+}
+
+#[test]
+fn an_abandoned_request_that_has_not_begun_holds_no_key() {
+    far_and_near(|here, there| {
+        let serve = |id| there.service::<u32, u32>("s").unwrap().serve_as(id).unwrap();
+        let (mut stuck, service) = (serve("stuck"), here.service::<u32, u32>("s").unwrap());
+        done(service.wait_for_servers(1)).unwrap();
+        let abandoned = service.ask_keyed(&QUICK_KEY, 1);
+        until(|| !stuck.is_empty());
+        drop(abandoned);
+
+        let mut quick = serve("quick");
+        done(service.wait_for_servers(2)).unwrap();
+        let _ask = service.ask_keyed(&QUICK_KEY, 2);
+        assert_eq!(next(&mut quick).0, 2);
+        assert!(stuck.try_recv().is_err());
     });
 }

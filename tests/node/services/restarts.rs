@@ -110,3 +110,42 @@ fn the_last_worker_ends_its_drain_while_jobs_keep_coming() {
         sender.join().unwrap();
     });
 }
+
+#[test]
+fn a_required_pool_outlasts_the_time_of_other_pools() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().linger(Duration::ZERO).require_pool("a");
+        let jobs = options.open::<u32>("jobs").unwrap();
+        let mut undelivered = jobs.undelivered();
+        let workers = (worker(there, "a", 1), worker(there, "b", 1));
+        done(jobs.wait_for_subscribers(2)).unwrap();
+        jobs.publisher().send(7).unwrap();
+        drop(workers);
+        assert_eq!(next(&mut undelivered).message, 7);
+        until(|| jobs.stats().pools.iter().all(|pool| pool.workers.is_empty()));
+
+        let mut late = worker(there, "a", 1);
+        jobs.publisher().send(8).unwrap();
+        assert_eq!((next(&mut late).message, jobs.stats().undelivered), (7, 1));
+    });
+}
+
+#[test]
+fn flush_and_leave_wait_for_the_next_worker() {
+    let (here, there) = pair();
+    let (jobs, mut lost) = (lingering(&here, LONG), worker(&there, "a", 1));
+    jobs.publisher().send(7).unwrap();
+    next(&mut lost);
+    let (mut flushed, mut left) = (jobs.flush(), here.leave(LONG));
+    drop(lost);
+    until(|| jobs.stats().pools[0].workers.is_empty());
+    // Only time shows that a wait goes on.
+    assert!(flushed.wait_timeout(Duration::from_millis(50)).is_none());
+    assert!(left.wait_timeout(Duration::ZERO).is_none());
+
+    let mut inbox = worker(&there, "a", 1);
+    assert_eq!(next(&mut inbox).message, 7);
+    assert!(inbox.try_recv().is_err());
+    done(flushed);
+    assert!(done(left));
+}
