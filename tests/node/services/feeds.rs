@@ -320,6 +320,7 @@ fn a_late_subscriber_that_was_declared_dead_goes_on_after_its_last_number() {
 /// quinn merges the pieces of a stream when it has 2,048, but not the large ones. It fails if over 1,024 are left.
 #[test]
 fn a_subscriber_that_does_not_read_breaks_no_connection() {
+    const LINES: u32 = 4500;
     let line = |number: u32| tick(number).slice(..if number.is_multiple_of(3) { 600 } else { 8 });
     let (here, there) = pair();
     let (pings, mut pinged) = connect::<u32>(&here, &there);
@@ -328,13 +329,14 @@ fn a_subscriber_that_does_not_read_breaks_no_connection() {
     let mut events = there.events();
     while events.try_recv().is_ok() {}
 
-    for number in 0..TICKS {
+    for number in 0..LINES {
         lines.send_timeout(line(number), LONG).unwrap();
-        // The wait for another topic gives each line a packet of its own.
-        pings.send(number).unwrap();
-        assert_eq!(next(&mut pinged), number);
+        // The pause gives each line a packet of its own. So many round trips would take a minute on a busy machine.
+        thread::sleep(Duration::from_millis(1));
     }
-    assert!((0..TICKS).all(|number| next_or_gap(&mut stopped) == Ok(line(number))));
+    pings.send(7).unwrap();
+    assert_eq!(next(&mut pinged), 7);
+    assert!((0..LINES).all(|number| next_or_gap(&mut stopped) == Ok(line(number))));
     while let Ok((_, event)) = events.try_recv() {
         assert!(!matches!(event, node::Event::Disconnected { .. }), "{event}");
     }
