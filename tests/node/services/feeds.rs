@@ -341,3 +341,22 @@ fn a_subscriber_that_does_not_read_breaks_no_connection() {
         assert!(!matches!(event, node::Event::Disconnected { .. }), "{event}");
     }
 }
+
+#[test]
+fn a_late_subscriber_that_gains_on_the_feed_is_not_skipped() {
+    far_and_near(|here, there| {
+        let options = here.topic_options().slow(Slow::Skip).patience(LONG / 10).capacity(64);
+        let mut feed = options.retain(10_000).open("ticks").unwrap().broadcaster();
+        (0..1000).for_each(|number| _ = feed.send_stamped(tick(number)).unwrap());
+        let mut late = ticks(there, Slow::Skip).subscribe_options().retained().open().unwrap();
+        for number in 0..2000 {
+            let got = next_or_gap(&mut late);
+            assert_eq!(got.map(|it| it == tick(number)), Ok(true), "{}", there.id());
+            if number % 2 == 0 {
+                feed.send_stamped(tick(1000 + number / 2)).unwrap();
+                // A feed with pauses: each message is passed on alone.
+                thread::sleep(Duration::from_micros(200));
+            }
+        }
+    });
+}

@@ -238,3 +238,22 @@ fn the_largest_limits_overflow_nothing() {
         assert_eq!(next(&mut theirs.subscribe_options().retained().open().unwrap()), 7);
     });
 }
+
+#[test]
+fn no_job_that_is_given_back_counts_as_finished() {
+    const JOBS: u32 = 1000;
+    far_and_near(|here, there| {
+        let jobs = here.topic_options().redeliver(0).open::<u32>("jobs").unwrap();
+        let (mut inbox, theirs) = (worker(there, "a", 64), there.topic::<u32>("jobs").unwrap());
+        let mut publisher = jobs.publisher();
+        thread::spawn(move || (0..JOBS).for_each(|job| publisher.send(job).unwrap()));
+        for _ in 0..JOBS {
+            let (seq, _) = inbox.recv_timeout(LONG).unwrap();
+            // The thread wakes while the node deals with the job before, also on a single core.
+            thread::sleep(Duration::from_micros(fastrand::u64(..20)));
+            assert!(theirs.give_back(&inbox, seq));
+        }
+        done(jobs.flush());
+        assert_eq!(jobs.stats().undelivered, u64::from(JOBS));
+    });
+}

@@ -125,8 +125,6 @@ impl LocalWorker {
             let requests =
                 Request::take_all(&mut &news[..]).expect("the receipts write whole requests");
             requests.iter().for_each(|request| in_flight.handle_request(request));
-            // No stream can lose a rejection here.
-            handover.outcomes.confirm(u64::MAX);
         }
         handover
             .take_ready()

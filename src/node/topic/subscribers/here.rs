@@ -114,7 +114,9 @@ impl TopicState {
         // The lane takes the whole replay, so that the subscriber has it from the beginning.
         let limit = self.settings.capacity.unwrap_or(SLOW_CAPACITY);
         let limit = (self.settings.policy.slow != Slow::Wait).then_some(limit);
-        let mut receiver = self.new_receiver(replay.messages.len() + limit.unwrap_or(0), limit);
+        // Each message that takes the place of a replayed one can be a run of its own.
+        let messages = replay.messages.len() + limit.unwrap_or(0);
+        let mut receiver = self.new_receiver(messages, limit.map(|_| messages));
         let address = receiver.address().cast();
         let mut sender = self.core.engine.sender(&receiver.address()).ok()?;
         let subscription = Subscription::of(id, plan, &mut receiver);
