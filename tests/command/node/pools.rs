@@ -145,7 +145,7 @@ fn no_job_is_missing_after_twenty_restarts_of_the_only_worker() {
 fn members_shows_the_jobs_that_wait_for_a_required_pool() {
     let user = User::new();
     let mut auditor = user.piped("subscribe t");
-    let mut publisher = user.piped("publish t --require-pool workers --name boss");
+    let mut publisher = user.piped("publish t --require-pool workers --key 1 --name boss");
     writeln!(publisher.0.stdin.take().unwrap(), "first\nsecond").unwrap();
     let mut audited = lines_of(&mut auditor.0.stdout);
     assert_eq!(audited.nth(1).unwrap().unwrap(), "second");

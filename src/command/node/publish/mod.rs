@@ -51,7 +51,7 @@ pub(crate) struct Args {
     #[arg(value_name = "FILE", value_parser = value_parser!(PathBuf))]
     files: Vec<PathBuf>,
 
-    /// How lines are distributed [default: hash with --key, otherwise broadcast]
+    /// How lines are distributed [default: hash with --key and no --require-pool, otherwise broadcast]
     #[arg(short, long, value_name = "RULE")]
     by: Option<By>,
 
@@ -161,7 +161,7 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     let rule = match args.by {
         // Unlike a broadcast of `route`, this one has a use for a key: in the pools.
         Some(By::Broadcast) => Rule::Broadcast,
-        None if !has_key => Rule::Broadcast,
+        None if !has_key || !args.require_pool.is_empty() => Rule::Broadcast,
         by => Rule::new(by, key).map_err(Error::Input)?,
     };
     let is_typed = args.files.is_empty() && io::stdin().is_terminal();
