@@ -80,3 +80,20 @@ fn a_job_that_is_finished_beside_a_long_one_cannot_be_given_back() {
         assert_eq!(results.recv_timeout(LONG), Ok([false, true, false]));
     });
 }
+
+#[test]
+fn the_jobs_behind_a_hung_one_are_recalled_under_a_steady_backlog() {
+    far_and_near(|here, there| {
+        let (mut hung, jobs) = (worker(there, "a", 4), here.topic::<u32>("jobs").unwrap());
+        let mut publisher = jobs.publisher();
+        (0..500).for_each(|job| publisher.send(job).unwrap());
+        assert_eq!(next(&mut hung).message, 0);
+
+        let (mut busy, mut left_behind) = (worker(there, "a", 4), 3);
+        until(|| {
+            publisher.send(u32::MAX).unwrap();
+            left_behind -= u32::from(next(&mut busy).message < 4);
+            left_behind == 0
+        });
+    });
+}

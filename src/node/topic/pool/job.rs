@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use smallbox::{SmallBox, smallbox, space::S4};
 use tokio::sync::oneshot;
 
 use crate::Seq;
@@ -16,39 +17,71 @@ use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::reports::try_clone;
 
 /// A message of any type. So pools, and the links of their workers, are compiled once for all topics.
-pub(in crate::node::topic) trait AnyMessage: Any + Send + Sync {
-    /// Appends the message to `out`. After an error, the caller removes what was appended.
+///
+/// A message of up to four words, such as `Bytes` or a `String`, needs no allocation.
+pub(in crate::node::topic) struct AnyMessage(SmallBox<dyn Content, S4>);
+
+/// The methods are those of [`AnyMessage`].
+trait Content: Any + Send + Sync {
     fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>>;
 
-    /// Returns the size that counts for a limit in bytes.
     fn size(&self) -> usize;
 
-    /// None if the message's `clone` panics.
-    fn try_clone(&self) -> Option<Box<dyn AnyMessage>>;
+    fn try_clone(&self) -> Option<AnyMessage>;
 }
 
-impl<T: Message> AnyMessage for T {
+/// None only while the message is moved out.
+impl<T: Message> Content for Option<T> {
     fn encode(&self, agreed: &Agreed, out: &mut Vec<u8>) -> Result<(), Box<EncodeError>> {
-        agreed.format().encode(self, agreed.message_max, out)
+        let message = self.as_ref().expect("the message is in place");
+        agreed.format().encode(message, agreed.message_max, out)
     }
 
     fn size(&self) -> usize {
-        size_of_message(self)
+        self.as_ref().map_or(0, size_of_message)
     }
 
-    fn try_clone(&self) -> Option<Box<dyn AnyMessage>> {
-        Some(Box::new(try_clone(self)?))
+    fn try_clone(&self) -> Option<AnyMessage> {
+        try_clone(self.as_ref()?).map(AnyMessage::new)
     }
 }
 
-impl dyn AnyMessage {
-    pub(in crate::node::topic) fn into_typed<T: Message>(self: Box<Self>) -> T {
-        *(self as Box<dyn Any>).downcast().expect("a topic has one type of messages")
+impl AnyMessage {
+    #[inline]
+    pub(in crate::node::topic) fn new<T: Message>(message: T) -> Self {
+        Self(smallbox!(Some(message)))
+    }
+
+    /// Appends the message to `out`. After an error, the caller removes what was appended.
+    pub(in crate::node::topic) fn encode(
+        &self,
+        agreed: &Agreed,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Box<EncodeError>> {
+        self.0.encode(agreed, out)
+    }
+
+    /// Returns the size that counts for a limit in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.0.size()
+    }
+
+    /// None if the message's `clone` panics.
+    pub(in crate::node::topic) fn try_clone(&self) -> Option<Self> {
+        self.0.try_clone()
+    }
+
+    pub(in crate::node::topic) fn into_typed<T: Message>(mut self) -> T {
+        let content: &mut dyn Any = &mut *self.0;
+        content
+            .downcast_mut()
+            .and_then(Option::<T>::take)
+            .expect("a topic has one type of messages")
     }
 }
 
 pub(in crate::node::topic) struct Job {
-    pub(in crate::node::topic) message: Box<dyn AnyMessage>,
+    pub(in crate::node::topic) message: AnyMessage,
     /// The message's sequence number, if it has one.
     pub(in crate::node::topic) seq: Option<Seq>,
     /// How many workers may have begun the job before, or have refused it.
@@ -75,8 +108,9 @@ pub(in crate::node::topic) struct Tag {
 }
 
 impl Job {
+    #[inline]
     pub(in crate::node::topic) fn new(
-        message: Box<dyn AnyMessage>,
+        message: AnyMessage,
         seq: Option<Seq>,
         key: Option<u64>,
     ) -> Self {

@@ -42,6 +42,7 @@ pub(super) struct Schedule {
     /// How many jobs are not assigned.
     waiting: usize,
     added: u64,
+    finished: u64,
     /// While no worker is active: the jobs from this order on wait for a new worker, so that a drain ends.
     pub(super) drain_limit: Option<u64>,
     /// The worker from which the search for a free one begins.
@@ -147,7 +148,11 @@ impl Schedule {
         finished: &[Tag],
         mut returned: Vec<Job>,
     ) {
-        let Some(worker) = self.worker(id) else { return };
+        self.finished += finished.len() as u64;
+        let Some(worker) = self.workers.iter_mut().find(|it| it.id == id) else { return };
+        if !finished.is_empty() {
+            worker.moved_at = self.finished;
+        }
         let moves_keys = std::mem::replace(&mut worker.health, health).hangs != health.hangs;
         if health.is_paused {
             returned.extend(worker.assigned.drain(..));
@@ -208,11 +213,22 @@ impl Schedule {
         if let Some(key) = job.tag.key {
             return self.owner_of(key).is_some_and(|owner| self.workers[owner].id != holder.id);
         }
+        if has_waited && self.is_overtaken(holder) && self.untried(job).any(|it| it.id != holder.id)
+        {
+            return true;
+        }
         // With a smaller difference, jobs would go back and forth.
         let is_freer = |other: &Worker| {
             self.credit_for(other, job.tag) > 0 && 2 * other.load() <= holder.load()
         };
         self.untried(job).any(|other| other.duty != holder.duty || has_waited && is_freer(other))
+    }
+
+    /// Whether the others have finished more jobs than all workers can hold, and this one none. Under a steady backlog
+    /// they are never free, but they would have run its jobs by now.
+    fn is_overtaken(&self, worker: &Worker) -> bool {
+        self.finished - worker.moved_at
+            > self.workers.iter().map(|it| it.profile.prefetch as u64).sum()
     }
 
     /// Assigns the waiting jobs for which there is credit: the repeated ones, and then the older ones first.
@@ -288,6 +304,9 @@ impl Schedule {
 
     fn count_given(&mut self, index: usize, jobs: usize) {
         let worker = &mut self.workers[index];
+        if worker.held == 0 {
+            worker.moved_at = self.finished;
+        }
         worker.held += jobs;
         self.waiting -= jobs;
         self.wake_ups.add(worker.waker.take());

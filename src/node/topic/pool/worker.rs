@@ -53,6 +53,8 @@ pub(super) struct Worker {
     pub(super) held: usize,
     /// The bytes of those with a key.
     pub(super) held_keyed_bytes: usize,
+    /// How many jobs the pool had finished when this worker last finished one, or held none.
+    pub(super) moved_at: u64,
     holds_repeated: bool,
     pub(super) assigned: VecDeque<Job>,
     /// The jobs whose keys it owns, until it has credit.
@@ -74,6 +76,7 @@ impl Worker {
             health: Health::default(),
             held: 0,
             held_keyed_bytes: 0,
+            moved_at: 0,
             holds_repeated: false,
             assigned: VecDeque::new(),
             keyed: VecDeque::new(),

@@ -20,7 +20,7 @@ pub(in crate::node::topic) struct LocalWorker {
     in_flight: InFlight,
     handover: Handover,
     /// The copies of jobs that the worker's lane has yet to take.
-    unsent: VecDeque<(Label, Box<dyn AnyMessage>)>,
+    unsent: VecDeque<(Label, AnyMessage)>,
     /// The recall that follows them.
     recall: Option<u64>,
     /// An ask may have been abandoned since the server was last told.

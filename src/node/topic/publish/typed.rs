@@ -10,7 +10,7 @@ use crate::node::identity::NodeId;
 use crate::node::topic::feed::{Input, Replay, Visit};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyMessage, Job};
-use crate::node::topic::reports::Reporter;
+use crate::node::topic::reports::{Reporter, try_clone};
 use crate::node::topic::state::{AnyMessages, JobReader, Messages, NewAccount, Source, TopicState};
 use crate::{Address, Progress, Receiver, RecvError, Seq, TryRecvError};
 
@@ -109,7 +109,7 @@ impl<T: Message> JobReader for Receiver<T> {
 
     fn take_rest(self: Box<Self>, jobs: &mut Vec<Job>) {
         for message in self.into_unread() {
-            jobs.push(Job::new(Box::new(message), None, None));
+            jobs.push(Job::new(AnyMessage::new(message), None, None));
         }
     }
 }
@@ -123,8 +123,8 @@ fn add_job<T: Message>(
     message: &T,
     key: Option<u64>,
 ) {
-    match message.try_clone() {
-        Some(copy) => jobs.push(Job::new(copy, Some(seq), key)),
+    match try_clone(message) {
+        Some(copy) => jobs.push(Job::new(AnyMessage::new(copy), Some(seq), key)),
         None => topic.report::<T>(vec![(None, None)], &topic.core.id, &Undeliverable::Skipped),
     }
 }

@@ -14,7 +14,7 @@ use tokio::task::unconstrained;
 use crate::engine::now;
 use crate::node::codec::{Format, Message};
 use crate::node::topic::loss::Undeliverable;
-use crate::node::topic::pool::{AskError, Job, Pool, Responded, Response, Tag};
+use crate::node::topic::pool::{AnyMessage, AskError, Job, Pool, Responded, Response, Tag};
 use crate::sync::{Sleep, block_on};
 
 /// An open request: a thread [waits](Self::wait) for its answer, a task awaits it.
@@ -57,7 +57,7 @@ impl Wake for Expiry {
 impl<A> Ask<A> {
     pub(super) fn send<Q: Message>(pool: &Arc<Pool>, request: Q, key: Option<u64>) -> Self {
         let (asker, outcome) = oneshot::channel();
-        let mut job = Job::new(Box::new(request), None, key);
+        let mut job = Job::new(AnyMessage::new(request), None, key);
         job.asker = Some(asker);
         let mut job = Some(job);
         let open = match pool.ask(&mut job) {

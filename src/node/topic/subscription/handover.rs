@@ -86,7 +86,7 @@ impl Handover {
     pub(in crate::node::topic) async fn place_copies(
         &mut self,
         node: &NodeId,
-        copies: &mut VecDeque<(Label, Box<dyn AnyMessage>)>,
+        copies: &mut VecDeque<(Label, AnyMessage)>,
     ) -> Option<()> {
         if !self.has_run() {
             self.send_run(node, Supply::Copies(copies)).await?;

@@ -17,7 +17,7 @@ use crate::{Sender, Seq, Source};
 pub(in crate::node::topic) enum Supply<'a, 'b> {
     Link(&'a mut Records<'b>),
     /// Jobs of this node.
-    Copies(&'a mut VecDeque<(Label, Box<dyn AnyMessage>)>),
+    Copies(&'a mut VecDeque<(Label, AnyMessage)>),
 }
 
 /// The messages that have arrived on a link, up to the first that cannot be read.
