@@ -16,7 +16,7 @@ use crate::message::Carrier;
 use crate::network::Socket;
 use crate::reader::{Item, Reader};
 use crate::sender::{AnyOutlet, with_outlet};
-use crate::services::{Act, Desk};
+use crate::services::{Act, Endpoints};
 use crate::step::{Call, Habits, Route, Run, Settings, Sub, TopicName};
 
 pub struct Program {
@@ -25,7 +25,7 @@ pub struct Program {
     pub node: Option<Arc<Node>>,
     pub subscriptions: BTreeMap<Sub, Subscription>,
     /// None until the program opens its service and its feed.
-    pub desk: Option<Desk>,
+    pub endpoints: Option<Endpoints>,
     run: Run,
     outlets: Arc<Mutex<BTreeMap<TopicName, AnyOutlet>>>,
     /// The tasks that have to end, by the lines of their steps.
@@ -72,7 +72,7 @@ impl Program {
             settings,
             node: Some(Arc::new(node)),
             subscriptions: BTreeMap::new(),
-            desk: None,
+            endpoints: None,
             run,
             outlets: Arc::default(),
             tasks: BTreeMap::new(),
@@ -96,7 +96,7 @@ impl Program {
             return Some(format!("the step in line {line} does not end"));
         }
         let mut open = self.subscriptions.iter().filter(|(_, it)| !it.task.is_finished());
-        let sub = open.next().map(|(sub, _)| *sub).or_else(|| self.desk.as_ref()?.open().next())?;
+        let sub = open.next().map(|(sub, _)| *sub).or_else(|| self.endpoints.as_ref()?.open().next())?;
         (!self.is_member()).then(|| format!("sub {sub} does not close at the end of its node"))
     }
 
@@ -140,8 +140,8 @@ impl Program {
 
     pub fn act(&mut self, line: Line, act: Act, ids: &Ids) {
         if let Act::Open(policy) = act {
-            self.desk = Some(Desk::new(self.node.as_ref().unwrap(), self.settings, policy));
-        } else if let Some(task) = self.desk.as_mut().unwrap().begin(line, act, ids) {
+            self.endpoints = Some(Endpoints::new(self.node.as_ref().unwrap(), self.settings, policy));
+        } else if let Some(task) = self.endpoints.as_mut().unwrap().begin(line, act, ids) {
             self.spawn(line, task);
         }
     }
@@ -210,7 +210,7 @@ impl Program {
 
     pub fn read_reports(&self) {
         self.outlets.lock().values().for_each(AnyOutlet::read_reports);
-        self.desk.iter().for_each(Desk::read_reports);
+        self.endpoints.iter().for_each(Endpoints::read_reports);
     }
 }
 

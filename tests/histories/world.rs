@@ -183,8 +183,8 @@ impl World {
                 .is_stalled
                 .send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
         }
-        for desk in self.programs.values().filter_map(|it| it.desk.as_ref()) {
-            desk.stall(&faults);
+        for endpoints in self.programs.values().filter_map(|it| it.endpoints.as_ref()) {
+            endpoints.stall(&faults);
         }
         if self.network.deliver(&faults) {
             self.tick_ms = self.latency_ms;

@@ -4,15 +4,15 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `desk` | a program's topic and service: publishes, asks, and begins roles |
+//! | `endpoints` | a program's topic and service: publishes, asks, and begins roles |
 //! | `player` | a subscriber, a worker or a server |
 //! | `script` | the choice of the steps |
 
-mod desk;
+mod endpoints;
 mod player;
 pub mod script;
 
-pub use desk::Desk;
+pub use endpoints::Endpoints;
 
 use mainspring::Seq;
 use mainspring::node::{AskError, Gap, Slow, Undeliverable};

@@ -134,10 +134,10 @@ impl Script {
         }
     }
 
-    /// Returns the step of an act. A node opens its desk only now, so subscriptions of others may wait for that.
+    /// Returns the step of an act. A node opens its endpoints only now, so subscriptions of others may wait for that.
     fn act(&mut self, node: Run, act: Act) -> Option<Step> {
         let program = self.base.world.programs.get(&node)?;
-        if program.desk.is_none() {
+        if program.endpoints.is_none() {
             program.is_member().then_some(())?;
             let act = Act::Open(self.policy());
             self.base.world.take(Step::Act { node, act });
@@ -161,7 +161,7 @@ impl Script {
     }
 
     fn sub(&mut self, node: Run) -> Option<Sub> {
-        let open: Vec<_> = self.base.world.programs[&node].desk.as_ref()?.open().collect();
+        let open: Vec<_> = self.base.world.programs[&node].endpoints.as_ref()?.open().collect();
         self.base.rng.choice(open)
     }
 
@@ -208,9 +208,9 @@ impl Script {
     /// Returns the ids that no rival has. A rival that is ending may still have it, as in a rolling restart.
     fn free_ids(&self, part: Part) -> Vec<char> {
         let programs = self.base.world.programs.values().filter(|it| it.is_member());
-        let desks = programs.filter_map(|it| it.desk.as_ref());
-        let seats = desks.flat_map(|desk| desk.open().map(|sub| &desk.seats[&sub]));
-        let rivals = seats.filter(|it| !it.is_draining && it.role.part.team() == part.team());
+        let endpoints = programs.filter_map(|it| it.endpoints.as_ref());
+        let players = endpoints.flat_map(|it| it.open().map(|sub| &it.players[&sub]));
+        let rivals = players.filter(|it| !it.is_draining && it.role.part.team() == part.team());
         let taken: Vec<_> = rivals.filter_map(|it| it.role.id).collect();
         IDS.into_iter().filter(|id| !taken.contains(id)).collect()
     }
@@ -248,7 +248,7 @@ impl Script {
     /// Drains a player, and begins its role again at once, on any node. Messages are under way before and after.
     fn replace(&mut self, node: Run) -> Option<Step> {
         let sub = self.sub(node)?;
-        let role = self.base.world.programs[&node].desk.as_ref()?.seats[&sub].role;
+        let role = self.base.world.programs[&node].endpoints.as_ref()?.players[&sub].role;
         self.take(Self::send);
         self.base.world.take(Step::Act { node, act: Act::Drain { sub } });
 

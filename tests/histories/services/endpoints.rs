@@ -26,8 +26,8 @@ use crate::step::{Fault, Run, Settings, Sub};
 /// How long a send waits before the program cancels it, and the rest of its batch.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-pub struct Desk {
-    pub seats: BTreeMap<Sub, Seat>,
+pub struct Endpoints {
+    pub players: BTreeMap<Sub, PlayerHandle>,
     node: Run,
     topic: Topic<Job>,
     service: Service<Job, Fill>,
@@ -37,7 +37,7 @@ pub struct Desk {
 }
 
 /// A player, as its program sees it.
-pub struct Seat {
+pub struct PlayerHandle {
     pub role: Role,
     pub is_draining: bool,
     task: JoinHandle<()>,
@@ -53,7 +53,7 @@ enum Outlet {
     Publisher(Publisher<Job>),
 }
 
-impl Desk {
+impl Endpoints {
     pub fn new(node: &Node, settings: Settings, policy: Policy) -> Self {
         let options = || node.topic_options().message_max(settings.message_max);
         let service = options().capacity(policy.waiting_max).open_service("orders").unwrap();
@@ -79,7 +79,7 @@ impl Desk {
             }
         });
         Self {
-            seats: BTreeMap::new(),
+            players: BTreeMap::new(),
             node: node.id().life(),
             topic,
             service,
@@ -90,13 +90,13 @@ impl Desk {
 
     /// Returns the players that have not ended.
     pub fn open(&self) -> impl Iterator<Item = Sub> {
-        self.seats.iter().filter(|(_, seat)| !seat.task.is_finished()).map(|(sub, _)| *sub)
+        self.players.iter().filter(|(_, player)| !player.task.is_finished()).map(|(sub, _)| *sub)
     }
 
     pub fn stall(&self, faults: &[Fault]) {
-        for (&sub, seat) in &self.seats {
+        for (&sub, player) in &self.players {
             let is_stalled = faults.contains(&Fault::Stall { sub });
-            seat.is_stalled.send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
+            player.is_stalled.send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
         }
     }
 
@@ -112,20 +112,20 @@ impl Desk {
     pub fn begin(&mut self, line: Line, act: Act, ids: &Ids) -> Option<BoxFuture<'static, ()>> {
         let node = self.node;
         match act {
-            Act::Open(_) => unreachable!("the desk is open"),
+            Act::Open(_) => unreachable!("the endpoints are open"),
             Act::Join { sub, role } => {
-                let seat = self.join(sub, role, ids);
-                self.seats.insert(sub, seat);
+                let player = self.join(sub, role, ids);
+                self.players.insert(sub, player);
                 None
             }
             Act::Drop { sub } => {
-                self.seats[&sub].task.abort();
+                self.players[&sub].task.abort();
                 None
             }
             Act::Drain { sub } => {
-                let seat = self.seats.get_mut(&sub).unwrap();
-                seat.is_draining = true;
-                let drained = (seat.drain)();
+                let player = self.players.get_mut(&sub).unwrap();
+                player.is_draining = true;
+                let drained = (player.drain)();
                 Some(drained.map(move |is_whole| note(Note::Drained { sub, is_whole })).boxed())
             }
             Act::Publish(batch) => {
@@ -141,7 +141,7 @@ impl Desk {
         }
     }
 
-    fn join(&self, sub: Sub, role: Role, ids: &Ids) -> Seat {
+    fn join(&self, sub: Sub, role: Role, ids: &Ids) -> PlayerHandle {
         let options = self.topic.subscribe_options();
         let mut options = match role.part {
             Part::Server { .. } => return self.serve(sub, role),
@@ -155,21 +155,21 @@ impl Desk {
         }
         let receiver = options.open_deliveries().unwrap();
         let (topic, address) = (self.topic.clone(), receiver.address());
-        Seat::new(sub, role, receiver, Box::new(move || topic.drain(address.clone()).boxed()))
+        PlayerHandle::new(sub, role, receiver, Box::new(move || topic.drain(address.clone()).boxed()))
     }
 
-    fn serve(&self, sub: Sub, role: Role) -> Seat {
+    fn serve(&self, sub: Sub, role: Role) -> PlayerHandle {
         let mut options = self.service.serve_options().prefetch(role.prefetch);
         if let Some(id) = role.id {
             options = options.id(id.to_string());
         }
         let receiver = options.open().unwrap();
         let (service, address) = (self.service.clone(), receiver.address());
-        Seat::new(sub, role, receiver, Box::new(move || service.drain(address.clone()).boxed()))
+        PlayerHandle::new(sub, role, receiver, Box::new(move || service.drain(address.clone()).boxed()))
     }
 }
 
-impl Seat {
+impl PlayerHandle {
     fn new(sub: Sub, role: Role, receiver: Receiver<impl Task>, drain: Drain) -> Self {
         let is_stalled = watch::Sender::new(false);
         let player = Player { sub, role, is_stalled: is_stalled.subscribe() };
