@@ -178,6 +178,11 @@ impl Log {
     pub fn time_ms(&self, line: Line) -> u64 {
         self.entries[line].0
     }
+
+    /// Returns the last line that is at least so much older than `line`, or the first line.
+    pub fn before(&self, line: Line, ms: u64) -> Line {
+        self.entries.partition_point(|(at, _)| at + ms <= self.time_ms(line)).saturating_sub(1)
+    }
 }
 
 impl fmt::Display for Log {

@@ -96,7 +96,8 @@ impl Program {
             return Some(format!("the step in line {line} does not end"));
         }
         let mut open = self.subscriptions.iter().filter(|(_, it)| !it.task.is_finished());
-        let sub = open.next().map(|(sub, _)| *sub).or_else(|| self.endpoints.as_ref()?.open().next())?;
+        let sub =
+            open.next().map(|(sub, _)| *sub).or_else(|| self.endpoints.as_ref()?.open().next())?;
         (!self.is_member()).then(|| format!("sub {sub} does not close at the end of its node"))
     }
 
@@ -140,7 +141,8 @@ impl Program {
 
     pub fn act(&mut self, line: Line, act: Act, ids: &Ids) {
         if let Act::Open(policy) = act {
-            self.endpoints = Some(Endpoints::new(self.node.as_ref().unwrap(), self.settings, policy));
+            self.endpoints =
+                Some(Endpoints::new(self.node.as_ref().unwrap(), self.settings, policy));
         } else if let Some(task) = self.endpoints.as_mut().unwrap().begin(line, act, ids) {
             self.spawn(line, task);
         }

@@ -53,8 +53,9 @@ pub struct Subscription<'a> {
 /// One run of a node.
 pub struct Life {
     pub name: char,
-    pub inbox: usize,
     pub message_max: usize,
+    pub capacity: usize,
+    pub unhandled_max: usize,
     pub started: Line,
     /// Where it began to end, in any way.
     pub ending: Line,
@@ -200,8 +201,9 @@ impl<'a> Facts<'a> {
             Step::Start { node, settings } => {
                 let life = Life {
                     name: settings.name,
-                    inbox: settings.inbox,
                     message_max: settings.message_max,
+                    capacity: settings.capacity,
+                    unhandled_max: settings.unhandled_max,
                     started: line,
                     ending: NEVER,
                     aborted: NEVER,

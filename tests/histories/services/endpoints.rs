@@ -11,13 +11,15 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use mainspring::node::{Node, Publisher, Service, Topic, Undelivered};
-use mainspring::{Broadcaster, Receiver};
+use mainspring::{Broadcaster, GroupTarget, Outbox, Receiver};
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::player::{Player, Task};
-use super::{Act, Batch, Fill, Key, Note, Outcome, Part, Policy, Position, Role, Start, note};
+use super::{
+    Act, Batch, Fill, Key, Note, Outcome, Part, Policy, Position, Role, Route, Start, note,
+};
 use crate::log::Line;
 use crate::message::{Flaw, Job};
 use crate::program::Ids;
@@ -51,25 +53,26 @@ type Drain = Box<dyn Fn() -> BoxFuture<'static, bool>>;
 enum Outlet {
     Broadcaster(Broadcaster<Job>),
     Publisher(Publisher<Job>),
+    OutboxToAll(Outbox, GroupTarget<Job>),
+    OutboxToOne(Outbox, GroupTarget<Job>),
 }
 
 impl Endpoints {
     pub fn new(node: &Node, settings: Settings, policy: Policy) -> Self {
         let options = || node.topic_options().message_max(settings.message_max);
         let service = options().capacity(policy.waiting_max).open_service("orders").unwrap();
-        let topic = options()
+        let mut options = options()
             .capacity(settings.capacity)
             .slow(policy.slow)
             .patience(Duration::from_millis(policy.patience_ms))
             .retain(policy.retain)
             .redeliver(policy.redeliver)
-            .linger(Duration::from_millis(policy.linger_ms))
-            .open("work")
-            .unwrap();
-        let outlet = match policy.has_keys {
-            true => Outlet::Publisher(topic.publisher()),
-            false => Outlet::Broadcaster(topic.broadcaster()),
-        };
+            .linger(Duration::from_millis(policy.linger_ms));
+        if let Some(ms) = policy.job_timeout_ms {
+            options = options.job_timeout(Duration::from_millis(ms));
+        }
+        let topic = options.open("work").unwrap();
+        let outlet = Outlet::new(node, &topic, policy.route);
 
         let undelivered = Arc::new(Mutex::new(topic.undelivered()));
         let mut reports = undelivered.clone().try_lock_owned().unwrap();
@@ -96,7 +99,9 @@ impl Endpoints {
     pub fn stall(&self, faults: &[Fault]) {
         for (&sub, player) in &self.players {
             let is_stalled = faults.contains(&Fault::Stall { sub });
-            player.is_stalled.send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
+            player
+                .is_stalled
+                .send_if_modified(|it| std::mem::replace(it, is_stalled) != is_stalled);
         }
     }
 
@@ -155,7 +160,7 @@ impl Endpoints {
         }
         let receiver = options.open_deliveries().unwrap();
         let (topic, address) = (self.topic.clone(), receiver.address());
-        PlayerHandle::new(sub, role, receiver, Box::new(move || topic.drain(address.clone()).boxed()))
+        self.spawn(sub, role, receiver, Box::new(move || topic.drain(address.clone()).boxed()))
     }
 
     fn serve(&self, sub: Sub, role: Role) -> PlayerHandle {
@@ -165,26 +170,49 @@ impl Endpoints {
         }
         let receiver = options.open().unwrap();
         let (service, address) = (self.service.clone(), receiver.address());
-        PlayerHandle::new(sub, role, receiver, Box::new(move || service.drain(address.clone()).boxed()))
+        self.spawn(sub, role, receiver, Box::new(move || service.drain(address.clone()).boxed()))
     }
-}
 
-impl PlayerHandle {
-    fn new(sub: Sub, role: Role, receiver: Receiver<impl Task>, drain: Drain) -> Self {
+    fn spawn(
+        &self,
+        sub: Sub,
+        role: Role,
+        receiver: Receiver<impl Task>,
+        drain: Drain,
+    ) -> PlayerHandle {
         let is_stalled = watch::Sender::new(false);
-        let player = Player { sub, role, is_stalled: is_stalled.subscribe() };
+        let (topic, address) = (self.topic.clone(), receiver.address());
+        let give_back = Box::new(move |seq| topic.give_back(address.clone(), seq));
+        let player = Player { sub, role, is_stalled: is_stalled.subscribe(), give_back };
         let task = tokio::spawn(player.run(receiver));
-        Self { role, is_draining: false, task, is_stalled, drain }
+        PlayerHandle { role, is_draining: false, task, is_stalled, drain }
     }
 }
 
 impl Outlet {
+    fn new(node: &Node, topic: &Topic<Job>, route: Route) -> Self {
+        let with_outbox = match route {
+            Route::Broadcaster => return Self::Broadcaster(topic.broadcaster()),
+            Route::Publisher => return Self::Publisher(topic.publisher()),
+            Route::OutboxToAll => Self::OutboxToAll,
+            Route::OutboxToOne => Self::OutboxToOne,
+        };
+        let mut outbox = node.engine().outbox();
+        let target = outbox.add_group(topic.group()).unwrap();
+        with_outbox(outbox, target)
+    }
+
     /// Returns whether the message is accepted.
     async fn send(&mut self, key: Option<Key>, job: Job) -> bool {
         match (self, key) {
             (Self::Broadcaster(it), _) => it.send_async(job).await.is_ok(),
             (Self::Publisher(it), Some(key)) => it.send_keyed_async(&key, job).await.is_ok(),
             (Self::Publisher(it), None) => it.send_async(job).await.is_ok(),
+            (Self::OutboxToAll(it, to), _) => it.send_all_async(*to, job).await.is_ok(),
+            (Self::OutboxToOne(it, to), Some(key)) => {
+                it.send_keyed_async(*to, &key, job).await.is_ok()
+            }
+            (Self::OutboxToOne(it, to), None) => it.send_next_async(*to, job).await.is_ok(),
         }
     }
 }
@@ -211,7 +239,7 @@ async fn publish(node: Run, topic: Topic<Job>, outlet: Arc<Mutex<Outlet>>, batch
     for nth in 1..=batch.count {
         let mut outlet = outlet.lock().await;
         let (key, job) = batch.next();
-        let key = key.filter(|_| matches!(*outlet, Outlet::Publisher(_)));
+        let key = key.filter(|_| matches!(*outlet, Outlet::Publisher(_) | Outlet::OutboxToOne(..)));
 
         // A send takes effect in its last poll, and no other task runs during a poll.
         let began = Instant::now();

@@ -56,10 +56,20 @@ pub struct Policy {
     pub retain: usize,
     pub redeliver: u32,
     pub linger_ms: u64,
-    /// The node sends through a `Publisher`. Otherwise it uses a broadcaster, which has no keys.
-    pub has_keys: bool,
+    pub job_timeout_ms: Option<u64>,
+    pub route: Route,
     /// How many asks may wait for a free server.
     pub waiting_max: usize,
+}
+
+/// How a node sends its messages.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Route {
+    Broadcaster,
+    Publisher,
+    OutboxToAll,
+    /// To one pool or plain subscriber, by key or by turn.
+    OutboxToOne,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,10 +78,38 @@ pub struct Role {
     pub id: Option<char>,
     /// Applies to workers and servers.
     pub prefetch: usize,
-    /// It receives all that it can get, before it has finished the earlier messages.
-    pub is_greedy: bool,
+    pub style: Style,
     /// The longest time for one message.
     pub work_ms: u64,
+    /// How many of its jobs a worker gives back or sets aside.
+    pub refused_percent: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Style {
+    /// Finishes a message before it receives the next one.
+    Plain,
+    /// Receives all that it can get, before it has finished the earlier messages.
+    Greedy,
+    /// Has up to so many loans of a `Kept`, and finishes them in any order. In a stall, only the oldest one hangs.
+    Kept { loans: usize },
+}
+
+impl Style {
+    /// The player asks for a message while it holds fewer than these.
+    pub fn held_max(self) -> usize {
+        match self {
+            Self::Plain => 1,
+            Self::Greedy => usize::MAX,
+            Self::Kept { loans } => loans,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Refusal {
+    GivenBack,
+    SetAside,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -183,6 +221,19 @@ pub enum Note {
         sub: Sub,
         job: JobId,
         repeats: u32,
+    },
+    Refused {
+        sub: Sub,
+        job: JobId,
+        repeats: u32,
+        refusal: Refusal,
+    },
+    /// The result of `give_back`. A worker also calls it for some jobs that it has finished.
+    GiveBack {
+        sub: Sub,
+        job: JobId,
+        repeats: u32,
+        is_accepted: bool,
     },
     /// Without a `fill`, the server has dropped the reply.
     Replied {

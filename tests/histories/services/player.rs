@@ -4,27 +4,36 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use mainspring::node::{Delivery, Gap};
-use mainspring::{Event, Receiver, Reply};
-use tokio::sync::watch;
+use mainspring::supervise::{Child, Context, Kept, LendError, Loan, Supervisor};
+use mainspring::{Event, Notice, Receiver, Reply, Seq};
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Fill, Note, Part, Position, Role, note};
-use crate::message::{Flaw, Job, LONG_TEXTS};
+use super::{Fill, Note, Part, Position, Refusal, Role, Style, note};
+use crate::message::{Flaw, Job, JobId, LONG_TEXTS};
 use crate::step::Sub;
 
 pub struct Player {
     pub sub: Sub,
     pub role: Role,
     pub is_stalled: watch::Receiver<bool>,
+    /// Calls `Topic::give_back` for the player's receiver.
+    pub give_back: Box<dyn Fn(Seq) -> bool + Send + Sync>,
 }
 
 /// What a receiver yields.
 pub trait Task: Send + Sync + 'static {
+    /// Returns the job, and the count of its repeats.
+    fn attempt(&self) -> (JobId, u32);
     fn receive(&self, sub: Sub);
     fn finish(self, sub: Sub, role: Role);
 }
 
 impl Task for Delivery<Job> {
+    fn attempt(&self) -> (JobId, u32) {
+        (self.message.id, self.repeats)
+    }
+
     fn receive(&self, sub: Sub) {
         let job = self.message.clone();
         let position = Some(Position { node: self.node.life(), job: job.id, seq: self.seq });
@@ -37,6 +46,10 @@ impl Task for Delivery<Job> {
 }
 
 impl Task for (Job, Reply<Fill>) {
+    fn attempt(&self) -> (JobId, u32) {
+        (self.0.id, 0)
+    }
+
     fn receive(&self, sub: Sub) {
         note(Note::Received { sub, job: self.0.clone(), position: None, repeats: 0 });
     }
@@ -63,58 +76,156 @@ impl Task for (Job, Reply<Fill>) {
 
 impl Player {
     /// Reads until the receiver closes, and finishes what it holds then.
-    pub async fn run(mut self, mut receiver: Receiver<impl Task>) {
+    pub async fn run(self, receiver: Receiver<impl Task>) {
+        let sub = self.sub;
+        match self.role.style {
+            Style::Plain | Style::Greedy => self.read(receiver).await,
+            Style::Kept { .. } => self.supervise(Kept::new(receiver)).await,
+        }
+        note(Note::Closed { sub });
+    }
+
+    async fn read(mut self, mut receiver: Receiver<impl Task>) {
         let Self { sub, role, .. } = self;
         let is_server = matches!(role.part, Part::Server { .. });
-        let is_stage = role.is_greedy && !is_server;
+        let is_stage = role.style == Style::Greedy && !is_server;
         if is_stage {
             receiver.stage();
         }
 
-        let work = || Instant::now() + Duration::from_millis(fastrand::u64(..=role.work_ms));
         let mut held = VecDeque::new();
-        let mut due = work();
+        let mut due = self.next_due();
         let mut is_open = true;
         loop {
-            let receives = is_open && (role.is_greedy || held.is_empty());
+            let receives = is_open && held.len() < role.style.held_max();
             tokio::select! {
                 biased;
                 event = receiver.recv_event_async(), if receives => match event {
                     Ok(Event::Message(seq, task)) => {
                         task.receive(sub);
                         if held.is_empty() {
-                            due = work();
+                            due = self.next_due();
                         }
                         held.push_back((seq, task));
                     }
-                    Ok(Event::Notice(_, notice)) => {
-                        let gap = notice.get::<Gap>().expect("each notice is a gap").clone();
-                        note(Note::Gap { sub, gap });
-                    }
+                    Ok(Event::Notice(_, notice)) => self.note_gap(&notice),
                     Ok(_) => {}
                     Err(_) => is_open = false,
                 },
-                () = self.work_until(due), if !held.is_empty() => {
+                () = self.work_until(due, true), if !held.is_empty() => {
                     // A server answers in any order.
                     let index = if is_server { fastrand::usize(..held.len()) } else { 0 };
                     let (seq, task) = held.remove(index).unwrap();
-                    task.finish(sub, role);
+                    let attempt = task.attempt();
+                    if self.refuses() && self.try_give_back(seq, attempt) {
+                        self.note_refusal(attempt, Refusal::GivenBack);
+                    } else {
+                        task.finish(sub, role);
+                    }
                     if is_stage {
                         receiver.handled(seq);
+                        self.give_back_too_late(seq, attempt);
                     }
-                    due = work();
+                    due = self.next_due();
                 }
                 else => break,
             }
         }
-        note(Note::Closed { sub });
     }
 
-    async fn work_until(&mut self, due: Instant) {
+    async fn supervise(self, kept: Kept<impl Task>) {
+        let (running, ended) = oneshot::channel::<()>();
+        let child = Child::task_once("player", |cx| async move {
+            cx.until_stopping(self.borrow(&kept, &cx)).await;
+            drop(running);
+        });
+        let supervisor = Supervisor::builder("program").child(child);
+        let _supervisor = supervisor.start(&tokio::runtime::Handle::current()).await.unwrap();
+        ended.await.ok();
+    }
+
+    async fn borrow(mut self, kept: &Kept<impl Task>, cx: &Context) {
+        let mut held = Vec::new();
+        let mut due = self.next_due();
+        let mut is_open = true;
+        loop {
+            let receives = is_open && held.len() < self.role.style.held_max();
+            tokio::select! {
+                biased;
+                lent = kept.lend_async(cx), if receives => match lent {
+                    // The drop of its second loan sets a job aside.
+                    Ok(loan) if loan.repeats() > 0 => self.note_refusal(loan.attempt(), Refusal::SetAside),
+                    Ok(loan) => {
+                        loan.receive(self.sub);
+                        if held.is_empty() {
+                            due = self.next_due();
+                        }
+                        held.push(loan);
+                    }
+                    Err(LendError::Notice(_, notice)) => self.note_gap(&notice),
+                    Err(_) => is_open = false,
+                },
+                () = self.work_until(due, held.len() == 1), if !held.is_empty() => {
+                    let hung = usize::from(*self.is_stalled.borrow());
+                    self.end_loan(held.remove(fastrand::usize(hung..held.len())));
+                    due = self.next_due();
+                    // A dropped loan comes again, also from a closed receiver.
+                    is_open = true;
+                }
+                else => break,
+            }
+        }
+    }
+
+    fn end_loan(&self, loan: Loan<'_, impl Task>) {
+        let (seq, attempt) = (loan.seq(), loan.attempt());
+        let refuses = self.refuses();
+        if refuses && fastrand::bool() {
+            drop(loan);
+        } else if refuses && self.try_give_back(seq, attempt) {
+            self.note_refusal(attempt, Refusal::GivenBack);
+            loan.done();
+        } else {
+            loan.done().finish(self.sub, self.role);
+            self.give_back_too_late(seq, attempt);
+        }
+    }
+
+    fn refuses(&self) -> bool {
+        fastrand::u8(..100) < self.role.refused_percent
+    }
+
+    fn try_give_back(&self, seq: Seq, (job, repeats): (JobId, u32)) -> bool {
+        let is_accepted = (self.give_back)(seq);
+        note(Note::GiveBack { sub: self.sub, job, repeats, is_accepted });
+        is_accepted
+    }
+
+    /// Now and then calls `give_back` for a job that counts as finished. That must have no effect.
+    fn give_back_too_late(&self, seq: Seq, attempt: (JobId, u32)) {
+        if self.refuses() {
+            self.try_give_back(seq, attempt);
+        }
+    }
+
+    fn note_refusal(&self, (job, repeats): (JobId, u32), refusal: Refusal) {
+        note(Note::Refused { sub: self.sub, job, repeats, refusal });
+    }
+
+    fn note_gap(&self, notice: &Notice) {
+        let gap = notice.get::<Gap>().expect("each notice is a gap").clone();
+        note(Note::Gap { sub: self.sub, gap });
+    }
+
+    fn next_due(&self) -> Instant {
+        Instant::now() + Duration::from_millis(fastrand::u64(..=self.role.work_ms))
+    }
+
+    async fn work_until(&mut self, due: Instant, can_hang: bool) {
         if due > Instant::now() {
             // Simulated time: this is the player's work, not a wait for an event.
             sleep_until(due).await;
         }
-        self.is_stalled.wait_for(|is_stalled| !is_stalled).await.unwrap();
+        self.is_stalled.wait_for(|is_stalled| !(can_hang && *is_stalled)).await.unwrap();
     }
 }

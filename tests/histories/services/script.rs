@@ -1,17 +1,19 @@
 //! Chooses the steps of a history with requests, pools or feeds.
 //!
-//! The seeds take the themes in turn. A third of the histories have only planned changes, which excuse no repetition.
+//! The seeds take the themes in turn. A third of the histories have only planned changes, which lose no worker.
 
 use fastrand::Rng;
 use mainspring::node::Slow;
 
-use super::{Act, Batch, Note, Part, Policy, Role, Start};
+use super::{Act, Batch, Note, Part, Policy, Role, Route, Start, Style};
 use crate::log::{self, Entry};
 use crate::message::Flaw;
 use crate::script::{self, LONG_CUT_MS};
 use crate::step::{AMPLE_MS, Call, Fault, Run, Step, Sub};
 
 const IDS: [char; 4] = ['p', 'q', 'r', 's'];
+/// A hung player outlasts each time limit, and the time in which a free worker has to get a job.
+const HANG_MS: u64 = 2500;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Theme {
@@ -35,6 +37,7 @@ const PLANNED: &[(Kind, u8, usize)] = &[
     (Script::replace, 60, 2),
     (Script::leave, 50, 1),
     (Script::stall, 70, 3),
+    (Script::hang, 70, 2),
 ];
 
 const UNPLANNED: &[(Kind, u8, usize)] = &[
@@ -56,6 +59,9 @@ struct Script {
     /// What most nodes do about a slow subscriber.
     slow: Slow,
     pools: &'static [char],
+    /// Whether some workers refuse jobs, and whether some nodes set a time limit.
+    has_refusals: bool,
+    has_time_limits: bool,
     next_sub: Sub,
 }
 
@@ -75,7 +81,10 @@ pub fn play(seed: u64) {
         _ => Slow::Wait,
     };
     let pools = base.pick([&['x'][..], &['x', 'y']]);
-    let mut script = Script { base, theme, slow, pools, next_sub: 1 };
+    let has_refusals = base.rng.bool();
+    let has_time_limits = base.rng.bool();
+    let mut script =
+        Script { base, theme, slow, pools, has_refusals, has_time_limits, next_sub: 1 };
 
     script.begin();
     for _ in 0..script.base.rng.usize(15..60) {
@@ -155,7 +164,15 @@ impl Script {
             redeliver: base.pick([0, 1, 1, 2]),
             // Less than the quiet time after which a cluster counts as settled.
             linger_ms: base.pick([0, 100, 400]),
-            has_keys: base.rng.u8(..6) < if is_feed { 2 } else { 5 },
+            job_timeout_ms: base
+                .pick([None, Some(300), Some(300), Some(1000)])
+                .filter(|_| self.has_time_limits),
+            route: match (is_feed, base.rng.u8(..10)) {
+                (_, 0) => Route::OutboxToAll,
+                (_, 1) | (false, 2) => Route::OutboxToOne,
+                (true, ..7) | (false, 3) => Route::Broadcaster,
+                _ => Route::Publisher,
+            },
             waiting_max: base.pick([2, 16, 1024, 1024]),
         }
     }
@@ -174,12 +191,18 @@ impl Script {
             _ => Part::Subscriber(self.start()),
         };
         let ids = self.free_ids(part);
+        let may_refuse = self.has_refusals && matches!(part, Part::Worker { .. });
+        let kept = Style::Kept { loans: self.base.pick([1, 3, 3]) };
         let role = Role {
             part,
             id: self.base.rng.choice(ids).filter(|_| self.base.rng.u8(..5) > 0),
             prefetch: self.base.pick([1, 1, 2, 5, 64]),
-            is_greedy: self.base.rng.bool(),
+            style: match part {
+                Part::Subscriber(_) => self.base.pick([Style::Plain, Style::Greedy]),
+                _ => self.base.pick([Style::Plain, Style::Greedy, kept]),
+            },
             work_ms: self.base.pick([0, 2, 10, 40]),
+            refused_percent: if may_refuse { self.base.pick([0, 0, 20, 20, 100]) } else { 0 },
         };
         self.begin_role(node, role)
     }
@@ -286,6 +309,23 @@ impl Script {
         self.base.world.take(stall);
         let sender = self.base.node()?;
         self.send(sender)
+    }
+
+    /// Lets a player hang with messages behind it. It may then drain or get a rival, and the others have time to help.
+    fn hang(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        self.base.world.take(Step::Fault { fault: Fault::Stall { sub }, ms: HANG_MS });
+        self.take(Self::send);
+        self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..150) });
+        match self.base.rng.u8(..4) {
+            0 if self.base.world.programs.contains_key(&node) => {
+                self.base.world.take(Step::Act { node, act: Act::Drain { sub } });
+            }
+            1 => self.take(Self::join),
+            2 => self.take(Self::send),
+            _ => {}
+        }
+        Some(Step::Wait { ms: HANG_MS })
     }
 
     /// Cuts one link for long. A third node keeps the two in the cluster.

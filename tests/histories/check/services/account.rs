@@ -4,11 +4,11 @@
 
 use mainspring::node::{Slow, Undeliverable};
 
-use super::Verdict;
-use super::record::{Message, Player, Record, Report, Seen};
+use super::record::{Message, Player, Receipt, Record, Report, Seen};
+use super::{Verdict, failures, outboxes};
 use crate::check::facts::NEVER;
 use crate::log::{Answer, Entry, Line};
-use crate::services::{Note, Part, Start, Team};
+use crate::services::{Note, Part, Refusal, Start, Team};
 use crate::step::{Call, Run};
 use crate::world::TICK_MS_MAX;
 
@@ -39,6 +39,16 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
 /// How many pools and subscribers lack an outcome of a message before a line, at least.
 fn open_count(record: &Record<'_>, message: &Message<'_>, before: Line) -> usize {
     let Message { line, node, .. } = *message;
+    // A task notes the reports, so they may come later in the same instant.
+    let is_in_time = |it: &&Report<'_>| it.line < before || record.ms(before, it.line) == 0;
+    let reported = message.reports.iter().filter(is_in_time).count();
+    if record.sends_to_one(node) {
+        let is_finished = message.receipts.iter().any(|it| it.finished < before);
+        return usize::from(
+            !is_finished && reported == 0 && !outboxes::may_be_local(record, message),
+        );
+    }
+
     let mut owed = 0_usize;
     let mut settled = 0;
     for pool in record.pools() {
@@ -60,10 +70,6 @@ fn open_count(record: &Record<'_>, message: &Message<'_>, before: Line) -> usize
             owed += 1;
         }
     }
-
-    // A task notes the reports, so they may come later in the same instant.
-    let is_in_time = |it: &&Report<'_>| it.line < before || record.ms(before, it.line) == 0;
-    let reported = message.reports.iter().filter(is_in_time).count();
     owed.max(message.members.saturating_sub(settled)).saturating_sub(reported)
 }
 
@@ -82,8 +88,10 @@ fn rule(record: &Record<'_>, message: &Message<'_>) -> Verdict {
 fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
     let Message { line, node, job, .. } = *message;
     let Some(last) = message.reports.last() else { return Ok(()) };
+    let is_in_time =
+        |it: &Receipt<'_>| it.finished != NEVER && !record.may_be_overdue((message, it), last.line);
     let has_surely_finished = |player: &Player<'_>| {
-        message.receipts.iter().any(|it| it.sub == player.sub && it.finished != NEVER)
+        message.receipts.iter().any(|it| it.sub == player.sub && is_in_time(it))
             && !record.facts.may_break([node, player.node], line, last.line)
             && record.removed(player) > last.line
     };
@@ -94,7 +102,10 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
         record.may_have_got(pool, message, last.line)
             && !record.team(Some(pool)).any(has_surely_finished)
     });
-    let most = subscribers.count() + pools.count();
+    let mut most = subscribers.count() + pools.count();
+    if record.sends_to_one(node) {
+        most = most.min(usize::from(!record.players.values().any(has_surely_finished)));
+    }
     demand!(
         message.reports.len() <= most,
         "exact reports",
@@ -120,7 +131,8 @@ fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Ve
         };
         let lasts =
             workers().any(|it| record.is_steady(it, node, line, report.line) || lingers_after(it));
-        let lost = workers().filter(|it| may_lose(it)).count() + record.refusals(pool, message);
+        let lost = workers().filter(|it| may_lose(it)).count()
+            + record.failures(pool, message, report.line);
         record.may_have_got(pool, message, report.line)
             && (!lasts
                 || lost > policy.redeliver as usize
@@ -131,6 +143,12 @@ fn reason(record: &Record<'_>, message: &Message<'_>, report: &Report<'_>) -> Ve
         Undeliverable::Ended(_) => {
             record.team(None).any(|it| it.node == report.to && may_lose(it))
                 || record.pools().into_iter().any(may_give_up)
+        }
+        Undeliverable::GivenBack | Undeliverable::SetAside | Undeliverable::TimedOut => {
+            record.pools().into_iter().any(|pool| failures::is_final(record, pool, message, report))
+        }
+        Undeliverable::NotDecodable(_) if record.team(None).all(|it| it.node != report.to) => {
+            record.pools().into_iter().any(|pool| failures::is_final(record, pool, message, report))
         }
         reason => record.deserves(job, [node, report.to], reason),
     };
@@ -211,11 +229,23 @@ fn drain(record: &Record<'_>, player: &Player<'_>, is_whole: bool, line: Line) -
     let has_gap = player.sights.iter().any(|it| matches!(it.what, Seen::Gap(_)));
     let has_report = messages().flat_map(|it| &it.reports).any(|it| it.to == node);
     demand!(
-        is_whole || may_lose || is_late || has_gap || has_report,
+        is_whole
+            || may_lose
+            || is_late
+            || has_gap
+            || has_report
+            || has_set_aside(record, player, drained),
         "drain",
         "line {line}: the drain of sub {sub} fails without a cause"
     );
     Ok(())
+}
+
+/// Whether a worker has set a job aside after a line. It has then not handled all that was sent to it.
+fn has_set_aside(record: &Record<'_>, player: &Player<'_>, after: Line) -> bool {
+    record
+        .visits(player)
+        .any(|(_, it)| it.refusal() == Some(Refusal::SetAside) && after < it.ended())
 }
 
 /// `leave` is false after an undelivered message. It is true if nothing went wrong, whatever has become of the asks.
@@ -235,6 +265,7 @@ fn leave(record: &Record<'_>, node: Run, is_whole: bool, line: Line) -> Verdict 
     let may_lack = |player: &Player<'_>| {
         let mut sights = player.sights.iter().filter(|it| it.line > ending);
         record.may_lose(player, node, ending, line)
+            || has_set_aside(record, player, ending.min(player.drained))
             || sights.any(|it| matches!(it.what, Seen::Gap(_)))
     };
     let has_cause = lost.is_some()

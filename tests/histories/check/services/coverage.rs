@@ -1,16 +1,16 @@
 //! The situations that a long run has to show. A promise that never applies proves nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainspring::node::{Slow, Undeliverable};
 
-use super::record::{Message, Player, Record, Seen};
+use super::record::{Message, Player, Record, Seen, Visit};
 use super::requests::NOTICE_MS;
-use super::{notes, pools, teams};
+use super::{failures, notes, outboxes, pools, recalls, teams};
 use crate::check::facts::NEVER;
 use crate::coverage::{cause, variant};
 use crate::log::{Entry, Log};
-use crate::services::{Note, Outcome, Part, Start, Team};
+use crate::services::{Note, Outcome, Part, Start, Style, Team};
 use crate::step::Step;
 
 /// Each subject with its kinds.
@@ -24,7 +24,18 @@ pub const REQUIRED: &[(&str, &str)] = &[
     ("Server", "at-prefetch preferred returned"),
     ("Worker", "local remote at-prefetch preferred returned gap"),
     ("job", "repeated repeated-twice finished-twice out-of-repeats in-two-pools beside-subscriber"),
-    ("key", "handed-over awaited"),
+    ("key", "handed-over awaited moved-at-limit"),
+    ("Server", "Plain Greedy Kept hung passed-hung-job"),
+    ("Worker", "Plain Greedy Kept hung passed-hung-job overdue throttled"),
+    ("Server recall", "busy draining key"),
+    ("Worker recall", "busy draining key"),
+    ("GivenBack", "same-worker other-worker"),
+    ("SetAside", "other-worker"),
+    ("TimedOut", "same-worker other-worker"),
+    ("give_back", "true false"),
+    ("route", "Broadcaster Publisher OutboxToAll OutboxToOne"),
+    ("outbox", "key-to-pool turn-to-pool to-subscriber past-lingering-pool"),
+    ("undelivered", "GivenBack SetAside TimedOut"),
     ("undelivered", "Skipped Dropped Left Down TooLarge NotEncodable NotDecodable"),
     ("local gap", "Skipped TooOld"),
     ("remote gap", "Skipped TooOld Removed Down"),
@@ -46,6 +57,9 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
             Entry::Step(Step::Fault { fault, .. }) => seen.add("fault", &variant(fault)),
             Entry::Step(step) => seen.add("step", &variant(step)),
             Entry::Note(Note::Drained { is_whole, .. }) => seen.add("drained", &variant(is_whole)),
+            Entry::Note(Note::GiveBack { is_accepted, .. }) => {
+                seen.add("give_back", &variant(is_accepted))
+            }
             _ => {}
         }
     }
@@ -102,6 +116,11 @@ impl Situations {
             self.add("undelivered", &cause(report.reason));
         }
 
+        self.add("route", &variant(&record.policies[&message.node].route));
+        if record.sends_to_one(message.node) {
+            self.outbox(record, message);
+        }
+
         let redeliver = record.policies[&message.node].redeliver;
         let is_given_up =
             message.reports.iter().any(|it| matches!(it.reason, Undeliverable::Ended(_)));
@@ -113,6 +132,7 @@ impl Situations {
                 continue;
             };
             let finished = record.receipts(message, pool).filter(|it| it.finished != NEVER).count();
+            self.repeats(record, pool, message);
             pools += 1;
             self.add_if(repeats >= 1, "job", "repeated");
             self.add_if(repeats >= 2, "job", "repeated-twice");
@@ -133,6 +153,8 @@ impl Situations {
     fn player(&mut self, record: &Record<'_>, player: &Player<'_>) {
         let Part::Subscriber(start) = player.role.part else {
             let part = variant(&player.role.part);
+            self.hangs(record, player);
+            self.recalls(record, player);
             let is_full = teams::most_held(record, player).0 == player.role.prefetch;
             self.add_if(is_full && player.role.prefetch > 1, &part, "at-prefetch");
             for sight in &player.sights {
@@ -163,6 +185,87 @@ impl Situations {
         let ending = player.drained.min(record.facts.nodes[&player.node].ending);
         let removes = record.policies.values().any(|it| it.slow == Slow::Remove);
         self.add_if(removes && player.closed < ending, "subscriber", "removed");
+    }
+
+    fn outbox(&mut self, record: &Record<'_>, message: &Message<'_>) {
+        let Some(receipt) = message.receipts.first() else { return };
+        let kind = match (record.players[&receipt.sub].role.part.team(), message.key) {
+            (Some(_), Some(_)) => "key-to-pool",
+            (Some(_), None) => "turn-to-pool",
+            (None, _) => "to-subscriber",
+        };
+        self.add("outbox", kind);
+
+        let linger_ms = record.policies[&message.node].linger_ms;
+        let is_recent = |it: &Player<'_>| {
+            it.began < message.line && record.ms(record.gone(it), message.line) < linger_ms
+        };
+        for pool in record.pools().into_iter().filter(|it| record.team(Some(*it)).any(is_recent)) {
+            self.add_if(
+                outboxes::passes_over(record, pool, message),
+                "outbox",
+                "past-lingering-pool",
+            );
+        }
+    }
+
+    fn repeats(&mut self, record: &Record<'_>, pool: Team, message: &Message<'_>) {
+        for (first, next) in
+            record.receipts(message, pool).zip(record.receipts(message, pool).skip(1))
+        {
+            let has_moved = first.sub != next.sub;
+            let kind = if has_moved { "other-worker" } else { "same-worker" };
+            if failures::is_overdue(record, pool, (message, first)) {
+                self.add("TimedOut", kind);
+                self.add_if(has_moved && message.key.is_some(), "key", "moved-at-limit");
+            } else if let Some(refusal) = first.refusal() {
+                self.add(&variant(&refusal), kind);
+            }
+        }
+    }
+
+    fn hangs(&mut self, record: &Record<'_>, player: &Player<'_>) {
+        let Some(team) = player.role.part.team() else { return };
+        let part = variant(&player.role.part);
+        self.add_if(record.visits(player).next().is_some(), &part, &variant(&player.role.style));
+        for visit @ (_, receipt) in record.visits(player) {
+            self.add_if(failures::is_overdue(record, team, visit), &part, "overdue");
+            let end = receipt.ended().min(record.gone(player));
+            // A greedy player also holds a job for long without hanging.
+            if player.role.style != Style::Greedy && record.ms(receipt.line, end) >= NOTICE_MS {
+                let passes = |(_, it): Visit<'_>| receipt.line < it.line && it.finished < end;
+                self.add(&part, "hung");
+                self.add_if(record.visits(player).any(passes), &part, "passed-hung-job");
+            }
+        }
+        let mut series =
+            record.policies.keys().flat_map(|it| failures::throttled(record, player, *it));
+        self.add_if(series.any(|it| it.len() > player.role.prefetch + 1), &part, "throttled");
+    }
+
+    /// A worker gets new jobs in their order. One that comes after a later one was first meant for another worker.
+    fn recalls(&mut self, record: &Record<'_>, player: &Player<'_>) {
+        let subject = format!("{} recall", variant(&player.role.part));
+        let rivals = || record.team(player.role.part.team()).filter(|it| it.sub != player.sub);
+        let mut newest = BTreeMap::new();
+        for (message, receipt) in record.visits(player).filter(|(_, it)| it.repeats == 0) {
+            let Message { line, node, key, .. } = *message;
+            let newest = newest.entry((node, key.is_some())).or_insert(line);
+            *newest = line.max(*newest);
+            if line == *newest || rivals().any(|it| record.may_lose(it, node, line, receipt.line)) {
+                continue;
+            }
+
+            let drains = |it: &Player<'_>| {
+                recalls::draining(record, it) < receipt.line && line < record.gone(it)
+            };
+            let kind = match key {
+                Some(_) => "key",
+                None if rivals().any(drains) => "draining",
+                None => "busy",
+            };
+            self.add(&subject, kind);
+        }
     }
 
     fn keys(&mut self, record: &Record<'_>) {

@@ -30,7 +30,8 @@ struct Walk<'a> {
 pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
     for player in record.team(None) {
-        verdicts.extend(record.policies.keys().map(|node| Walk::new(record, player, *node).run()));
+        let publishers = record.policies.keys().filter(|node| !record.sends_to_one(**node));
+        verdicts.extend(publishers.map(|node| Walk::new(record, player, *node).run()));
     }
     for (line, note) in record.notes {
         if let Note::Blocked { node, ms } = *note {

@@ -7,7 +7,9 @@ use mainspring::node::{AskError, Ended, Slow, Undeliverable};
 use super::{judge, notes};
 use crate::log::{self, Entry, Line, Log};
 use crate::message::Flaw;
-use crate::services::{Act, Batch, Note, Outcome, Part, Policy, Role, Start};
+use crate::services::{
+    Act, Batch, Note, Outcome, Part, Policy, Refusal, Role, Route, Start, Style,
+};
 use crate::step::{Fault, Run, Settings, Step, Sub};
 use crate::world::World;
 use crate::written::{record, settings, take};
@@ -22,8 +24,18 @@ const POLICY: Policy = Policy {
     retain: 0,
     redeliver: 1,
     linger_ms: 0,
-    has_keys: true,
+    job_timeout_ms: None,
+    route: Route::Publisher,
     waiting_max: 1024,
+};
+
+const WORKER: Role = Role {
+    part: Part::Worker { pool: 'x' },
+    id: None,
+    prefetch: 2,
+    style: Style::Plain,
+    work_ms: 2,
+    refused_percent: 0,
 };
 
 /// Starts two nodes. Node 1 sends.
@@ -36,9 +48,12 @@ fn begin(world: &mut World, policy: Policy) {
 }
 
 fn join(node: Run, sub: Sub, part: Part) -> Step {
-    let id = Some(char::from(b'o' + sub as u8));
-    let is_greedy = part.team().is_some();
-    let role = Role { part, id, prefetch: 2, is_greedy, work_ms: 2 };
+    let style = if part.team().is_some() { Style::Greedy } else { Style::Plain };
+    join_as(node, sub, Role { part, style, ..WORKER })
+}
+
+fn join_as(node: Run, sub: Sub, role: Role) -> Step {
+    let role = Role { id: Some(char::from(b'o' + sub as u8)), ..role };
     Step::Act { node, act: Act::Join { sub, role } }
 }
 
@@ -243,10 +258,140 @@ fn in_order_and_never_finished(notes: &mut Notes) {
     }
 }
 
+/// Lets another player receive and end the messages of a player.
+fn reassign(notes: &mut Notes, from: Sub, to: Sub) {
+    for (_, note) in notes {
+        if let Note::Received { sub, .. } | Note::Finished { sub, .. } = note
+            && *sub == from
+        {
+            *sub = to;
+        }
+    }
+}
+
+/// Reports the job of the first receipt of sub 1 as undelivered, in the last line.
+fn report(notes: &mut Notes, reason: Undeliverable) {
+    let (_, Note::Received { job, .. }) = &notes[find!(notes, Note::Received { sub: 1, .. })]
+    else {
+        unreachable!("the pattern is the same")
+    };
+    notes.push((notes.last().unwrap().0, Note::Undelivered { job: job.id, to: 1, reason }));
+}
+
+/// Lets the first job of sub 2 wait at the hung sub 1.
+fn omit_recall(notes: &mut Notes) {
+    let index = find!(notes, Note::Received { sub: 2, .. });
+    let mut late =
+        vec![(notes[find!(notes, Note::Finished { sub: 1, .. })].0, notes[index].1.clone())];
+    reassign(&mut late, 2, 1);
+    conceal(notes, index);
+    notes.extend(late);
+}
+
+#[test]
+fn forged_recalls_and_time_limits_are_found() {
+    let log = record(|world| {
+        begin(world, Policy { job_timeout_ms: Some(1000), ..POLICY });
+        take(world, [join_as(1, 1, WORKER), join_as(2, 2, WORKER), Step::Settle, stall(1)]);
+        take(world, [act(Act::Publish(batch(6, 0))), Step::Wait { ms: 500 }]);
+        take(world, [act(Act::Drain { sub: 1 }), Step::Wait { ms: 3000 }]);
+    });
+    expose(
+        &log,
+        &[
+            ("no idle worker", omit_recall),
+            ("a drain recalls", omit_recall),
+            ("time limit", |notes| conceal(notes, find!(notes, Note::Received { repeats: 1, .. }))),
+            ("no idle worker", |notes| {
+                let repeat = find!(notes, Note::Received { repeats: 1, .. });
+                notes[repeat].0 = notes[find!(notes, Note::Finished { sub: 1, .. })].0;
+            }),
+            ("no needless repeat", |notes| {
+                let repeat = find!(notes, Note::Received { repeats: 1, .. });
+                notes[repeat].0 = notes[repeat - 1].0;
+            }),
+            ("repeated elsewhere", |notes| reassign(notes, 2, 1)),
+            ("no needless loss", |notes| report(notes, Undeliverable::TimedOut)),
+        ],
+    );
+}
+
+#[test]
+fn forged_refusals_are_found() {
+    let refusing = Role { style: Style::Kept { loans: 3 }, refused_percent: 100, ..WORKER };
+    let log = record(|world| {
+        begin(world, POLICY);
+        take(world, [join_as(1, 1, refusing), join_as(2, 2, WORKER), Step::Settle]);
+        take(world, [act(Act::Publish(Batch { pause_ms: 20, ..batch(150, 0) }))]);
+    });
+    expose(
+        &log,
+        &[
+            ("finished or reported", |notes| {
+                conceal(notes, find!(notes, Note::Received { repeats: 1, .. }))
+            }),
+            ("no needless repeat", |notes| _ = notes.remove(find!(notes, Note::Refused { .. }))),
+            ("no needless loss", |notes| report(notes, Undeliverable::GivenBack)),
+            ("no needless loss", |notes| {
+                change!(notes, Note::Refused { refusal, .. } => *refusal = Refusal::SetAside);
+                let (line, Note::Refused { job, .. }) = notes[find!(notes, Note::Refused { .. })]
+                else {
+                    unreachable!("the pattern is the same")
+                };
+                notes.push((
+                    line + 1,
+                    Note::Undelivered { job, to: 1, reason: Undeliverable::SetAside },
+                ));
+            }),
+            ("repeated elsewhere", |notes| reassign(notes, 2, 1)),
+            ("refusals draw no jobs", |notes| reassign(notes, 2, 1)),
+            ("set aside with a key", merge_keys),
+            ("one repeat at a time", |notes| delay(notes, 2)),
+            (
+                "give_back",
+                |notes| change!(notes, Note::GiveBack { is_accepted, .. } => *is_accepted = false),
+            ),
+            ("give_back", |notes| {
+                let call = find!(notes, Note::GiveBack { .. });
+                notes[call].0 = notes.last().unwrap().0;
+            }),
+        ],
+    );
+}
+
+#[test]
+fn forged_outboxes_are_found() {
+    let log = record(|world| {
+        begin(world, Policy { route: Route::OutboxToOne, linger_ms: 400, ..POLICY });
+        take(
+            world,
+            [join_as(1, 1, WORKER), join(2, 2, Part::Subscriber(Start::Now)), Step::Settle],
+        );
+        take(world, [act(Act::Publish(batch(10, 0))), Step::Settle, act(Act::Drain { sub: 1 })]);
+        take(world, [Step::Wait { ms: 200 }, act(Act::Publish(batch(10, 8)))]);
+        take(world, [Step::Wait { ms: 50 }, join_as(1, 3, WORKER)]);
+    });
+    expose(
+        &log,
+        &[
+            ("finished or reported", |notes| conceal(notes, find!(notes, Note::Received { .. }))),
+            ("exact reports", report_first),
+            ("one recipient", |notes| {
+                repeat(notes, find!(notes, Note::Received { sub: 1, .. }));
+                change!(notes, Note::Received { sub: it @ 1, .. } => *it = 2);
+            }),
+            ("order of an outbox", |notes| {
+                repeat(notes, find!(notes, Note::Received { sub: 2, .. }))
+            }),
+            ("no turn without a worker", |notes| reassign(notes, 2, 3)),
+        ],
+    );
+}
+
 #[test]
 fn forged_feeds_are_found() {
     let log = record(|world| {
-        begin(world, Policy { slow: Slow::Skip, retain: 8, has_keys: false, ..POLICY });
+        begin(world, Policy { slow: Slow::Skip, retain: 8, route: Route::Broadcaster, ..POLICY });
         take(world, [join(2, 1, Part::Subscriber(Start::Now)), Step::Settle, stall(1)]);
         for count in [100, 10, 5] {
             take(world, [act(Act::Publish(batch(count, 0))), Step::Wait { ms: 500 }, Step::Settle]);

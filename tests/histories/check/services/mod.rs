@@ -6,6 +6,9 @@
 //! | `account` | each published message is finished or reported; `flush`, `drain` and `leave` agree |
 //! | `teams` | what workers and servers have in common: prefetch, and keys that follow the ids |
 //! | `pools` | repeats, and the order of a key |
+//! | `failures` | jobs that a worker gives back, sets aside, or runs beyond their time limit |
+//! | `recalls` | no job waits beside a free worker, or at a draining one |
+//! | `outboxes` | a message by key or by turn goes to one pool or subscriber |
 //! | `requests` | the end of each ask |
 //! | `feeds` | what a plain subscriber sees, and that it does not block the publisher |
 //! | `coverage` | the situations that a long run has to show |
@@ -13,9 +16,12 @@
 
 mod account;
 mod coverage;
+mod failures;
 mod feeds;
 mod forgeries;
+mod outboxes;
 mod pools;
+mod recalls;
 mod record;
 mod requests;
 mod teams;
@@ -46,6 +52,15 @@ fn judge(log: &Log, notes: &[(Line, Note)]) -> Vec<Violation> {
         Ok(record) => record,
         Err(violation) => return vec![violation],
     };
-    let checks = [account::check, teams::check, pools::check, requests::check, feeds::check];
+    let checks = [
+        account::check,
+        teams::check,
+        pools::check,
+        failures::check,
+        recalls::check,
+        outboxes::check,
+        requests::check,
+        feeds::check,
+    ];
     first_of_each(checks.iter().flat_map(|check| check(&record)))
 }

@@ -1,28 +1,26 @@
-//! A pool repeats a job only for a lost or refusing worker, and keeps the order of a key through planned changes.
+//! A pool repeats a job only for a lost or failing worker, and keeps the order of a key through planned changes.
 
 use std::collections::BTreeMap;
 
 use super::Verdict;
-use super::record::{Message, Receipt, Record};
+use super::record::{Message, Receipt, Record, Visit};
 use crate::check::facts::NEVER;
 use crate::log::Line;
 use crate::services::Team;
 use crate::step::Run;
-
-/// A job at a worker.
-pub type Visit<'a> = (&'a Message<'a>, &'a Receipt<'a>);
 
 pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
     for pool in record.pools() {
         verdicts.extend(record.published.values().map(|message| repeats(record, pool, message)));
         verdicts.extend(successions(record, pool).into_iter().map(order));
+        verdicts.push(one_worker(record, pool));
     }
     verdicts
 }
 
 /// How often a pool may have lost a worker between two lines.
-fn losses(record: &Record<'_>, pool: Team, at: Run, from: Line, to: Line) -> usize {
+pub fn losses(record: &Record<'_>, pool: Team, at: Run, from: Line, to: Line) -> usize {
     match record.facts.has_fault(from, to) {
         true => usize::MAX,
         false => record.team(Some(pool)).filter(|it| record.may_lose(it, at, from, to)).count(),
@@ -40,7 +38,7 @@ fn repeats(record: &Record<'_>, pool: Team, message: &Message<'_>) -> Verdict {
             "line {line}: job {job:?} has {repeats} repeats"
         );
         demand!(
-            (repeats as usize).saturating_sub(record.refusals(pool, message))
+            (repeats as usize).saturating_sub(record.failures(pool, message, line))
                 <= losses(record, pool, node, message.line, line),
             "no needless repeat",
             "line {line}: job {job:?} has {repeats} repeats"
@@ -58,7 +56,10 @@ fn repeats(record: &Record<'_>, pool: Team, message: &Message<'_>) -> Verdict {
                 earlier.line
             );
             demand!(
-                earlier.finished == NEVER || may_break(earlier) || may_break(receipt),
+                earlier.finished == NEVER
+                    || record.may_be_overdue((message, earlier), line)
+                    || may_break(earlier)
+                    || may_break(receipt),
                 "no needless repeat",
                 "line {line}: job {job:?} is finished in line {}",
                 earlier.finished
@@ -85,7 +86,7 @@ pub fn successions<'a>(record: &'a Record<'a>, pool: Team) -> Vec<[Visit<'a>; 2]
     pairs
 }
 
-/// A worker finishes its jobs in the order of their arrival, so that order counts within one worker.
+/// The jobs of a key begin in their order. Only a repeat can come after a later job.
 fn order([(first, before), (second, after)]: [Visit<'_>; 2]) -> Verdict {
     demand!(
         before.line < after.line,
@@ -95,14 +96,35 @@ fn order([(first, before), (second, after)]: [Visit<'_>; 2]) -> Verdict {
         second.job,
         first.job
     );
-    demand!(
-        before.sub == after.sub || before.finished < after.line,
-        "one worker for a key",
-        "line {}: job {:?} begins while sub {} has job {:?}",
-        after.line,
-        second.job,
-        before.sub,
-        first.job
-    );
+    Ok(())
+}
+
+/// A worker begins a job only when no other worker has one of that key and publisher, within its time limit.
+fn one_worker(record: &Record<'_>, pool: Team) -> Verdict {
+    let mut visits: Vec<_> = record.team(Some(pool)).flat_map(|it| record.visits(it)).collect();
+    visits.sort_by_key(|(_, receipt)| receipt.line);
+    let mut open = BTreeMap::<_, Vec<Visit<'_>>>::new();
+    for (second, after) in visits {
+        let Some(key) = second.key else { continue };
+        let open = open.entry((second.node, key)).or_default();
+        open.retain(|(_, it)| after.line < it.ended());
+        for &(first, before) in open.iter().filter(|(_, it)| it.sub != after.sub) {
+            let from = first.line.min(second.line);
+            let may_lose =
+                |sub| record.may_lose(&record.players[&sub], first.node, from, after.line);
+            demand!(
+                may_lose(before.sub)
+                    || may_lose(after.sub)
+                    || record.may_be_overdue((first, before), after.line),
+                "one worker for a key",
+                "line {}: job {:?} begins while sub {} has job {:?}",
+                after.line,
+                second.job,
+                before.sub,
+                first.job
+            );
+        }
+        open.push((second, after));
+    }
     Ok(())
 }

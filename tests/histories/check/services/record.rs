@@ -9,8 +9,15 @@ use super::{Verdict, Violation};
 use crate::check::facts::{Facts, NEVER};
 use crate::log::{Entry, Line, Log};
 use crate::message::{Job, JobId};
-use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Role, Team};
+use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Refusal, Role, Route, Team};
 use crate::step::{Run, Step, Sub};
+use crate::world::TICK_MS_MAX;
+
+/// On a healthy network, a node learns within this time what another one has done, as the log measures it.
+pub const DELAY_MS: u64 = 3 * TICK_MS_MAX;
+
+/// A message at a player.
+pub type Visit<'a> = (&'a Message<'a>, &'a Receipt<'a>);
 
 pub struct Record<'a> {
     /// The lives of the nodes, the faults, and where the cluster has settled.
@@ -67,6 +74,7 @@ pub struct Receipt<'a> {
     pub repeats: u32,
     /// Where the job was finished, or the reply was sent or dropped.
     pub finished: Line,
+    pub refused: Option<(Line, Refusal)>,
     pub fill: Option<&'a Fill>,
     pub was_closed: bool,
 }
@@ -76,6 +84,17 @@ pub struct Report<'a> {
     pub line: Line,
     pub to: Run,
     pub reason: &'a Undeliverable,
+}
+
+impl Receipt<'_> {
+    /// Where the player has finished or refused the message.
+    pub fn ended(&self) -> Line {
+        self.refused.map_or(self.finished, |(line, _)| line)
+    }
+
+    pub fn refusal(&self) -> Option<Refusal> {
+        self.refused.map(|(_, refusal)| refusal)
+    }
 }
 
 impl<'a> Message<'a> {
@@ -96,7 +115,7 @@ impl<'a> Message<'a> {
     /// Where a player has ceased to hold the message. A server holds a request no longer than its ask waits.
     pub fn released(&self, receipt: &Receipt<'_>) -> Line {
         let mut ends = self.ends.iter().filter(|(_, it)| !matches!(it, Outcome::Answered(_)));
-        ends.next().map_or(NEVER, |(line, _)| *line).min(receipt.finished)
+        ends.next().map_or(NEVER, |(line, _)| *line).min(receipt.ended())
     }
 
     fn number(&mut self, line: Line, node: Run, seq: Seq) -> Verdict {
@@ -164,14 +183,24 @@ impl<'a> Record<'a> {
                 if let Some(it) = position {
                     message.number(line, it.node, it.seq)?;
                 }
-                let receipt =
-                    Receipt { line, sub, repeats, finished: NEVER, fill: None, was_closed: false };
+                let receipt = Receipt {
+                    line,
+                    sub,
+                    repeats,
+                    finished: NEVER,
+                    refused: None,
+                    fill: None,
+                    was_closed: false,
+                };
                 message.receipts.push(receipt);
                 let sight = Sight { line, from: message.node, what: Seen::Job(job.id) };
                 self.player(sub).sights.push(sight);
             }
             Note::Finished { sub, job, repeats } => {
                 self.receipt(line, sub, job, repeats)?.finished = line;
+            }
+            Note::Refused { sub, job, repeats, refusal } => {
+                self.receipt(line, sub, job, repeats)?.refused = Some((line, refusal));
             }
             Note::Replied { sub, job, ref fill, was_closed } => {
                 let receipt = self.receipt(line, sub, job, 0)?;
@@ -188,7 +217,10 @@ impl<'a> Record<'a> {
                 self.player(sub).sights.push(sight);
             }
             Note::Closed { sub } => self.player(sub).closed = line,
-            Note::Blocked { .. } | Note::Flushed { .. } | Note::Drained { .. } => {}
+            Note::Blocked { .. }
+            | Note::GiveBack { .. }
+            | Note::Flushed { .. }
+            | Note::Drained { .. } => {}
         }
         Ok(())
     }
@@ -212,7 +244,7 @@ impl<'a> Record<'a> {
     ) -> Result<&mut Receipt<'a>, Violation> {
         let mut receipts = self.find(line, job)?.receipts.iter_mut();
         let receipt =
-            receipts.find(|it| it.sub == sub && it.repeats == repeats && it.finished == NEVER);
+            receipts.find(|it| it.sub == sub && it.repeats == repeats && it.ended() == NEVER);
         demand!(receipt.is_some(), "equal values", "line {line}: job {job} was not received");
         Ok(receipt.unwrap())
     }
@@ -240,6 +272,25 @@ impl<'a> Record<'a> {
     ) -> impl Iterator<Item = &'m Receipt<'a>> {
         let is_of_team = move |sub| self.players[&sub].role.part.team() == Some(team);
         message.receipts.iter().filter(move |it| is_of_team(it.sub))
+    }
+
+    /// Returns the requests for the servers, and the published messages for a pool.
+    pub fn messages(&self, team: Team) -> impl Iterator<Item = &Message<'a>> {
+        if team == Team::Servers { self.asked.values() } else { self.published.values() }
+    }
+
+    /// Returns what a player has received, in that order.
+    pub fn visits<'m>(&'m self, player: &'m Player<'_>) -> impl Iterator<Item = Visit<'m>> {
+        player.sights.iter().filter_map(|sight| {
+            let Seen::Job(job) = sight.what else { return None };
+            let message = self.message(job);
+            Some((message, message.receipts.iter().find(|it| it.line == sight.line)?))
+        })
+    }
+
+    /// Whether each message of a node goes to only one pool or plain subscriber.
+    pub fn sends_to_one(&self, node: Run) -> bool {
+        self.policies[&node].route == Route::OutboxToOne
     }
 
     /// The virtual time between two lines.
@@ -308,8 +359,45 @@ impl<'a> Record<'a> {
             && (self.aborted(player) <= to || self.facts.may_break([at, player.node], from, to))
     }
 
-    /// How many workers of a pool may have refused a job, so that it went on to another one.
-    pub fn refusals(&self, pool: Team, message: &Message<'_>) -> usize {
+    /// Whether the link between a node and any player of a team may have broken.
+    pub fn may_break(&self, team: Team, at: Run, from: Line, to: Line) -> bool {
+        self.team(Some(team)).any(|it| self.facts.may_break([at, it.node], from, to))
+    }
+
+    /// Returns the time limit of a node for a team. Requests have none.
+    pub fn job_timeout_ms(&self, team: Team, at: Run) -> Option<u64> {
+        self.policies[&at].job_timeout_ms.filter(|_| team != Team::Servers)
+    }
+
+    /// Whether a worker may have exceeded the time limit of a job before a line.
+    pub fn may_be_overdue(&self, (message, receipt): Visit<'_>, line: Line) -> bool {
+        let player = &self.players[&receipt.sub];
+        let limit = player.role.part.team().and_then(|it| self.job_timeout_ms(it, message.node));
+        let end = line.min(receipt.ended()).min(self.gone(player));
+        limit.is_some_and(|limit| self.ms(receipt.line, end) + DELAY_MS >= limit)
+    }
+
+    /// Whether a node may have known of an overdue job at a worker, at some time between two lines.
+    pub fn may_hang(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
+        if player.role.part.team().and_then(|it| self.job_timeout_ms(it, at)).is_none() {
+            return false;
+        }
+        let since = self.facts.log.before(from, DELAY_MS);
+        let mut visits =
+            self.visits(player).filter(|(job, it)| job.node == at && since < it.ended());
+        self.facts.has_fault(from, to) || visits.any(|it| self.may_be_overdue(it, to))
+    }
+
+    /// How often the workers of a pool may have failed at a job before a line, without being lost.
+    pub fn failures(&self, pool: Team, message: &Message<'a>, line: Line) -> usize {
+        let has_failed = |it: &&Receipt<'_>| {
+            it.refused.is_some_and(|(at, _)| at < line) || self.may_be_overdue((message, it), line)
+        };
+        self.receipts(message, pool).filter(has_failed).count() + self.undecoded(pool, message)
+    }
+
+    /// How many workers of a pool may have failed to decode a job, so that it went on to another one.
+    fn undecoded(&self, pool: Team, message: &Message<'_>) -> usize {
         let moves_on = message.key.is_none() && message.job.flaw.stops_decoding();
         self.team(Some(pool)).filter(|it| moves_on && it.node != message.node).count()
     }

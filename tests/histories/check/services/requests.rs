@@ -12,8 +12,6 @@ use crate::services::{Fill, Outcome, Team};
 
 /// On a healthy network, a server learns within this time that an ask is abandoned.
 pub const NOTICE_MS: u64 = 1000;
-/// An inbox of this size takes the greatest prefetch of all nodes of a history.
-const INBOX_AMPLE: usize = 256;
 
 pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
@@ -163,11 +161,8 @@ fn reply(record: &Record<'_>, request: &Message<'_>) -> Verdict {
     let abandoned = request.ends.iter().find(|(_, it)| matches!(it, Outcome::Abandoned));
     let abandoned = abandoned.map(|(end, _)| *end).filter(|end| *end < replied);
 
-    // The notice waits behind the requests for which the server's inbox has no entry.
-    let may_wait = !server.role.is_greedy && record.facts.nodes[&server.node].inbox < INBOX_AMPLE;
     demand!(
         receipt.was_closed
-            || may_wait
             || may_break
             || abandoned.is_none_or(|end| record.ms(end, replied) < NOTICE_MS),
         "abandoned asks close",

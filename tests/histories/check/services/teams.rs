@@ -78,8 +78,11 @@ fn prefetch(record: &Record<'_>, player: &Player<'_>) -> Verdict {
     Ok(())
 }
 
+pub fn name(player: &Player<'_>) -> Name {
+    player.role.id.map_or(Name::Sub(player.sub), Name::Id)
+}
+
 pub fn choices(record: &Record<'_>) -> Choices {
-    let name = |player: &Player<'_>| player.role.id.map_or(Name::Sub(player.sub), Name::Id);
     let mut choices = Choices::new();
     for message in record.published.values().chain(record.asked.values()) {
         let Some(key) = message.key else { continue };
@@ -87,7 +90,9 @@ pub fn choices(record: &Record<'_>) -> Choices {
             let player = &record.players[&receipt.sub];
             let Some(team) = player.role.part.team() else { continue };
             for rival in record.team(Some(team)).filter(|it| name(it) != name(player)) {
-                if record.is_steady(rival, message.node, message.line, receipt.line) {
+                if record.is_steady(rival, message.node, message.line, receipt.line)
+                    && !record.may_hang(rival, message.node, message.line, receipt.line)
+                {
                     let choice = Choice { team, key, winner: name(player), loser: name(rival) };
                     choices.entry(choice).or_default().insert((player.sub, receipt.line));
                 }
@@ -99,7 +104,7 @@ pub fn choices(record: &Record<'_>) -> Choices {
 
 /// Of two ids, a key always prefers the same one: on each node, at each time, and beside any other ids.
 ///
-/// So a player that returns gets its keys back, and no key moves between two players that stay.
+/// So a player that returns gets its keys back, and no key moves between two players that stay, except at a time limit.
 fn stable_keys(record: &Record<'_>) -> Verdict {
     let choices = choices(record);
     for (choice, places) in &choices {
