@@ -53,6 +53,7 @@ pub struct Subscription<'a> {
 /// One run of a node.
 pub struct Life {
     pub name: char,
+    pub inbox: usize,
     pub message_max: usize,
     pub capacity: usize,
     pub unhandled_max: usize,
@@ -201,6 +202,7 @@ impl<'a> Facts<'a> {
             Step::Start { node, settings } => {
                 let life = Life {
                     name: settings.name,
+                    inbox: settings.inbox,
                     message_max: settings.message_max,
                     capacity: settings.capacity,
                     unhandled_max: settings.unhandled_max,

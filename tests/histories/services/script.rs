@@ -37,7 +37,8 @@ const PLANNED: &[(Kind, u8, usize)] = &[
     (Script::replace, 60, 2),
     (Script::leave, 50, 1),
     (Script::stall, 70, 3),
-    (Script::hang, 70, 2),
+    (Script::hang, 80, 3),
+    (Script::restart_pool, 50, 2),
 ];
 
 const UNPLANNED: &[(Kind, u8, usize)] = &[
@@ -239,19 +240,27 @@ impl Script {
     }
 
     fn send(&mut self, node: Run) -> Option<Step> {
+        let batch = self.batch();
+        self.send_batch(node, batch)
+    }
+
+    fn batch(&mut self) -> Batch {
         let base = &mut self.base;
         let flaw = base.pick(base.flaws.clone());
         let is_of_codec = flaw.stops_encoding() || flaw.stops_decoding();
-        let batch = Batch {
+        Batch {
             count: base.pick([1, 3, 3, 10, 10, 20, 60]),
             pause_ms: base.pick([0, 0, 0, 1, 5, 50, 300]),
             keys: base.pick([0, 0, 1, 3, 8]),
             odd_len: base.pick(base.lens.clone()),
             odd_flaw: if is_of_codec { flaw } else { Flaw::None },
-        };
+        }
+    }
+
+    fn send_batch(&mut self, node: Run, batch: Batch) -> Option<Step> {
         let act = match self.theme {
             Theme::Requests => {
-                let patience_ms = base.pick([None, None, None, Some(0), Some(15), Some(400)]);
+                let patience_ms = self.base.pick([None, None, None, Some(0), Some(15), Some(400)]);
                 Act::Ask { batch, patience_ms }
             }
             _ => Act::Publish(batch),
@@ -282,6 +291,36 @@ impl Script {
         self.base.wait();
         let sender = self.base.node()?;
         self.send(sender)
+    }
+
+    /// Drains all workers of a pool. Nodes send while the pool has none, and then one worker returns.
+    fn restart_pool(&mut self, node: Run) -> Option<Step> {
+        let sub = self.sub(node)?;
+        let role = self.base.world.programs[&node].endpoints.as_ref()?.players[&sub].role;
+        matches!(role.part, Part::Worker { .. }).then_some(())?;
+        let mut nodes = self.base.world.members();
+        nodes.retain(|node| !self.base.world.is_paused(*node));
+        for node in nodes {
+            let Some(endpoints) = &self.base.world.programs[&node].endpoints else { continue };
+            let workers: Vec<_> = endpoints
+                .open()
+                .filter(|sub| endpoints.players[sub].role.part == role.part)
+                .collect();
+            for sub in workers {
+                self.base.world.take(Step::Act { node, act: Act::Drain { sub } });
+            }
+        }
+
+        self.base.world.take(Step::Wait { ms: self.base.rng.u64(50..300) });
+        for _ in 0..3 {
+            self.take(|script, node| {
+                let batch = Batch { count: 3, ..script.batch() };
+                script.send_batch(node, batch)
+            });
+        }
+        self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..50) });
+        let node = self.base.node().filter(|it| self.base.world.programs[it].is_member())?;
+        self.begin_role(node, role)
     }
 
     /// Drops players or kills their nodes, one after the other, while messages are under way.
@@ -315,7 +354,11 @@ impl Script {
     fn hang(&mut self, node: Run) -> Option<Step> {
         let sub = self.sub(node)?;
         self.base.world.take(Step::Fault { fault: Fault::Stall { sub }, ms: HANG_MS });
-        self.take(Self::send);
+        self.take(|script, node| {
+            let keys = script.base.pick([0, 0, 8]);
+            let batch = Batch { count: 12, pause_ms: 1, keys, ..script.batch() };
+            script.send_batch(node, batch)
+        });
         self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..150) });
         match self.base.rng.u8(..4) {
             0 if self.base.world.programs.contains_key(&node) => {

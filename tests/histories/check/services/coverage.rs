@@ -257,7 +257,7 @@ impl Situations {
             }
 
             let drains = |it: &Player<'_>| {
-                recalls::draining(record, it) < receipt.line && line < record.gone(it)
+                recalls::draining(record, it, node) < receipt.line && line < record.gone(it)
             };
             let kind = match key {
                 Some(_) => "key",

@@ -2,9 +2,8 @@
 
 use mainspring::node::Undeliverable;
 
-use super::record::{DELAY_MS, Message, Player, Receipt, Record, Report, Seen, Visit};
+use super::record::{DELAY_MS, Message, Player, Receipt, Record, Report, Visit};
 use super::{Verdict, pools};
-use crate::check::facts::NEVER;
 use crate::log::Line;
 use crate::services::{Note, Refusal, Team};
 use crate::step::Run;
@@ -77,6 +76,7 @@ pub fn is_final(
     let redeliver = record.policies[&node].redeliver;
     let mut receipts =
         record.receipts(message, pool).filter(|it| record.players[&it.sub].node == to);
+    let has_worker = record.team(Some(pool)).any(|it| it.node == to);
     let has_refused = |it: &Receipt<'_>, refusal| it.refusal() == Some(refusal) && it.ended() < end;
     let cannot_move = |from| key.is_some() || !has_untried(record, pool, message, from, end);
     let may_be_spent = || {
@@ -93,17 +93,16 @@ pub fn is_final(
                 && (it.repeats == redeliver || cannot_move(it.ended()))
         }),
         Undeliverable::TimedOut => {
-            // The publisher cannot know that a worker behind a broken link has finished.
-            let is_unheard = record.job_timeout_ms(pool, node).is_some()
+            // At a worker that cannot be reached, the time limit counts for each job.
+            let is_unreachable = has_worker
+                && record.job_timeout_ms(pool, node).is_some()
                 && record.facts.may_break([node, to], line, end);
-            receipts.any(|it| {
-                it.repeats == redeliver && (is_unheard || record.may_be_overdue((message, it), end))
-            })
+            is_unreachable && may_be_spent()
+                || receipts
+                    .any(|it| it.repeats == redeliver && record.may_be_overdue((message, it), end))
         }
         Undeliverable::NotDecodable(_) => {
-            job.flaw.stops_decoding()
-                && record.team(Some(pool)).any(|it| it.node == to)
-                && (cannot_move(line) || may_be_spent())
+            job.flaw.stops_decoding() && has_worker && (cannot_move(line) || may_be_spent())
         }
         _ => false,
     }
@@ -178,17 +177,20 @@ fn one_repeat(record: &Record<'_>, worker: &Player<'_>, node: Run) -> Verdict {
     Ok(())
 }
 
+/// Whether a worker accepts each job of a node.
+pub fn never_refuses(record: &Record<'_>, worker: &Player<'_>, node: Run) -> bool {
+    let is_undecodable = |it: &Message<'_>| it.node == node && it.job.flaw.stops_decoding();
+    worker.role.refused_percent == 0
+        && (worker.node == node || !record.published.values().any(is_undecodable))
+}
+
 /// Returns each series of jobs without a key that a worker has refused in a row, beside a worker that refuses none.
 pub fn throttled(record: &Record<'_>, worker: &Player<'_>, node: Run) -> Vec<Vec<Line>> {
     if worker.role.refused_percent < 100 {
         return Vec::new();
     }
-    let is_sound = |it: &&Player<'_>| {
-        it.role.refused_percent == 0
-            && it.closed != NEVER
-            && it.sights.iter().all(|it| matches!(it.what, Seen::Job(_)))
-    };
-    let better: Vec<_> = record.team(worker.role.part.team()).filter(is_sound).collect();
+    let better: Vec<_> =
+        record.team(worker.role.part.team()).filter(|it| never_refuses(record, it, node)).collect();
     let is_throttled = |from: &Line, to: &Line| {
         record.is_steady(worker, node, *from, *to)
             && !record.may_hang(worker, node, *from, *to)

@@ -8,6 +8,7 @@ use super::teams::{self, Choice, Choices, name};
 use super::{Verdict, failures};
 use crate::log::Line;
 use crate::services::{Key, Team};
+use crate::step::Run;
 
 /// A job waits for up to 200 ms at a busy worker, and then its recall travels.
 const RECALL_MS: u64 = 200 + DELAY_MS;
@@ -36,8 +37,11 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     verdicts
 }
 
-/// Where a worker has begun to drain, alone or with its node.
-pub fn draining(record: &Record<'_>, worker: &Player<'_>) -> Line {
+/// Where a worker has begun to drain for a node. A node that leaves keeps its own workers until its jobs are finished.
+pub fn draining(record: &Record<'_>, worker: &Player<'_>, at: Run) -> Line {
+    if worker.node == at {
+        return worker.drained;
+    }
     worker.drained.min(record.facts.nodes[&worker.node].ending)
 }
 
@@ -49,7 +53,7 @@ fn not_draining(record: &Record<'_>, team: Team, (message, receipt): Visit<'_>) 
         record.is_steady(it, node, from, line) && !record.may_hang(it, node, from, line)
     };
     demand!(
-        from < draining(record, &record.players[&sub])
+        from < draining(record, &record.players[&sub], node)
             || record.may_break(team, node, message.line.min(from), line)
             || !record.team(Some(team)).any(is_active),
         "a drain recalls",
@@ -86,17 +90,28 @@ fn never_idle(record: &Record<'_>, choices: &Choices, team: Team, worker: &Playe
 }
 
 impl Idle<'_> {
-    /// Looks at the last part of the time in which both the worker and a job have waited.
     fn check(&self, visit @ (message, receipt): Visit<'_>) -> Verdict {
+        // Only the last part of the time counts in which both the worker and the job have waited.
+        let to = self.to.min(receipt.line);
+        let last_part = |ms| {
+            let part = Self { from: self.record.facts.log.before(to, ms), to, ..*self };
+            (self.from <= part.from && part.has_waited(visit, ms) && part.could_run(visit))
+                .then_some(part)
+        };
+
         // A recalled job can go to each other busy worker first.
         let allowed_ms = RECALL_MS * (1 + self.rivals().count() as u64);
-        let to = self.to.min(receipt.line);
-        let from = self.record.facts.log.before(to, allowed_ms);
-        let last_part = Self { from, to, ..*self };
+        let is_selected = last_part(allowed_ms).is_some_and(|it| match message.key {
+            Some(key) => it.has_key(message, key),
+            None => !it.is_avoided(message),
+        });
+        let overdue_ms =
+            message.key.and_then(|_| failures::overdue_ms(self.record, self.team, message.node));
+        let inherits_key = overdue_ms
+            .and_then(|ms| last_part(ms + allowed_ms))
+            .is_some_and(|it| it.is_only_rival_stuck(message));
         demand!(
-            from < self.from
-                || !last_part.has_waited(visit, allowed_ms)
-                || !last_part.could_run(visit),
+            !is_selected && !inherits_key,
             "no idle worker",
             "line {to}: sub {} is free since line {}, and job {:?} waits until line {}",
             self.worker.sub,
@@ -127,10 +142,8 @@ impl Idle<'_> {
     fn could_run(&self, visit @ (message, _): Visit<'_>) -> bool {
         self.is_linked(message)
             && self.has_credit(visit)
-            && message
-                .key
-                .map_or_else(|| !self.is_avoided(message), |key| self.has_key(message, key))
             && !self.may_be_blocked(message)
+            && !self.may_lack_number(message)
     }
 
     /// Whether the publisher knows the worker, and can recall the job from each other one.
@@ -154,9 +167,11 @@ impl Idle<'_> {
         let bytes: usize = held().map(|(it, _)| it.job.text.len() + OVERHEAD_BYTES).sum();
         // A job with a key can wait behind a repeat of its key.
         let is_new = receipt.repeats == 0 && message.key.is_none();
-        // A rival keeps a job without a key, unless it holds twice as many.
+        // A rival keeps a job without a key, unless it holds twice as many. A refusing worker is throttled.
         let has_claim = self.rivals().count() == 0
-            || message.key.is_some() && !record.may_hang(worker, message.node, from, to);
+            || message.key.is_some()
+                && failures::never_refuses(record, worker, message.node)
+                && !record.may_hang(worker, message.node, from, to);
         has_claim
             && held().count() < worker.role.prefetch
             && bytes < record.facts.nodes[&message.node].unhandled_max
@@ -186,9 +201,42 @@ impl Idle<'_> {
             let running = || record.visits(rival).filter(is_running);
 
             let hangs = running().any(|(_, it)| is_overdue(it) && to <= it.ended());
-            (hangs || draining(record, rival) <= from || choices.contains_key(&choice))
+            (hangs
+                || draining(record, rival, message.node) <= from
+                || choices.contains_key(&choice))
                 && running().all(|(job, it)| job.key != Some(key) || is_overdue(it))
         })
+    }
+
+    /// Whether the worker has one rival, which hangs all the time in a job of another node.
+    fn is_only_rival_stuck(&self, message: &Message<'_>) -> bool {
+        let is_stuck = |rival: &Player<'_>| {
+            let lasts = |(job, it): Visit<'_>| {
+                job.node != message.node && it.line <= self.from && self.to <= it.ended()
+            };
+            rival.role.style.held_max() == 1
+                && self.record.is_steady(rival, message.node, self.from, self.to - 1)
+                && self.record.visits(rival).any(lasts)
+        };
+        self.rivals().count() == 1 && self.rivals().all(is_stuck)
+    }
+
+    /// Whether the full inbox of another pool or subscriber may have kept a message from getting its sequence number.
+    fn may_lack_number(&self, message: &Message<'_>) -> bool {
+        let Self { record, team, from, to, .. } = *self;
+        let window = record.facts.window(message.line, message.line);
+        let sent = record
+            .published
+            .values()
+            .filter(|it| it.node == message.node && window.contains(&it.line));
+        let is_behind = |other: &Player<'_>| {
+            other.role.part.team() != Some(team)
+                && from < record.gone(other)
+                && record.visits(other).any(|(_, it)| it.line < to && from < it.ended())
+        };
+        message.receipts.iter().all(|it| from < it.line)
+            && sent.count() >= record.facts.nodes[&message.node].inbox
+            && record.players.values().any(is_behind)
     }
 
     /// Whether backpressure may have kept a job out of its pool. A full pool takes jobs again when it is half empty.

@@ -1,6 +1,7 @@
 //! The notes of a history, sorted by message and player, and the steps that can explain an outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use mainspring::Seq;
 use mainspring::node::{Gap, Slow, Undeliverable};
@@ -27,6 +28,8 @@ pub struct Record<'a> {
     pub players: BTreeMap<Sub, Player<'a>>,
     pub published: BTreeMap<JobId, Message<'a>>,
     pub asked: BTreeMap<JobId, Message<'a>>,
+    /// For a worker and a node with a time limit: where the worker was busy for about that long, or longer.
+    long_spans: BTreeMap<(Sub, Run), Vec<Range<Line>>>,
 }
 
 pub struct Player<'a> {
@@ -135,6 +138,7 @@ impl<'a> Record<'a> {
             players: BTreeMap::new(),
             published: BTreeMap::new(),
             asked: BTreeMap::new(),
+            long_spans: BTreeMap::new(),
         };
         for (line, entry) in log.entries() {
             if let Entry::Step(Step::Act { node, act }) = *entry {
@@ -142,7 +146,42 @@ impl<'a> Record<'a> {
             }
         }
         notes.iter().try_for_each(|(line, note)| record.add_note(*line, note))?;
+        for worker in record.players.values() {
+            for &node in record.policies.keys() {
+                let Some(limit) = record.limit_at(worker, node) else { continue };
+                let mut spans = record.busy_spans(worker, node);
+                spans.retain(|it| record.ms(it.start, it.end) + DELAY_MS >= limit);
+                record.long_spans.insert((worker.sub, node), spans);
+            }
+        }
         Ok(record)
+    }
+
+    /// Returns where a worker has run each job of a node, and where other jobs have kept it from beginning one.
+    fn busy_spans(&self, worker: &Player<'_>, node: Run) -> Vec<Range<Line>> {
+        let mut running = Vec::new();
+        let mut full = Vec::<Range<Line>>::new();
+        let mut ends = BTreeSet::new();
+        for (message, receipt) in self.visits(worker) {
+            let end = receipt.ended().min(self.gone(worker));
+            if message.node == node {
+                running.push(receipt.line..end);
+            }
+
+            ends.retain(|(end, _)| receipt.line < *end);
+            ends.insert((end, receipt.line));
+            let is_full = ends.len() >= worker.role.style.held_max();
+            let Some(&(freed, _)) = ends.first().filter(|_| is_full) else { continue };
+            match full.last_mut() {
+                Some(last)
+                    if message.node != node && self.ms(last.end, receipt.line) <= TICK_MS_MAX =>
+                {
+                    last.end = freed
+                }
+                _ => full.push(receipt.line..freed),
+            }
+        }
+        [running, full].concat()
     }
 
     fn add_act(&mut self, line: Line, node: Run, act: Act) {
@@ -369,23 +408,25 @@ impl<'a> Record<'a> {
         self.policies[&at].job_timeout_ms.filter(|_| team != Team::Servers)
     }
 
+    fn limit_at(&self, player: &Player<'_>, at: Run) -> Option<u64> {
+        self.job_timeout_ms(player.role.part.team()?, at)
+    }
+
     /// Whether a worker may have exceeded the time limit of a job before a line.
     pub fn may_be_overdue(&self, (message, receipt): Visit<'_>, line: Line) -> bool {
         let player = &self.players[&receipt.sub];
-        let limit = player.role.part.team().and_then(|it| self.job_timeout_ms(it, message.node));
+        let limit = self.limit_at(player, message.node);
         let end = line.min(receipt.ended()).min(self.gone(player));
         limit.is_some_and(|limit| self.ms(receipt.line, end) + DELAY_MS >= limit)
     }
 
-    /// Whether a node may have known of an overdue job at a worker, at some time between two lines.
+    /// Whether a node may have taken a worker for hung, at some time between two lines.
     pub fn may_hang(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
-        if player.role.part.team().and_then(|it| self.job_timeout_ms(it, at)).is_none() {
-            return false;
-        }
+        let Some(limit) = self.limit_at(player, at) else { return false };
         let since = self.facts.log.before(from, DELAY_MS);
-        let mut visits =
-            self.visits(player).filter(|(job, it)| job.node == at && since < it.ended());
-        self.facts.has_fault(from, to) || visits.any(|it| self.may_be_overdue(it, to))
+        let is_long =
+            |it: &Range<Line>| since < it.end && self.ms(it.start, to) + DELAY_MS >= limit;
+        self.facts.has_fault(from, to) || self.long_spans[&(player.sub, at)].iter().any(is_long)
     }
 
     /// How often the workers of a pool may have failed at a job before a line, without being lost.
@@ -393,7 +434,14 @@ impl<'a> Record<'a> {
         let has_failed = |it: &&Receipt<'_>| {
             it.refused.is_some_and(|(at, _)| at < line) || self.may_be_overdue((message, it), line)
         };
-        self.receipts(message, pool).filter(has_failed).count() + self.undecoded(pool, message)
+        // At a worker that cannot be reached, the time limit counts for each job.
+        let is_unreachable = |it: &&Player<'_>| {
+            self.limit_at(it, message.node).is_some()
+                && self.facts.may_break([message.node, it.node], message.line, line)
+        };
+        self.receipts(message, pool).filter(has_failed).count()
+            + self.team(Some(pool)).filter(is_unreachable).count()
+            + self.undecoded(pool, message)
     }
 
     /// How many workers of a pool may have failed to decode a job, so that it went on to another one.
