@@ -202,10 +202,19 @@ impl Schedule {
 
     /// Returns the workers that get new jobs, do not hang, and have not failed at this job.
     pub(super) fn untried(&self, job: &Job) -> impl Iterator<Item = &Worker> {
+        self.eligible(&job.avoids)
+    }
+
+    fn eligible(&self, avoided: &[u64]) -> impl Iterator<Item = &Worker> {
         let duty = self.preferred_duty();
         self.workers
             .iter()
-            .filter(move |it| it.duty == duty && !it.health.hangs && !job.avoids.contains(&it.id))
+            .filter(move |it| it.duty == duty && !it.health.hangs && !avoided.contains(&it.id))
+    }
+
+    /// Returns the workers that must not get a job: those that have failed at it, unless all have.
+    fn avoided<'a>(&self, job: &'a Job) -> &'a [u64] {
+        if self.untried(job).next().is_some() { &job.avoids } else { &[] }
     }
 
     /// Whether a job that has not begun at its `holder` should go to another worker.
@@ -221,7 +230,8 @@ impl Schedule {
         let is_freer = |other: &Worker| {
             self.credit_for(other, job.tag) > 0 && 2 * other.load() <= holder.load()
         };
-        self.untried(job).any(|other| other.duty != holder.duty || has_waited && is_freer(other))
+        self.eligible(self.avoided(job))
+            .any(|other| other.duty != holder.duty || has_waited && is_freer(other))
     }
 
     /// Whether the others have finished more jobs than all workers can hold, and this one none. Under a steady backlog
@@ -259,7 +269,7 @@ impl Schedule {
     fn assign_repeated(&mut self, duty: Duty) {
         let mut at = 0;
         while let Some(job) = self.repeated.get(at) {
-            let avoids = if self.untried(job).next().is_some() { &job.avoids[..] } else { &[] };
+            let avoids = self.avoided(job);
             match self.find_free(duty, job.tag, avoids) {
                 Some(index) => {
                     self.workers[index].assign(self.repeated.remove(at).expect("it was found"));
