@@ -253,13 +253,20 @@ impl TopicState {
 
     /// Ends a subscription of this node, with all its links. Returns false if there is none.
     pub(super) fn end_subscription(&self, receiver: u64, reason: Ended) -> bool {
-        let found = self.locals.lock().extract_if(.., |local| local.has_id(receiver)).next();
-        let Some(local) = found else { return false };
+        let mut locals = self.locals.lock();
+        let Some(index) = locals.iter().position(|local| local.has_id(receiver)) else {
+            return false;
+        };
+        // The worker of a node that leaves goes on until its pool has finished. It can still give a job back, or be
+        // dropped.
+        let goes_on = reason == Ended::Left && locals[index].worker().is_some();
+        let local = if goes_on { locals[index].clone() } else { locals.remove(index) };
+        drop(locals);
+
         local.enter(Phase::Ended(reason));
         if let Some(worker) = local.worker() {
             *local.listener.lock() = None;
-            // The worker of a node that leaves goes on until its pool has finished.
-            if reason != Ended::Left {
+            if !goes_on {
                 self.change_workers(&worker.pool, || worker.end(reason));
             }
         } else if reason == Ended::Removed {
