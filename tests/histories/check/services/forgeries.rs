@@ -4,70 +4,18 @@
 
 use mainspring::node::{AskError, Ended, Slow, Undeliverable};
 
+use super::written::{POLICY, WORKER, act, batch, begin, join, join_as, stall};
 use super::{judge, notes};
 use crate::log::{self, Entry, Line, Log};
-use crate::message::Flaw;
 use crate::services::{
     Act, Batch, Note, Outcome, Part, Policy, Refusal, Role, Route, Start, Style,
 };
-use crate::step::{Fault, Run, Settings, Step, Sub};
-use crate::world::World;
-use crate::written::{record, settings, take};
+use crate::step::{Step, Sub};
+use crate::written::{record, take};
 
 type Notes = Vec<(Line, Note)>;
 /// A promise, and a change of the notes that breaks it.
 type Forgery = (&'static str, fn(&mut Notes));
-
-const POLICY: Policy = Policy {
-    slow: Slow::Wait,
-    patience_ms: 4,
-    retain: 0,
-    redeliver: 1,
-    linger_ms: 0,
-    job_timeout_ms: None,
-    route: Route::Publisher,
-    waiting_max: 1024,
-};
-
-const WORKER: Role = Role {
-    part: Part::Worker { pool: 'x' },
-    id: None,
-    prefetch: 2,
-    style: Style::Plain,
-    work_ms: 2,
-    refused_percent: 0,
-};
-
-/// Starts two nodes. Node 1 sends.
-fn begin(world: &mut World, policy: Policy) {
-    for nth in [1, 2] {
-        let settings = Settings { capacity: 8, unhandled_max: 2000, ..settings(nth) };
-        let node = nth.into();
-        take(world, [Step::Start { node, settings }, Step::Act { node, act: Act::Open(policy) }]);
-    }
-}
-
-fn join(node: Run, sub: Sub, part: Part) -> Step {
-    let style = if part.team().is_some() { Style::Greedy } else { Style::Plain };
-    join_as(node, sub, Role { part, style, ..WORKER })
-}
-
-fn join_as(node: Run, sub: Sub, role: Role) -> Step {
-    let role = Role { id: Some(char::from(b'o' + sub as u8)), ..role };
-    Step::Act { node, act: Act::Join { sub, role } }
-}
-
-fn batch(count: usize, keys: u8) -> Batch {
-    Batch { count, pause_ms: 0, keys, odd_len: 500, odd_flaw: Flaw::None }
-}
-
-fn act(act: Act) -> Step {
-    Step::Act { node: 1, act }
-}
-
-fn stall(sub: Sub) -> Step {
-    Step::Fault { fault: Fault::Stall { sub }, ms: 3000 }
-}
 
 fn expose(log: &Log, forgeries: &[Forgery]) {
     let broken = |notes: &Notes| -> Vec<String> {

@@ -12,6 +12,7 @@
 //! | `requests` | the end of each ask |
 //! | `feeds` | what a plain subscriber sees, and that it does not block the publisher |
 //! | `coverage` | the situations that a long run has to show |
+//! | `written` | histories with fixed steps |
 //! | `forgeries` | each check fails on a log with a mistake |
 
 mod account;
@@ -25,6 +26,7 @@ mod recalls;
 mod record;
 mod requests;
 mod teams;
+mod written;
 
 pub use coverage::{REQUIRED, seen};
 
