@@ -44,7 +44,7 @@ use tokio::time::timeout;
 
 use super::remote::{Command, Remote};
 use super::state::{Halt, Source, TopicState};
-use crate::node::core::GOODBYE;
+use crate::node::core::{BoxFuture, GOODBYE};
 use crate::node::link::Request;
 use crate::node::peers::Place;
 use crate::node::reason::Ended;
@@ -85,6 +85,8 @@ struct Streams {
     recv: Option<RecvStream>,
     /// What the stream is taking.
     writing: [Bytes; 1],
+    /// Without a stream: the wait for a subscriber that has [`gone`]. It outlasts the steps, which can be frequent.
+    absence: Option<BoxFuture<'static, ()>>,
 }
 
 /// What happens next.
@@ -156,11 +158,12 @@ impl Publishing {
         requests: &mut [u8],
         over: Pin<&mut impl Future<Output = Ended>>,
     ) -> Step {
-        let Streams { send, recv, writing, .. } = streams;
+        let Streams { send, recv, writing, absence } = streams;
         if writing[0].is_empty() && send.is_some() {
             writing[0] = self.account.next_write().unwrap_or_default();
         }
         let (can_take, is_writing) = (self.account.can_take(), !writing[0].is_empty());
+        let watch_absence = || Box::pin(gone(self.topic.name.clone(), self.remote.clone())) as _;
         tokio::select! {
             biased;
             command = self.commands.recv() => Step::Command(command),
@@ -169,7 +172,9 @@ impl Publishing {
             reason = over => Step::Over(reason),
             written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
             taken = async { self.account.take().await }, if can_take => Step::Taken(taken),
-            () = gone(&self.topic.name, &self.remote), if recv.is_none() => Step::Over(Ended::Dropped),
+            () = async { absence.get_or_insert_with(watch_absence).await }, if recv.is_none() => {
+                Step::Over(Ended::Dropped)
+            }
         }
     }
 
@@ -181,7 +186,7 @@ impl Publishing {
                     return ControlFlow::Break(Ended::Down);
                 }
                 let writing = [self.answer.clone()];
-                *streams = Streams { send: Some(send), recv: Some(recv), writing };
+                *streams = Streams { send: Some(send), recv: Some(recv), writing, absence: None };
             }
             Command::Flush(backlog, done) => self.account.add_flush(backlog, done),
             Command::Stop(reason) => self.stop(reason),
@@ -242,13 +247,12 @@ impl Publishing {
 /// Waits until the node of a subscriber without a stream says that there is no such subscription.
 ///
 /// The subscriber's goodbye may have been lost. Or the subscriber is only busy with what it has received.
-async fn gone(topic: &str, remote: &Remote) {
-    let question = Question { topic: topic.to_owned(), subscription: remote.subscription };
+async fn gone(topic: String, remote: Arc<Remote>) {
+    let question = Question { topic, subscription: remote.subscription };
     loop {
         tokio::time::sleep(DETACHED_MAX).await;
         if let Some(connection) = remote.peer.connection()
-            // Boxed: each step of the link makes this future, and few poll it.
-            && Box::pin(ask_for_subscription(&connection, &question)).await == Some(false)
+            && ask_for_subscription(&connection, &question).await == Some(false)
         {
             return;
         }

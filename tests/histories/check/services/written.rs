@@ -86,6 +86,25 @@ fn a_job_that_each_worker_has_tried_is_recalled() {
     });
 }
 
+#[test]
+fn a_worker_that_ends_while_its_publisher_is_paused_loses_its_jobs() {
+    play(|world| {
+        begin(world, POLICY);
+        take(
+            world,
+            [join_as(2, 2, WORKER), Step::Settle, stall(2), act(Act::Publish(batch(1, 0)))],
+        );
+        let pause = Step::Fault { fault: Fault::Pause { node: 1 }, ms: 20_000 };
+        take(world, [Step::Wait { ms: 50 }, join_as(1, 1, WORKER), pause, Step::Wait { ms: 50 }]);
+        let cut =
+            Step::Fault { fault: Fault::Cut { node: 2, other: None, both_ways: true }, ms: 20_000 };
+        take(
+            world,
+            [cut, Step::Act { node: 2, act: Act::Drop { sub: 2 } }, Step::Wait { ms: 19_000 }],
+        );
+    });
+}
+
 /// Node 1 leaves, and its own worker gets the job of a lost one after that.
 fn inherit_while_leaving(world: &mut World, role: Role) {
     begin(world, POLICY);
