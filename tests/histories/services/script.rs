@@ -113,12 +113,20 @@ impl Script {
         }
     }
 
-    /// After all faults, each node is served again, and all nodes can leave.
+    /// After all faults, each node is served again although a player of each node may hang, and all nodes can leave.
     fn end(&mut self) {
         self.base.world.take(Step::Settle);
         for node in self.base.world.members() {
-            self.take_on(node, Self::send);
+            self.take_on(node, |script, node| {
+                let sub = script.sub(node).filter(|_| script.base.rng.u8(..3) > 0)?;
+                Some(Step::Fault { fault: Fault::Stall { sub }, ms: HANG_MS })
+            });
+            self.take_on(node, |script, node| {
+                let batch = Batch { count: 20, pause_ms: 1, ..script.batch() };
+                script.send_batch(node, batch)
+            });
         }
+        self.base.world.take(Step::Wait { ms: HANG_MS });
         self.base.world.take(Step::Settle);
 
         for node in self.base.world.members() {
