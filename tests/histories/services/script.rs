@@ -14,6 +14,8 @@ use crate::step::{AMPLE_MS, Call, Fault, Run, Step, Sub};
 const IDS: [char; 4] = ['p', 'q', 'r', 's'];
 /// A hung player outlasts each time limit, and the time in which a free worker has to get a job.
 const HANG_MS: u64 = 2500;
+/// A whole batch with texts of this length needs only a few packets.
+const SHORT_LEN_MAX: usize = 500;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Theme {
@@ -100,6 +102,18 @@ pub fn play(seed: u64) {
     script.end();
 }
 
+/// Whether the network has had a fault, and the cluster has settled since the last one.
+fn has_recovered() -> bool {
+    let is_healthy = log::select(|entry| match entry {
+        Entry::Step(Step::Fault { fault, .. }) if !matches!(fault, Fault::Stall { .. }) => {
+            Some(false)
+        }
+        Entry::Settled => Some(true),
+        _ => None,
+    });
+    is_healthy.contains(&false) && is_healthy.ends_with(&[true])
+}
+
 impl Script {
     fn begin(&mut self) {
         for _ in 0..self.base.pick([2, 3, 3]) {
@@ -115,14 +129,21 @@ impl Script {
 
     /// After all faults, each node is served again although a player of each node may hang, and all nodes can leave.
     fn end(&mut self) {
+        let is_feed = self.theme == Theme::Feeds;
         self.base.world.take(Step::Settle);
         for node in self.base.world.members() {
             self.take_on(node, |script, node| {
-                let sub = script.sub(node).filter(|_| script.base.rng.u8(..3) > 0)?;
+                let sub = script.sub(node).filter(|_| is_feed || script.base.rng.u8(..3) > 0)?;
                 Some(Step::Fault { fault: Fault::Stall { sub }, ms: HANG_MS })
             });
             self.take_on(node, |script, node| {
                 let batch = Batch { count: 20, pause_ms: 1, ..script.batch() };
+                // A hung subscriber has to exceed the smaller limits.
+                let batch = if is_feed {
+                    Batch { count: 40, odd_len: SHORT_LEN_MAX, ..batch }
+                } else {
+                    batch
+                };
                 script.send_batch(node, batch)
             });
         }
@@ -144,7 +165,7 @@ impl Script {
         }
     }
 
-    fn take_on(&mut self, node: Run, kind: Kind) {
+    fn take_on(&mut self, node: Run, kind: impl FnOnce(&mut Self, Run) -> Option<Step>) {
         if !self.base.world.is_stuck
             && let Some(step) = kind(self, node)
         {
@@ -253,6 +274,8 @@ impl Script {
     }
 
     fn batch(&mut self) -> Batch {
+        // After a fault, congestion control delays long texts for longer than the checks of times allow.
+        let len_max = if has_recovered() { SHORT_LEN_MAX } else { usize::MAX };
         let base = &mut self.base;
         let flaw = base.pick(base.flaws.clone());
         let is_of_codec = flaw.stops_encoding() || flaw.stops_decoding();
@@ -260,7 +283,7 @@ impl Script {
             count: base.pick([1, 3, 3, 10, 10, 20, 60]),
             pause_ms: base.pick([0, 0, 0, 1, 5, 50, 300]),
             keys: base.pick([0, 0, 1, 3, 8]),
-            odd_len: base.pick(base.lens.clone()),
+            odd_len: base.pick(base.lens.clone()).min(len_max),
             odd_flaw: if is_of_codec { flaw } else { Flaw::None },
         }
     }

@@ -78,7 +78,11 @@ pub fn is_final(
         record.receipts(message, pool).filter(|it| record.players[&it.sub].node == to);
     let has_worker = record.team(Some(pool)).any(|it| it.node == to);
     let has_refused = |it: &Receipt<'_>, refusal| it.refusal() == Some(refusal) && it.ended() < end;
-    let cannot_move = |from| key.is_some() || !has_untried(record, pool, message, from, end);
+    let cannot_move = |from| {
+        key.is_some()
+            || record.facts.nodes[&node].aborted < end
+            || !has_untried(record, pool, message, from, end)
+    };
     let may_be_spent = || {
         let losses = pools::losses(record, pool, node, line, end);
         losses.saturating_add(record.failures(pool, message, end)) > redeliver as usize
