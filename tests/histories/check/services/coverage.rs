@@ -58,7 +58,7 @@ pub fn seen(log: &Log) -> BTreeSet<String> {
             Entry::Step(step) => seen.add("step", &variant(step)),
             Entry::Note(Note::Drained { is_whole, .. }) => seen.add("drained", &variant(is_whole)),
             Entry::Note(Note::GiveBack { is_accepted, .. }) => {
-                seen.add("give_back", &variant(is_accepted))
+                seen.add("give_back", &variant(is_accepted));
             }
             _ => {}
         }

@@ -276,7 +276,7 @@ fn forged_refusals_are_found() {
         &log,
         &[
             ("finished or reported", |notes| {
-                conceal(notes, find!(notes, Note::Received { repeats: 1, .. }))
+                conceal(notes, find!(notes, Note::Received { repeats: 1, .. }));
             }),
             ("no needless repeat", |notes| _ = notes.remove(find!(notes, Note::Refused { .. }))),
             ("no needless loss", |notes| report(notes, Undeliverable::GivenBack)),
@@ -329,7 +329,7 @@ fn forged_outboxes_are_found() {
                 change!(notes, Note::Received { sub: it @ 1, .. } => *it = 2);
             }),
             ("order of an outbox", |notes| {
-                repeat(notes, find!(notes, Note::Received { sub: 2, .. }))
+                repeat(notes, find!(notes, Note::Received { sub: 2, .. }));
             }),
             ("no turn without a worker", |notes| reassign(notes, 2, 3)),
         ],

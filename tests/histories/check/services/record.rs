@@ -176,7 +176,7 @@ impl<'a> Record<'a> {
                 Some(last)
                     if message.node != node && self.ms(last.end, receipt.line) <= TICK_MS_MAX =>
                 {
-                    last.end = freed
+                    last.end = freed;
                 }
                 _ => full.push(receipt.line..freed),
             }
