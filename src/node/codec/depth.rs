@@ -18,6 +18,16 @@ const LARGE_STACK_BYTES: usize = DEPTH_MAX / 2 * (256 << 10);
 
 /// Runs the user's code on a thread with a large stack, and waits for it.
 pub(super) fn on_large_stack<T: Send>(run: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    let (mut run, mut value) = (Some(run), None);
+    run_on_thread(&mut || {
+        value = Some(run.take().expect("the thread calls this once")()?);
+        Ok(())
+    })?;
+    Ok(value.expect("the thread has succeeded"))
+}
+
+/// Not generic, since the code that starts a thread is large.
+fn run_on_thread(run: &mut (dyn FnMut() -> Result + Send)) -> Result {
     std::thread::scope(|scope| {
         let builder = std::thread::Builder::new().stack_size(LARGE_STACK_BYTES);
         let thread = builder.spawn_scoped(scope, || catching(run)).map_err(|error| {

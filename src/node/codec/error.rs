@@ -1,5 +1,6 @@
 //! Why a message cannot be encoded or decoded.
 
+use std::any::Any;
 use std::fmt::{self, Display};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -49,11 +50,17 @@ impl serde::de::Error for Error {
 /// Runs the user's code, and returns its panic as an error.
 #[inline]
 pub(super) fn catching<T, E: From<Error>>(run: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-        Err(Error::new(format_args!("panicked: {}", text.unwrap_or("no message"))).into())
-    })
+    match catch_unwind(AssertUnwindSafe(run)) {
+        Ok(result) => result,
+        Err(panic) => Err(error_of_panic(&*panic).into()),
+    }
+}
+
+#[cold]
+fn error_of_panic(panic: &(dyn Any + Send)) -> Error {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+    Error::new(format_args!("panicked: {}", text.unwrap_or("no message")))
 }
 
 /// Why a message is not sent.

@@ -259,7 +259,7 @@ impl<T: Message> Topic<T> {
         })
     }
 
-    /// Gives a job back to its pool, which repeats it. A job without a key goes to another worker if there is one.
+    /// Gives a job back to its pool, which repeats it. A job without a key prefers a worker that has not tried it.
     ///
     /// `worker` is the receiver, or its address, and `seq` the number with which it has returned the job. After the
     /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can

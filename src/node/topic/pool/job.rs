@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Instant;
 
 use smallbox::{SmallBox, smallbox, space::S4};
 use tokio::sync::oneshot;
@@ -80,18 +79,19 @@ impl AnyMessage {
     }
 }
 
+/// A job moves through several queues. Above 128 bytes, each move is a call of `memcpy`.
 pub(in crate::node::topic) struct Job {
     pub(in crate::node::topic) message: AnyMessage,
-    /// The message's sequence number, if it has one.
-    pub(in crate::node::topic) seq: Option<Seq>,
+    /// The message's sequence number, or 0.
+    seq: Seq,
     /// How many workers may have begun the job before, or have refused it.
     pub(in crate::node::topic) repeats: u32,
     /// The workers that have failed at the job. They get it again only if the pool has no other.
-    pub(in crate::node::topic) avoids: Vec<u64>,
+    pub(in crate::node::topic) avoids: Box<[u64]>,
     /// Of a request: waits for the answer.
     pub(in crate::node::topic) asker: Option<Asker>,
-    /// When the pool has got the job.
-    pub(super) added_at: Option<Instant>,
+    /// When the pool has got the job, by [`Pool::age_ms`](super::Pool::age_ms).
+    pub(super) added_at_ms: u32,
     pub(in crate::node::topic) tag: Tag,
 }
 
@@ -115,11 +115,17 @@ impl Job {
         key: Option<u64>,
     ) -> Self {
         let tag = Tag { order: 0, key, bytes: 0, is_repeated: false };
-        Self { message, seq, repeats: 0, avoids: Vec::new(), asker: None, added_at: None, tag }
+        let seq = seq.unwrap_or_default();
+        Self { message, seq, repeats: 0, avoids: Box::default(), asker: None, added_at_ms: 0, tag }
+    }
+
+    /// Returns the message's sequence number, if it has one.
+    pub(in crate::node::topic) fn seq(&self) -> Option<Seq> {
+        (self.seq > Seq::ZERO).then_some(self.seq)
     }
 
     pub(in crate::node::topic) fn label(&self) -> Label {
-        Label { seq: self.seq.unwrap_or_default(), repeats: self.repeats }
+        Label { seq: self.seq, repeats: self.repeats }
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) use worker::{Health, Profile};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -48,6 +48,7 @@ pub(super) struct Pool {
     state: Mutex<State>,
     /// Tells of each change while the pool lingers.
     changed: Notify,
+    created_at: Instant,
 }
 
 pub(super) struct Limits {
@@ -116,7 +117,13 @@ impl Pool {
             inlets: Mutex::default(),
             state: Mutex::default(),
             changed: Notify::new(),
+            created_at: now(),
         }
+    }
+
+    /// Returns the time since the pool was created. It wraps after 49 days, so only differences count.
+    fn age_ms(&self) -> u32 {
+        now().saturating_duration_since(self.created_at).as_millis() as u32
     }
 
     /// Changes the state, and then wakes the tasks that the change concerns.
@@ -289,9 +296,9 @@ impl Pool {
 
     /// Notes the time and the size of new jobs. That runs the program's code, so no lock is held.
     fn measure(&self, jobs: &mut [Job]) {
-        let now = now();
+        let now_ms = self.age_ms();
         for job in jobs {
-            job.added_at = Some(now);
+            job.added_at_ms = now_ms;
             if self.limits.bytes.is_some() {
                 job.tag.bytes = job.message.size().try_into().unwrap_or(u32::MAX);
             }
@@ -407,7 +414,9 @@ impl Pool {
     pub(super) fn stats(&self) -> PoolStats {
         let in_lanes: u64 = self.inlets.lock().receivers.iter().map(|(it, _)| it.unread()).sum();
         let schedule = &self.state.lock().schedule;
-        let first = schedule.waiting_jobs().filter_map(|job| job.added_at).min();
+        let now_ms = self.age_ms();
+        let oldest_ms =
+            schedule.waiting_jobs().map(|job| now_ms.wrapping_sub(job.added_at_ms)).max();
         let stats_of = |worker: &Worker| WorkerStats {
             node: worker.profile.node.clone(),
             id: worker.profile.name.clone(),
@@ -416,7 +425,8 @@ impl Pool {
         PoolStats {
             name: self.name.clone(),
             waiting: in_lanes + schedule.waiting() as u64,
-            oldest: first.map_or(Duration::ZERO, |first| now().saturating_duration_since(first)),
+            // Rounded up, so that 0 says that no job waits.
+            oldest: Duration::from_millis(oldest_ms.map_or(0, |ms| u64::from(ms) + 1)),
             workers: schedule.workers().iter().map(stats_of).collect(),
         }
     }

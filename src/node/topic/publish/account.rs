@@ -295,7 +295,9 @@ impl<T: Message> Drop for Account<T> {
 
         let mut rest = self.open.take_unsettled();
         let unsettled = rest.len();
-        rest.extend(self.input.take().into_iter().flat_map(Input::into_rest));
+        if let Some(input) = self.input.take() {
+            rest.extend(input.into_rest());
+        }
         let undelivered = rest.len() as u64;
         let untold = self.pace.missed();
         let messages = self.open.outgoing.sent() + untold + undelivered - unsettled as u64;

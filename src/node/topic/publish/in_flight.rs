@@ -273,7 +273,7 @@ impl InFlight {
     /// The worker has failed at a job. Another one gets it, if it has repeats left.
     fn repeat(&mut self, mut job: Job, reason: &Undeliverable) {
         if !job.avoids.contains(&self.worker.id) {
-            job.avoids.push(self.worker.id);
+            job.avoids = [&job.avoids[..], &[self.worker.id]].concat().into();
         }
         // The same worker would refuse the job again, and a key selects that worker.
         let has_chance = matches!(reason, Undeliverable::TimedOut | Undeliverable::GivenBack)

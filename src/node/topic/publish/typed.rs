@@ -38,7 +38,7 @@ impl<T: Message> AnyMessages for Messages<T> {
         node: &NodeId,
         reason: &Undeliverable,
     ) {
-        let messages = jobs.into_iter().map(|job| (job.seq, Some(job.message.into_typed::<T>())));
+        let messages = jobs.into_iter().map(|job| (job.seq(), Some(job.message.into_typed::<T>())));
         topic.report(messages.collect(), node, reason);
     }
 

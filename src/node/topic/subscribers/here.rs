@@ -120,13 +120,7 @@ impl TopicState {
         let address = receiver.address().cast();
         let mut sender = self.core.engine.sender(&receiver.address()).ok()?;
         let subscription = Subscription::of(id, plan, &mut receiver);
-        for gap in subscription.take_missing(|node| node.is_earlier_run_of(&self.core.id)) {
-            drop(self.tell_gap(&address, gap));
-            address.assign_sent();
-        }
-        if let Some(start) = start {
-            self.tell_too_old(&subscription, &address, start, replay.lacks);
-        }
+        self.tell_missing(&subscription, &address, start, replay.lacks);
         for (seq, message) in replay.messages {
             let label = Label { seq, repeats: 0 };
             sender.try_send(U::wrap(&self.core.id, label, None, T::clone(&message))).ok()?;
@@ -145,16 +139,23 @@ impl TopicState {
         Some(receiver)
     }
 
-    /// Tells a subscriber if it lacks messages of this node after its starting number.
-    fn tell_too_old(
+    /// Tells a subscriber if it lacks messages of this node, or of an earlier run, after its starting numbers.
+    fn tell_missing(
         &self,
         subscription: &Subscription,
         address: &Address<()>,
-        start: Start,
+        start: Option<Start>,
         lacks: Seq,
     ) {
+        for gap in subscription.take_missing(|node| node.is_earlier_run_of(&self.core.id)) {
+            drop(self.tell_gap(address, gap));
+            address.assign_sent();
+        }
         let lacks = lacks.max(self.sent_earlier);
-        if start.is_exact && lacks > start.after {
+        if let Some(start) = start
+            && start.is_exact
+            && lacks > start.after
+        {
             subscription.own.add_gap(Seq::new(start.after.get() + 1)..=lacks);
             let node = self.core.id.clone();
             drop(self.tell_gap(
