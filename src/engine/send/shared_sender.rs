@@ -300,7 +300,7 @@ impl<T: Send + 'static> fmt::Debug for SharedSender<T> {
 ///
 /// # Cancel safety
 ///
-/// A future that is dropped before it is ready has sent the value if the value had left the queue of waiting calls.
+/// A future that is dropped before it is ready has sent the value if the value had reached the lane.
 /// Otherwise it drops the value. [`into_inner`](Self::into_inner) tells which, and returns a value that was not sent.
 ///
 /// If the future is forgotten ([`std::mem::forget`]) after a poll, the value is sent in its turn.
@@ -312,12 +312,21 @@ pub struct SharedSending<'a, T: Send + 'static> {
     needs_seq: bool,
     /// After the first poll, if the value had to be queued.
     queued: Option<(Place, TaskWait)>,
+    /// The first poll has sent the value, and has yielded.
+    is_sent: bool,
     budget: ThreadBudget,
 }
 
 impl<'a, T: Send + 'static> SharedSending<'a, T> {
     fn new(queue: &'a Arc<SharedQueue<T>>, value: T, needs_seq: bool) -> Self {
-        Self { queue, value: Some(value), needs_seq, queued: None, budget: ThreadBudget::default() }
+        Self {
+            queue,
+            value: Some(value),
+            needs_seq,
+            queued: None,
+            is_sent: false,
+            budget: ThreadBudget::default(),
+        }
     }
 
     /// Cancels sending, and returns the value if it was not sent.
@@ -328,15 +337,22 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
 
     #[inline(always)]
     fn poll_outcome(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
-        ready!(self.budget.poll_proceed(cx));
+        // The value takes its place before the task yields. Otherwise later calls would pass it.
+        let yields = self.budget.poll_proceed(cx).is_pending();
         if let Some(value) = self.value.take() {
             match self.queue.submit(value, self.needs_seq) {
+                Submitted::Sent if yields => self.is_sent = true,
                 Submitted::Sent => return Poll::Ready(Ok(None)),
+                // The next poll is refused, too.
+                Submitted::Refused(error) if yields => self.value = Some(error.value),
                 Submitted::Refused(error) => return Poll::Ready(Err(error)),
                 Submitted::Queued(place) => self.queued = Some((place, TaskWait::default())),
             }
         }
-        self.poll_queued(cx)
+        if yields {
+            return Poll::Pending;
+        }
+        if std::mem::take(&mut self.is_sent) { Poll::Ready(Ok(None)) } else { self.poll_queued(cx) }
     }
 
     #[inline(never)]

@@ -256,7 +256,7 @@ impl<T: Send + 'static> Iterator for SharedMessages<'_, T> {
 #[must_use = "futures do nothing unless they are polled"]
 pub struct SharedReceiving<'a, T: Send + 'static> {
     queue: &'a Arc<WorkQueue<T>>,
-    /// After the first poll, if there was no message.
+    /// After the first poll, if there was no message or the task has yielded.
     call: Option<Arc<RecvCall<T>>>,
     task_wait: TaskWait,
     budget: ThreadBudget,
@@ -269,9 +269,12 @@ impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
     type Output = Result<(Seq, T), RecvError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let receiving = self.get_mut();
-        ready!(receiving.budget.poll_proceed(cx));
-        let Self { queue, call, task_wait, .. } = receiving;
+        let Self { queue, call, task_wait, budget } = self.get_mut();
+        if budget.poll_proceed(cx).is_pending() {
+            // The call takes its place before the task yields. Otherwise later calls would pass it.
+            *call = Some(queue.enqueue(CallKind::Task));
+            return Poll::Pending;
+        }
         loop {
             let waiting = match call {
                 Some(waiting) => waiting,

@@ -105,11 +105,25 @@ impl<T: Send + 'static> WorkQueue<T> {
             return Ok(Err(TryRecvError::Empty));
         }
 
+        Err(self.push_call(state, kind))
+    }
+
+    /// Has a call wait in the queue, also if a message is there.
+    #[cold]
+    pub(super) fn enqueue(self: &Arc<Self>, kind: CallKind) -> Arc<RecvCall<T>> {
+        self.push_call(self.state.lock(), kind)
+    }
+
+    fn push_call(
+        self: &Arc<Self>,
+        mut state: Guard<'_, QueueState<T>>,
+        kind: CallKind,
+    ) -> Arc<RecvCall<T>> {
         let call = RecvCall::new();
         state.calls.push_back(WaitingCall { call: call.clone(), kind });
         drop(state);
         self.serve();
-        Err(call)
+        call
     }
 
     /// The receiver has no message for a call. Returns what the call may be told: not `Closed`, if a message can still
