@@ -109,7 +109,7 @@ pub fn version_count<T: Send + Sync + 'static>(latest: &crate::Latest<T>) -> usi
 
 /// Lets the senders of a new receiver [`recall`] messages.
 pub fn allow_recalls<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
-    receiver.allow_recalls();
+    receiver.allow_recalls(crate::sync::Arc::default());
 }
 
 /// Withdraws the messages of a sender that its receiver has not begun. Returns their indices.

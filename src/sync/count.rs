@@ -29,10 +29,11 @@ impl Count {
         count
     }
 
-    /// Begins again at 0. An addition at the same moment can be lost.
-    pub(crate) fn reset(&self) {
+    /// Replaces the count. An addition at the same moment can be lost.
+    #[inline]
+    pub(crate) fn set(&self, count: u64) {
         // Relaxed: see `get`.
-        self.0.store(0, Relaxed);
+        self.0.store(count, Relaxed);
     }
 
     /// Raises the count to at least `least`, and returns it.

@@ -169,7 +169,7 @@ impl Shard {
             Occasion::Waiting | Occasion::Asked => sweeper.list.lock_or_request(),
         };
         while let Some(mut list) = lock(occasion) {
-            sweeper.listings.reset();
+            sweeper.listings.set(0);
             let part = list.begin_sweep(sweeper.added.take(), occasion);
             let has_waiters =
                 occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();

@@ -233,7 +233,9 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     pub(super) fn limit_for_recalls(&mut self, max: usize) -> usize {
         match &self.dependencies {
-            Some(dependencies) if dependencies.allows_recalls => usize::from(!self.drop_recalled()),
+            Some(dependencies) if dependencies.last_begun.is_some() => {
+                usize::from(!self.drop_recalled())
+            }
             _ => max,
         }
     }
@@ -241,7 +243,11 @@ impl<T: Send + 'static> EventReader<T> {
     /// Drops the next message if it was recalled, and returns whether it was.
     #[inline(never)]
     fn drop_recalled(&mut self) -> bool {
-        let Some((seq, value)) = self.runs.take_if_recalled() else { return false };
+        let Some((seq, value)) = self.runs.take_if_recalled() else {
+            let last_begun = self.dependencies.as_ref().and_then(|it| it.last_begun.as_ref());
+            last_begun.zip(self.runs.next_seq()).inspect(|(last, seq)| last.set(*seq));
+            return false;
+        };
         // The caller has not asked for this value, so a panic of its destructor is not the caller's.
         drop_catching(value, &mut None);
         self.dependencies.as_ref().inspect(|it| it.tell_observer(seq, Outcome::Recalled));

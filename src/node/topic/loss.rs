@@ -12,8 +12,8 @@ use crate::node::reason::Ended;
 /// How many bytes of an error's text the other node is told.
 const TEXT_MAX: usize = 300;
 
-/// A message that a subscriber on another node may not have handled. [`Topic::undelivered`](super::Topic::undelivered)
-/// yields them.
+/// A message that a pool, a skipped subscriber or another node may not have handled.
+/// [`Topic::undelivered`](super::Topic::undelivered) yields them.
 ///
 /// ```
 /// # let folder = tempfile::tempdir()?;
@@ -35,7 +35,7 @@ const TEXT_MAX: usize = 300;
 pub struct Undelivered<T> {
     /// The message.
     pub message: T,
-    /// The subscriber's node.
+    /// The subscriber's node. For a pool without a worker: that of its last worker, or this node if it never had one.
     pub node: NodeId,
     /// Why.
     pub reason: Undeliverable,

@@ -261,12 +261,13 @@ impl<T: Message> Topic<T> {
 
     /// Gives a job back to its pool, which repeats it. A job without a key prefers a worker that has not tried it.
     ///
-    /// `worker` is the receiver, or its address, and `seq` the number with which it has returned the job. After the
+    /// `worker` is the receiver, or its address. `seq` is the number with which it has returned the job, not
+    /// [`Delivery::seq`]. The repeat comes at once, so wait before this call if the job needs a pause. After the
     /// publisher's [`redeliver`](TopicOptions::redeliver) repeats, the job is undelivered. Later jobs of its key can
     /// run before it.
     ///
-    /// Returns false if that is no worker, if the job's publisher has gone, or if the job is finished or was given back
-    /// before. The next `recv` finishes a job, so call this before.
+    /// Returns false if that is no worker, or if the job's publisher has gone. Also returns false for a job that has
+    /// not begun, is finished, or was given back before. The next `recv` finishes a job, so call this before.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;
@@ -386,7 +387,7 @@ impl<T: Message> Topic<T> {
         self.state.flush()
     }
 
-    /// Creates a receiver of the messages that a subscriber on another node may not have handled.
+    /// Creates a receiver of the messages that a pool, a skipped subscriber or another node may not have handled.
     ///
     /// [`Undeliverable`] lists the reasons.
     ///

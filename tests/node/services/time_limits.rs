@@ -97,3 +97,15 @@ fn the_jobs_behind_a_hung_one_are_recalled_under_a_steady_backlog() {
         });
     });
 }
+
+#[test]
+fn a_job_that_has_not_begun_cannot_be_given_back() {
+    far_and_near(|here, there| {
+        let (mut inbox, theirs) = (worker(there, "a", 8), there.topic::<u32>("jobs").unwrap());
+        let mut publisher = here.topic::<u32>("jobs").unwrap().publisher();
+        (0..2).for_each(|job| publisher.send(job).unwrap());
+        until(|| inbox.len() == 2);
+        let (first, _) = inbox.recv_timeout(LONG).unwrap();
+        assert!(!(1..100).any(|later| theirs.give_back(&inbox, (first.get() + later).into())));
+    });
+}

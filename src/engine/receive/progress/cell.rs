@@ -92,7 +92,7 @@ impl ProgressCell {
         // The end also concerns the waiters for nothing else. They add themselves under the list's lock before their
         // last look.
         if seq == u64::MAX || self.waiters.has_waiters() {
-            self.own.vain_fences.reset();
+            self.own.vain_fences.set(0);
             self.wake_waiters(seq);
         } else if self.own.vain_fences.increment_alone() >= FENCED_PROGRESS {
             self.end_fences();
@@ -100,7 +100,7 @@ impl ProgressCell {
     }
 
     fn end_fences(&self) {
-        self.own.vain_fences.reset();
+        self.own.vain_fences.set(0);
         // Acquire: pairs with `add_waiter`: a waiter that has found FENCED is woken here. Relaxed on failure: the
         // fences go on.
         let unwatch = ord!("progress.unwatch", Acquire);

@@ -23,7 +23,7 @@ use crate::engine::error::BehindError;
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, Count};
 
 /// What has become of a message that a worker had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +83,8 @@ pub(crate) struct Dependencies {
     never_ends_early: bool,
     /// See [`outcome`](super::outcome).
     pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
-    /// Senders may recall messages, so the receiver checks each one.
-    pub(crate) allows_recalls: bool,
+    /// If senders may recall messages, so that the receiver checks each one: the number of the last that it has begun.
+    pub(crate) last_begun: Option<Arc<Count>>,
 }
 
 impl Dependencies {
@@ -302,7 +302,7 @@ impl Dependencies {
         self.publish(seq - 1);
         let allowed = self.cap(seq) == seq;
         self.blocked |= !allowed;
-        let checks_each = self.is_stage() | self.reports_next | self.allows_recalls;
+        let checks_each = self.is_stage() | self.reports_next | self.last_begun.is_some();
         self.limit_at_once = if checks_each { 0 } else { self.limit() };
         allowed
     }

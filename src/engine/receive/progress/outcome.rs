@@ -6,6 +6,7 @@
 use super::dependencies::{Dependencies, Outcome};
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
+use crate::sync::{Arc, Count};
 
 impl<T: Send + 'static> Receiver<T> {
     /// Sets the observer. It runs on the worker's thread, before the progress passes the message.
@@ -17,8 +18,10 @@ impl<T: Send + 'static> Receiver<T> {
     }
 
     /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
-    pub(crate) fn allow_recalls(&mut self) {
-        self.events.dependencies.get_or_insert_default().allows_recalls = true;
+    ///
+    /// The receiver keeps the number of the last message that it has begun in `last_begun`.
+    pub(crate) fn allow_recalls(&mut self, last_begun: Arc<Count>) {
+        self.events.dependencies.get_or_insert_default().last_begun = Some(last_begun);
     }
 
     /// From now on only [`finish`](Self::finish) moves the progress. Returns false if the receiver publishes none.

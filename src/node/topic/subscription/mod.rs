@@ -37,6 +37,7 @@ use super::loss::{Gap, Undeliverable};
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
+use crate::sync::Count;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
 use receipts::{SharedReceipts, Verdict};
@@ -46,6 +47,8 @@ pub(super) struct Subscription {
     pub(super) id: u64,
     pub(super) plan: Plan,
     pub(super) progress: Progress,
+    /// The number of the last job that a worker has begun. 0 for any other subscriber.
+    last_begun: Arc<Count>,
     /// Has the gaps among the messages of this node.
     pub(super) own: Frontier,
     /// Only the tasks of its links hold receivers of this.
@@ -118,7 +121,7 @@ impl Subscription {
         let observer = subscription.clone();
         receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome.into()));
         if subscription.is_worker() {
-            receiver.allow_recalls();
+            receiver.allow_recalls(subscription.last_begun.clone());
         }
         subscription
     }
@@ -128,6 +131,7 @@ impl Subscription {
             id,
             plan,
             progress,
+            last_begun: Arc::default(),
             own: Frontier::default(),
             phase: watch::Sender::new(Phase::Open),
             origins: Mutex::default(),
@@ -248,10 +252,10 @@ impl Subscription {
         Outcomes::Receipts(receipts)
     }
 
-    /// A worker gives a job back to its publisher. False if this is no worker, or the job counts as finished.
+    /// A worker gives a job back to its publisher. False if this is no worker, or it does not run that job.
     pub(super) fn give_back(&self, seq: Seq) -> bool {
         let awaits = |link: Arc<SharedReceipts>| link.receipts.lock().awaits_verdict(seq);
-        let is_open = self.is_worker()
+        let is_open = seq.get() <= self.last_begun.get()
             && self.progress.handled() < seq
             && self.observers.lock().iter().filter_map(Weak::upgrade).any(awaits);
         if is_open {

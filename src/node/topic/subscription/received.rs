@@ -27,7 +27,7 @@ pub struct Delivery<T> {
     pub node: NodeId,
     /// The message's sequence number there. A repeated message keeps its number.
     pub seq: Seq,
-    /// To how many lost workers of the pool the message was sent before. Each of them may have worked on it.
+    /// How often the job was repeated: a worker was lost, refused it, gave it back, or exceeded the time limit.
     pub repeats: u32,
     /// The message.
     pub message: T,
