@@ -48,6 +48,7 @@ const UNSAFE: &[&str] = &[
     "tests/engine/isolation.rs",
     "tests/engine/mixed/suspender.rs",
     "tests/engine/sandbox.rs",
+    "tests/fuzz/src/codec.rs",
     "tests/histories/entropy.rs",
 ];
 
