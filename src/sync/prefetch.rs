@@ -14,3 +14,10 @@ pub(crate) fn prefetch<T>(_address: *const T) {
         }
     }
 }
+
+/// Has the processor fetch the first and the last cache line of a value.
+#[inline(always)]
+pub(crate) fn prefetch_ends<T>(address: *const T) {
+    prefetch(address);
+    prefetch(address.wrapping_add(1).wrapping_byte_sub(1));
+}

@@ -26,6 +26,7 @@ use crate::engine::wait::{Budget, Deadline, Parker};
 use crate::sync::Arc;
 
 /// The write end of one lane. [`Sender`](crate::Sender) documents what the methods promise.
+#[repr(C)] // the budget follows what each message needs of the producer
 pub(crate) struct Writer<T> {
     pub(crate) shard: Arc<Shard>,
     pub(crate) producer: Producer<T>,
@@ -226,6 +227,8 @@ impl<T: Send + 'static> Writer<T> {
         let state = self.producer.state();
         if flags == NEEDS_RING {
             state.ring();
+            // A ring waits until the slot is written, and the slots of a seldom used lane are in no cache.
+            self.producer.prefetch();
             state.wake_receiver();
             return Ok(());
         }

@@ -103,6 +103,17 @@ impl RungKeys {
         }
     }
 
+    /// Returns the keys that follow the [first](Self::first), as far as they have a bit in the word.
+    #[inline]
+    pub(crate) fn later_low_keys(&self) -> impl Iterator<Item = usize> {
+        let mut word = self.word & self.word.wrapping_sub(1) & !HIGH_KEYS;
+        std::iter::from_fn(move || {
+            let key = (word != 0).then(|| word.trailing_zeros() as usize)?;
+            word &= word - 1;
+            Some(key)
+        })
+    }
+
     /// Removes the [first](Self::first) key.
     #[inline]
     pub(crate) fn remove_first(&mut self) {

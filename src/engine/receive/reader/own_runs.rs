@@ -7,6 +7,7 @@ use super::RunReader;
 use crate::engine::clock::Seq;
 use crate::engine::driver::SeqClaim;
 use crate::engine::lane::{Consumer, Run, SenderFences};
+use crate::sync::{prefetch, prefetch_ends};
 
 impl<T: Send + 'static> RunReader<T> {
     /// Assigns the sequence numbers of a lane. The current run is consumed. False if that needs a pass.
@@ -77,6 +78,19 @@ impl<T: Send + 'static> RunReader<T> {
         self.shard.prefetch();
         self.board.prefetch();
         self.inbox.prefetch();
+    }
+
+    /// Has the processor fetch the lanes that have rung, but for the first, which is read at once. With many lanes,
+    /// each one takes several cache misses, and those of the next would follow them.
+    #[inline(always)]
+    pub(super) fn prefetch_rung_lanes(&self) {
+        for place in self.rung.later_low_keys().filter_map(|key| self.other_lanes.get(key)) {
+            prefetch_ends(place);
+            if let Some(lane) = place {
+                prefetch(lane.state());
+                lane.prefetch();
+            }
+        }
     }
 
     /// Locks the shard, and claims the numbers of a lane's new messages.
