@@ -11,6 +11,8 @@
 //! | an SVG picture | the picture, embedded |
 //! | an example marked `rust,needs_net` | a doctest only with the feature `net` |
 //! | an example marked `rust,needs_router` | a doctest that is only compiled |
+//!
+//! The README's lists of pages and of features go there, too, so that each list is written once.
 
 use std::error::Error;
 use std::fmt::Write;
@@ -20,9 +22,11 @@ use std::{env, fs};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const PAGES: &str = "docs";
+const README: &str = "README.md";
 
 fn main() -> Result<()> {
     println!("cargo::rerun-if-changed={PAGES}");
+    println!("cargo::rerun-if-changed={README}");
     let out_dir = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo has set no OUT_DIR")?);
 
     for entry in fs::read_dir(PAGES)? {
@@ -33,7 +37,20 @@ fn main() -> Result<()> {
             fs::write(out_dir.join(entry.file_name()), page)?;
         }
     }
+
+    let readme = fs::read_to_string(README)?.replace("](docs/", "](");
+    for (heading, file) in [("The manual", "contents.md"), ("Features", "features.md")] {
+        fs::write(out_dir.join(file), link_pages(&section(&readme, heading)?)?)?;
+    }
     Ok(())
+}
+
+/// Returns the text below a heading of the README. Its own headings rise to the first level.
+fn section(readme: &str, heading: &str) -> Result<String> {
+    let text = readme.split("\n## ").find_map(|section| section.strip_prefix(heading));
+    Ok(text
+        .ok_or_else(|| format!("{README} has no section \"{heading}\""))?
+        .replace("\n###", "\n#"))
 }
 
 fn convert(path: &Path) -> Result<String> {
@@ -100,16 +117,20 @@ fn rustdoc_target(target: &str) -> Result<Option<String>> {
 }
 
 /// Returns the module that shows a page, if this build has it.
-fn module_of(page: &str) -> Option<&str> {
-    match page {
-        "engine" => Some("how_it_works"),
-        "events" => Some("own_events"),
-        "node" | "codecs" | "services" => has_feature("NET").then_some(page),
-        "object" => has_feature("OBJECT").then_some(page),
-        "trees" => has_feature("WEBSOCKET").then_some(page),
-        "sp" => (has_feature("SP") && env::var_os("CARGO_CFG_UNIX").is_some()).then_some(page),
-        _ => Some(page),
-    }
+fn module_of(page: &str) -> Option<String> {
+    let is_built = match page {
+        "node" | "codecs" | "services" => has_feature("NET"),
+        "object" => has_feature("OBJECT"),
+        "trees" => has_feature("WEBSOCKET"),
+        "sp" => has_feature("SP") && env::var_os("CARGO_CFG_UNIX").is_some(),
+        _ => true,
+    };
+    is_built.then(|| match page {
+        "supervise" | "cluster" | "node" | "object" | "sp" => page.to_owned(),
+        "engine" => "manual::how_it_works".to_owned(),
+        "events" => "manual::own_events".to_owned(),
+        _ => format!("manual::{page}"),
+    })
 }
 
 /// Returns a URL that contains the picture, since rustdoc copies no files.

@@ -35,55 +35,12 @@
 //! | see which receiver is slow | [`Engine::stats`] |
 //! | end everything in order | [`Engine::close`] |
 //!
-//! Calls that wait have an `_async` form for tasks, on any runtime.
+//! Tasks use the `_async` form of a call that waits, on any runtime. [A few calls](manual::embedding#tasks) have none.
 //!
-//! # The manual
-//!
-//! | page | topic |
-//! |---|---|
-//! | [Which do I take](choosing) | channel, group, topic, object or socket, and when another product |
-//! | [How it works](how_it_works) | the path of a message, the words, what blocks, the promises |
-//! | [Groups](groups) | many receivers, one order; choice by key; slow members |
-//! | [Progress](mod@progress) | waiting for others, stages, merges, followers |
-//! | [Events](own_events) | marks, gates, fences, notices, replies |
-//! | [States](states) | latest values, and cuts through many of them |
-//! | [Supervision](supervise) | tasks and threads that learn of each other's end, and are restarted |
-//! | [Journal first](journal_first) | a service that acts only on what is on the disk |
-//! | `node` and `codecs`, with the feature `net` | topics that span processes and machines, and their types |
-//! | [Commands](commands) | lines and files to topics and objects |
-//! | [Operations](operations) | nodes on several machines: deployment, keys, logs and metrics |
-//! | [Wire and state folder](wire) | what nodes send and store |
-//! | `object`, with the feature `object` | shared variables with one elected writer |
-//! | `trees`, with the feature `websocket` | objects for clients, routers and browsers |
-//! | `sp`, with the feature `sp` | sockets that talk to nanomsg and nng |
-//! | [Route](route) | the command that splits lines by a key |
-//! | [Clusters](cluster) | which processes of a cluster are there |
-//! | [Embedding](embedding) | threads, tasks, capacities, closing, statistics |
-//! | [C](c) | channels, topics and objects for C, C++ and other languages |
-//! | [Performance](performance) | figures beside other libraries |
-//! | [Verification](verification) | models, sanitizers, mutants, platforms |
-//! | [From crossbeam-channel](from_crossbeam) | what replaces each of its items, and what differs |
-//! | [From clocked-dispatch](from_clocked_dispatch) | what replaces each of its items |
-//! | [Contributing](contributing) | the map of the source, the checks, what is released |
+//! Begin with the [tutorial](manual::tutorial). The [manual] lists all pages, and [`error`] has the engine's errors.
 //!
 //! # Features
-//!
-//! None is on by default.
-//!
-//! | feature | adds |
-//! |---|---|
-//! | `serde` | serialization of statistics, [`Seq`], [`Event`], and errors that hold no value |
-//! | `ablation` | switches for `cargo perf ablation`, which cost time: not for services |
-//! | `tracing` | events for subscribers of the crate `tracing`: joins, leaves, slow receivers, connections |
-//! | `openmetrics` | statistics as text for Prometheus |
-//! | `tokio`, `smol` | [supervisors](supervise::Spawner) run their tasks on that runtime |
-//! | `sp` | sockets, without tokio and quinn; needs Unix |
-//! | `net` | nodes, which connect programs over QUIC; brings tokio and quinn, and includes `sp` |
-//! | `object` | shared objects; with `net` also across nodes |
-//! | `websocket` | objects over WebSocket; brings tokio and rustls, and includes `object` |
-//! | `ffi` | the functions of the [C interface](c); includes `net` and `websocket` |
-//! | `cli` | the `mainspring` command; not for libraries |
-
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/features.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(doctest)]
@@ -103,9 +60,10 @@ mod engine;
 // test of this module.
 #[cfg(all(feature = "ffi", not(test)))]
 mod ffi;
-mod guide;
 
 pub mod cluster;
+pub mod error;
+pub mod manual;
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod node;
@@ -120,17 +78,16 @@ pub mod supervise;
 #[doc(hidden)]
 pub use engine::parts;
 pub use engine::{
-    Address, AddressError, AdvanceError, Answer, AnswerError, AnswerTimeoutError, Arena,
-    BehindError, Broadcaster, BuildError, Builder, Claim, ClaimError, Clock, Closing, Cut,
-    CutError, Drive, Driver, Engine, Event, Follower, FollowerBuilder, FollowerGroup,
-    FollowerOptions, ForwardError, ForwardReason, ForwardTimeoutError, Forwarder, Frame, Group,
-    GroupTarget, HeldUp, Holder, Hook, Idle, LaneStats, Latest, Left, Marker, Merge, MergeError,
-    Messages, Notice, NotifyError, Options, Outbox, OutboxStats, Part, Permit, Prepared, Progress,
-    Publication, PublicationError, PublishError, PublishReason, Publisher, Reading, Reason,
-    Receiver, ReceiverStats, RecvError, RecvTimeoutError, Ref, Reply, SendBatchError, SendError,
-    SendTimeoutError, Sender, Sending, SendingBatch, Seq, SharedMessages, SharedReceiver,
-    SharedReceiving, SharedSender, SharedSending, SharedStamping, Skipped, Slot, Slowest, Snapshot,
-    Source, StageEnded, StampedError, Stamping, Stats, Target, Ticket, TryAnswerError,
-    TryForwardError, TryRecvError, TrySendError, WaitError, WaitTimeoutError, publish_all,
+    Address, Answer, Arena, Broadcaster, Builder, Claim, Clock, Closing, Cut, Drive, Driver,
+    Engine, Event, Follower, FollowerBuilder, FollowerGroup, FollowerOptions, Forwarder, Frame,
+    Group, GroupTarget, HeldUp, Holder, Hook, Idle, LaneStats, Latest, Left, Marker, Merge,
+    Messages, Notice, Options, Outbox, OutboxStats, Part, Permit, Prepared, Progress, Publication,
+    Publisher, Reading, Receiver, ReceiverStats, Ref, Reply, Sender, Sending, SendingBatch, Seq,
+    SharedMessages, SharedReceiver, SharedReceiving, SharedSender, SharedSending, SharedStamping,
+    Skipped, Slot, Slowest, Snapshot, Source, StageEnded, Stamping, Stats, Target, Ticket,
+    publish_all,
 };
-pub use guide::*;
+
+// The errors and the pages were released at the root. `.ci/api` shows these paths, so that it can compare them.
+#[cfg_attr(not(api_check), doc(hidden))]
+pub use {error::*, manual::*};

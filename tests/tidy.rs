@@ -8,6 +8,8 @@ mod imports;
 mod layout;
 #[path = "tidy/manual.rs"]
 mod manual;
+#[path = "tidy/released_paths.rs"]
+mod released_paths;
 
 use std::collections::BTreeMap;
 use std::fs;

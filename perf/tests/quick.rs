@@ -222,7 +222,7 @@ fn the_feed_passes_each_stopped_subscriber_and_has_a_delay_for_each_case() {
 fn the_record_of_the_engine_has_every_highlight_and_says_that_it_is_quick() {
     let record = stored(&["engine", "--quick"]);
     assert_eq!(record[0]["is_quick"], true);
-    for highlight in gauge::HIGHLIGHTS {
+    for highlight in gauge::HIGHLIGHTS.iter().chain(gauge::HANDLES) {
         let is_it = |it: &&serde_json::Value| {
             let name = it["what"].as_str().and_then(|what| what.split(':').next());
             name == Some(highlight.name) && it["peer"] == highlight.peer

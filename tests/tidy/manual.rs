@@ -204,19 +204,37 @@ fn doc_comments_link_to_headings_that_exist() {
     });
 }
 
-/// `docs/engine.md` names tests as `file::test`, such as `promises::o1_dense` and `loom::o5_clock_safety`, and files by
-/// their paths in `src/engine/`.
+/// `docs/engine.md` names files by their paths in `src/engine/`.
+#[test]
+fn every_file_that_the_manual_names_exists() {
+    let page = File::read("docs/engine.md").text;
+    for quoted in page.split('`').skip(1).step_by(2).filter(|quoted| quoted.ends_with(".rs")) {
+        assert!(root().join("src/engine").join(quoted).exists(), "docs/engine.md names {quoted}");
+    }
+}
+
+fn tests_of_promises() -> String {
+    let page = File::read("docs/verification.md").text;
+    page.split_once("| promise | kept by |").unwrap().1.to_owned()
+}
+
+#[test]
+fn each_promise_has_its_tests() {
+    let labels = |text: &str, opening| -> Vec<String> {
+        let rows = text.lines().filter_map(|line| line.strip_prefix::<&str>(opening));
+        rows.map(|row| row.chars().take_while(char::is_ascii_alphanumeric).collect()).collect()
+    };
+    let page = File::read("docs/engine.md").text;
+    let promises = page.split("\n## ").find(|section| section.starts_with("Promises")).unwrap();
+    assert_eq!(labels(promises, "- **"), labels(&tests_of_promises(), "| "));
+}
+
+/// A test is named as `file::test`, such as `promises::o1_dense` and `loom::o5_clock_safety`.
 #[test]
 fn every_test_that_the_manual_names_exists() {
-    let page = fs::read_to_string(root().join("docs/engine.md")).unwrap();
     let files = files();
     let mut named = 0;
-    for quoted in page.split('`').skip(1).step_by(2) {
-        if quoted.ends_with(".rs") {
-            let path = format!("src/engine/{quoted}");
-            let exists = files.iter().any(|file| file.path == path);
-            assert!(exists, "docs/engine.md names {path}, which does not exist");
-        }
+    for quoted in tests_of_promises().split('`').skip(1).step_by(2) {
         let Some((place, test)) = quoted.split_once("::") else { continue };
         let is_name = |word: &str| {
             word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
@@ -240,7 +258,7 @@ fn every_test_that_the_manual_names_exists() {
                 is_there && file.text.contains(&format!("fn {test}("))
             }
         });
-        assert!(exists, "docs/engine.md names {quoted}, which does not exist");
+        assert!(exists, "docs/verification.md names {quoted}, which does not exist");
     }
-    assert!(named >= 50, "docs/engine.md names {named} tests only");
+    assert!(named >= 50, "docs/verification.md names {named} tests only");
 }

@@ -1,10 +1,10 @@
-//! The few figures of the engine that the README repeats, in a table and in the plot.
+//! The few figures that other pages repeat: the README in a table and a plot, and the page on channels in a table.
 
 use crate::record::{Comparison, Record};
 use crate::table::{self, ABSENT};
 use crate::text::{page_table, wrap};
 
-/// One comparison of the engine's record.
+/// One comparison of a record.
 #[derive(Debug)]
 pub struct Highlight {
     /// The name of the measure, which is its text up to a colon.
@@ -13,50 +13,73 @@ pub struct Highlight {
     pub peer: &'static str,
     /// The text for a reader who does not know the scenarios.
     pub(crate) about: &'static str,
-    is_in_table: bool,
 }
 
-const fn plotted(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
-    Highlight { name, peer, about, is_in_table: false }
+const fn row(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
+    Highlight { name, peer, about }
 }
 
-const fn listed(name: &'static str, peer: &'static str, about: &'static str) -> Highlight {
-    Highlight { is_in_table: true, ..plotted(name, peer, about) }
-}
-
-/// The choice is fixed, with the losses: it does not depend on the results.
+/// The engine's figures in the README. The choice is fixed, with the losses: it does not depend on the results.
 #[rustfmt::skip]
 pub const HIGHLIGHTS: &[Highlight] = &[
-    listed( "`one-to-one`",       "crossbeam-channel", "one sender, one receiver"),
-    plotted("`one-to-one`",       "disruptor",         "one sender, one receiver"),
-    listed( "`many-to-one-4`",    "crossbeam-channel", "four senders, one receiver"),
-    plotted("`broadcast`",        "crossbeam-channel", "broadcast to four"),
-    listed( "`total-order-4`",    "sequencer-rtrb",    "four to four, in one order"),
-    plotted("`async-one-to-one`", "flume",             "one task to another"),
-    plotted("`ping-pong`",        "crossbeam-channel", "round trip"),
-    listed( "`ping-pong`",        "rtrb",              "round trip"),
-    plotted("`keyed`",            "crossfire",         "to one of four, by key"),
-    plotted("`async-ask`",        "tokio-mpsc",        "request with a reply"),
+    row("`one-to-one`",               "crossbeam-channel", "stream: one to one"),
+    row("`one-to-one`",               "rtrb",              "stream: one to one"),
+    row("`many-to-one-4`",            "crossbeam-channel", "stream: four to one"),
+    row("`many-to-many`",             "crossbeam-channel", "stream: four channels"),
+    row("`total-order-4`",            "sequencer-rtrb",    "stream: four, in one order"),
+    row("`ping-pong`",                "crossbeam-channel", "round trip"),
+    row("`ping-pong`",                "rtrb",              "round trip"),
+    row("`empty-poll`",               "crossbeam-channel", "polling: no message"),
+    row("`polled-stream`",            "rtrb",              "polling: a stream"),
+    row("`funnels`, 16 slots",        "tokio-mpsc",        "tasks: ten to one"),
+    row("`funnels-shared`, 16 slots", "kanal",             "tasks: ten share a sender"),
+    row("`mesh`, 1 token",            "tokio-mpsc",        "tasks: a mesh of actors"),
 ];
 
-/// The highlights that have a figure.
-pub(crate) fn found(engine: &Record) -> Vec<(&'static Highlight, &Comparison)> {
-    let find = |highlight: &'static Highlight| {
-        let comparison = engine.comparisons.iter().find(|it| {
+/// The README's table also has these. They would dwarf the other bars of the plot.
+#[rustfmt::skip]
+pub(crate) const EXTREMES: &[Highlight] = &[
+    row("20 to 275 bytes, ns", "crossbeam-channel", "bytes: frames of 20 to 275"),
+    row("20 to 275 bytes, ns", "nexus-logbuf",      "bytes: frames of 20 to 275"),
+    row("`churn`, churning",   "crossbeam-channel", "a new `Sender` for each message"),
+];
+
+/// Each use with both kinds of sending handle, beside the same peer.
+#[rustfmt::skip]
+pub const HANDLES: &[Highlight] = &[
+    row("`many-to-one-4`",            "crossbeam-channel", "four threads stream to one: `Sender`"),
+    row("`four-shared-to-one`",       "crossbeam-channel", "four threads stream to one: `SharedSender`"),
+    row("`funnels`, 16 slots",        "tokio-mpsc",        "ten tasks stream to one: `Sender`"),
+    row("`funnels-shared`, 16 slots", "tokio-mpsc",        "ten tasks stream to one: `SharedSender`"),
+    row("`mesh`, 1 token",            "tokio-mpsc",        "actors send single messages: `Sender`"),
+    row("`mesh-shared`, 1 token",     "tokio-mpsc",        "actors send single messages: `SharedSender`"),
+    row("`churn`, churning",          "crossbeam-channel", "a clone for each message: `Sender`"),
+    row("`churn`, sharing",           "crossbeam-channel", "a clone for each message: `SharedSender`"),
+];
+
+/// The highlights that have a figure in one of the records.
+pub(crate) fn found<'a>(
+    highlights: impl IntoIterator<Item = &'a Highlight>,
+    records: &[&'a Record],
+) -> Vec<(&'a Highlight, &'a Comparison)> {
+    let find = |highlight: &'a Highlight| {
+        let comparison = records.iter().flat_map(|record| &record.comparisons).find(|it| {
             it.what.split(':').next() == Some(highlight.name)
                 && it.peer.as_deref() == Some(highlight.peer)
         })?;
         (!comparison.figures.is_empty()).then_some((highlight, comparison))
     };
-    HIGHLIGHTS.iter().filter_map(find).collect()
+    highlights.into_iter().filter_map(find).collect()
 }
 
-/// The table of the README, and its method.
-pub(crate) fn block(engine: &Record) -> String {
-    let mut found = found(engine);
-    found.retain(|(highlight, _)| highlight.is_in_table);
+/// A table of highlights, and its method. The first record is the engine's.
+pub(crate) fn block<'a>(
+    highlights: impl IntoIterator<Item = &'a Highlight>,
+    records: &[&'a Record],
+) -> String {
+    let (found, engine) = (found(highlights, records), records[0]);
     let placements = table::placements(found.iter().map(|(_, comparison)| *comparison));
-    let mut header = vec!["messages of 8 bytes".to_owned(), "beside".to_owned()];
+    let mut header = vec!["use".to_owned(), "beside".to_owned()];
     header.extend(placements.iter().map(|placement| table::title("ratio", placement)));
 
     let row = |(highlight, comparison): &(&Highlight, &Comparison)| {
@@ -66,8 +89,9 @@ pub(crate) fn block(engine: &Record) -> String {
     };
     let rows: Vec<_> = found.iter().map(row).collect();
     let method = format!(
-        "The peer's time divided by ours (▲ faster, ▼ slower), as the median of rounds, by `perf/figures engine` \
-         on {}. A cache line's round trip between the cores: {}.",
+        "The peer's time divided by ours (▲ faster, ▼ slower), as the median of rounds, by `perf/figures` on {}. \
+         A message has 8 bytes unless its row names a size. A dash stands for a figure that was too noisy. A cache \
+         line's round trip between the cores: {}.",
         table::machine(&engine.head),
         engine.head.placements,
     );

@@ -5,12 +5,14 @@
 use std::path::Path;
 use std::{fs, io};
 
+use crate::headline::{EXTREMES, HANDLES, HIGHLIGHTS};
 use crate::record::{Record, at};
 use crate::{headline, latency, plot, table};
 
 const RECORDS: &str = "perf/measured";
 const README: &str = "README.md";
 const PERFORMANCE: &str = "docs/performance.md";
+const CHANNELS: &str = "docs/channels.md";
 const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
@@ -60,14 +62,20 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     performance.fill("latency", &block)?;
     let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
 
-    let engine = record("engine")?;
+    let (engine, bytes) = (record("engine")?, record("bytes")?);
+    let records: Vec<_> = engine.iter().chain(&bytes).collect();
+    let highlights = |lists: &[&'static [_]]| match engine {
+        Some(_) => headline::block(lists.iter().copied().flatten(), &records),
+        None => unmeasured("engine"),
+    };
     let mut readme = Page { path: README, text: read(README)? };
-    readme
-        .fill("headline", &engine.as_ref().map_or_else(|| unmeasured("engine"), headline::block))?;
+    readme.fill("headline", &highlights(&[HIGHLIGHTS, EXTREMES]))?;
+    let mut channels = Page { path: CHANNELS, text: read(CHANNELS)? };
+    channels.fill("handles", &highlights(&[HANDLES]))?;
     let plot = Page { path: PLOT, text: plot::svg(engine.as_ref()) };
 
     let is_stale = |page: &Page| !read(page.path).is_ok_and(|text| text == page.text);
-    Ok([performance, readme, plot, latency_plot].into_iter().filter(is_stale).collect())
+    Ok([performance, readme, channels, plot, latency_plot].into_iter().filter(is_stale).collect())
 }
 
 impl Page {

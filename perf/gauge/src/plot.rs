@@ -69,7 +69,7 @@ pub(crate) fn svg(engine: Option<&Record>) -> String {
             &text(20.0, 29.0, "start", INK, "perf/figures engine measures and draws this plot."),
         );
     };
-    let found = headline::found(engine);
+    let found = headline::found(headline::HIGHLIGHTS, &[engine]);
     let comparisons = || found.iter().map(|(_, comparison)| *comparison);
     let placements = table::placements(comparisons());
     let axis = Axis::spanning(comparisons().flat_map(|it| &it.figures).filter_map(|it| it.ratio));

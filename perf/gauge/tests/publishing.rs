@@ -35,6 +35,7 @@ impl Repository {
         let repository = Self(tempfile::tempdir().unwrap());
         fs::create_dir(repository.0.path().join("docs")).unwrap();
         repository.put("README.md", &block("headline"));
+        repository.put("docs/channels.md", &block("handles"));
         repository.put("docs/performance.md", &parts.map(block).concat());
         repository
     }

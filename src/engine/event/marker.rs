@@ -112,6 +112,14 @@ impl Marker {
 
     /// Submits a mark and waits for its number.
     ///
+    /// ```
+    /// let engine = mainspring::Engine::new();
+    /// let (mut tx, _rx) = engine.channel();
+    /// let opened = engine.marker().mark()?;
+    /// assert!(tx.send_stamped("buy")? > opened);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Lock-free: the mark gets its number at once. The call blocks the thread until a pass only with manual passes, or

@@ -53,6 +53,14 @@ impl Clock {
     /// A message that is sent after this returned t has a number above t. A pass may still be handing out a message up
     /// to t: `try_recv` waits for that pass. With manual passes and in a follower, the clock moves only at the end of
     /// the pass, so t can be below the number of a message that was just received.
+    ///
+    /// ```
+    /// let engine = mainspring::Engine::new();
+    /// let (mut tx, _rx) = engine.channel();
+    /// let sent = tx.send_stamped("buy")?;
+    /// assert_eq!(engine.clock().now(), sent);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     #[inline]
     pub fn now(&self) -> Seq {
         Seq::new(self.shard.now())
@@ -75,6 +83,14 @@ impl Clock {
     }
 
     /// Waits until the clock has reached `seq`, and returns its number then.
+    ///
+    /// ```
+    /// let engine = mainspring::Engine::new();
+    /// let (mut tx, _rx) = engine.channel();
+    /// std::thread::spawn(move || tx.send_batch(1..=3).is_ok());
+    /// assert_eq!(engine.clock().wait_for(3.into())?, 3.into());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///

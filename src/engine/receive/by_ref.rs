@@ -70,6 +70,14 @@ impl<T: fmt::Debug> fmt::Debug for Ref<'_, T> {
 impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message without moving or cloning it; waits until there is one.
     ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// tx.send([7u8; 256])?;
+    /// let block = rx.recv_ref()?; // stays in the lane
+    /// assert_eq!((block.seq(), block[0]), (1.into(), 7));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Blocks the thread until a message or a notice comes, or the receiver closes.

@@ -113,6 +113,15 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Sends a value; waits while the lane is full.
     ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// tx.send("buy")?;
+    /// assert_eq!(rx.recv()?.1, "buy");
+    /// drop(rx);
+    /// assert_eq!(tx.send("sell").unwrap_err().value, "sell");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Wait-free while the lane has a free slot, with [these exceptions](crate::how_it_works#blocking).
@@ -135,6 +144,15 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Sends a value if the lane has a free slot now.
     ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().options().capacity(1).channel()?;
+    /// tx.try_send("buy")?;
+    /// assert!(tx.try_send("sell").unwrap_err().is_full());
+    /// rx.recv()?;
+    /// tx.try_send("sell")?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Does not wait for the receiver. If the lane is full, the call may run a pass, and the passes that are
@@ -152,6 +170,14 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Sends a value; waits while the lane is full, but no longer than `timeout`.
     ///
+    /// ```
+    /// let (mut tx, _rx) = mainspring::Engine::new().options().capacity(1).channel()?;
+    /// tx.send("buy")?;
+    /// let sent = tx.send_timeout("sell", std::time::Duration::from_millis(1));
+    /// assert!(matches!(sent, Err(mainspring::error::SendTimeoutError::Timeout("sell"))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Blocks the thread while the lane is full, until the receiver reads or the time is up.
@@ -165,6 +191,14 @@ impl<T: Send + 'static> Sender<T> {
     }
 
     /// Sends a value; the task waits while the lane is full.
+    ///
+    /// ```
+    /// # smol::block_on(async {
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// tx.send_async("buy").await?;
+    /// assert_eq!(rx.recv_async().await?.1, "buy");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     ///
     /// # Cancel safety
     ///
@@ -201,6 +235,13 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// Values are published together as far as the lane has free slots for them. Their sequence numbers need not be
     /// adjacent.
+    ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// assert_eq!(tx.send_batch(["buy", "sell"])?, 2);
+    /// assert_eq!(rx.recv()?.1, "buy");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///
@@ -241,6 +282,14 @@ impl<T: Send + 'static> Sender<T> {
     }
 
     /// Reserves a free slot for a value that is not there yet; waits while the lane is full.
+    ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let permit = tx.reserve()?;
+    /// permit.send("buy")?; // does not wait
+    /// assert_eq!(rx.recv()?.1, "buy");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///
@@ -284,6 +333,13 @@ impl<T: Send + 'static> Sender<T> {
     /// When the call returns, the clock has reached the number. So every message that is sent after that has a higher
     /// number, on each thread that learns of the return.
     ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let seq = tx.send_stamped("buy")?;
+    /// assert_eq!(rx.recv()?, (seq, "buy"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Blocks the thread while the lane or the receiver's inbox is full, and until a pass has assigned the number.
@@ -301,6 +357,14 @@ impl<T: Send + 'static> Sender<T> {
     }
 
     /// Waits for the sequence number of the last message sent, and returns it.
+    ///
+    /// ```
+    /// let (mut tx, _rx) = mainspring::Engine::new().channel();
+    /// tx.send("buy")?;
+    /// tx.send("sell")?;
+    /// assert_eq!(tx.stamped()?, 2.into());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Blocking
     ///

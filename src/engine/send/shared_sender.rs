@@ -75,6 +75,15 @@ impl<T: Send + 'static> Drop for CloseOnDrop<T> {
 
 impl<T: Send + 'static> Sender<T> {
     /// Turns the sender into one that several threads can use by `&self`.
+    ///
+    /// ```
+    /// let (tx, mut rx) = mainspring::Engine::new().channel();
+    /// let orders = tx.into_shared();
+    /// orders.clone().send("buy")?;
+    /// orders.send("sell")?;
+    /// assert_eq!((rx.recv()?.1, rx.recv()?.1), ("buy", "sell"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn into_shared(self) -> SharedSender<T> {
         SharedSender::new(self)
     }

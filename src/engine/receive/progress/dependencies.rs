@@ -364,6 +364,14 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// From then on, the receiver publishes its progress each time that it asks for more. That costs a store, and a
     /// check whether a thread or task waits for it. A receiver without such a handle pays a branch.
+    ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let worker = rx.progress();
+    /// std::thread::spawn(move || rx.messages().for_each(|(_, order)| println!("{order}")));
+    /// worker.wait_for(tx.send_stamped("buy")?)?; // the order has been printed
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn progress(&mut self) -> Progress {
         let Self { shard, endpoint, events, .. } = self;
         let last_seq = events.last_seq();

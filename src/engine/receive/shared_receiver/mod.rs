@@ -83,6 +83,15 @@ impl<T: Send + 'static> Drop for CloseOnDrop<T> {
 
 impl<T: Send + 'static> Receiver<T> {
     /// Turns the receiver into one that several threads can use by `&self`: each message goes to one of them.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let jobs = rx.into_shared();
+    /// let other = jobs.clone();
+    /// tx.send_batch(["first", "second"])?;
+    /// assert_eq!((jobs.recv()?.1, other.recv()?.1), ("first", "second"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn into_shared(self) -> SharedReceiver<T> {
         let queue = WorkQueue::new(self);
         SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue }

@@ -128,6 +128,14 @@ impl Arena {
 
     /// Makes a frame with a copy of the bytes. Allocates if the arena's own memory has no room.
     ///
+    /// ```
+    /// let (mut tx, mut rx) = mainspring::Engine::new().channel();
+    /// let mut arena = mainspring::Arena::new();
+    /// tx.send(arena.copy(b"a packet"))?;
+    /// assert_eq!(&*rx.recv()?.1, b"a packet");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Panics
     ///
     /// If there are more than [`Frame::LEN_MAX`] bytes.

@@ -75,6 +75,19 @@ impl Outbox {
     /// The selection depends on the key's [`Hash`], and on how many receivers had joined the group before each member,
     /// or on the member's [id](Group::subscribe_as). So it is the same in each run of a program.
     ///
+    /// ```
+    /// let engine = mainspring::Engine::new();
+    /// let group = engine.group();
+    /// let workers = [group.subscribe(), group.subscribe()];
+    /// let mut outbox = engine.outbox();
+    /// let to_workers = outbox.add_group(&group)?;
+    /// outbox.send_keyed(to_workers, "account 7", 100)?;
+    /// outbox.send_keyed(to_workers, "account 7", -30)?;
+    /// drop(outbox);
+    /// assert!(workers.map(|mut worker| worker.messages().count()).contains(&2));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Blocking
     ///
     /// Blocks the thread while the member's lane is full, until the member reads, and while the outbox is full, until

@@ -1,10 +1,16 @@
-//! The pages of the manual under `docs/`, each as a module of the documentation.
-//!
-//! `docs/build.rs` prepares the pages for rustdoc. The `mod.rs` of each layer includes that layer's page.
+//! The manual: a tutorial, a page for each task, and the reference.
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/contents.md"))]
 
+// `docs/build.rs` prepares the pages of `docs/` for rustdoc. The `mod.rs` of each layer includes that layer's page.
 // The pages link to the public items by their names.
 #[cfg(doc)]
 use crate::*;
+
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/tutorial.md"))]
+pub mod tutorial {}
+
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/channels.md"))]
+pub mod channels {}
 
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/choosing.md"))]
 pub mod choosing {}
@@ -74,6 +80,9 @@ pub mod c {}
 
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/wire.md"))]
 pub mod wire {}
+
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/releases.md"))]
+pub mod releases {}
 
 #[doc = include_str!(concat!(env!("OUT_DIR"), "/performance.md"))]
 pub mod performance {}
