@@ -165,6 +165,37 @@ fn unsafe_code_is_where_it_may_be_and_argued() {
     });
 }
 
+/// The command shows what any program can do with the library.
+#[test]
+fn the_command_uses_no_hidden_item() {
+    let words = |line: &str| -> Vec<String> {
+        line.split(|c: char| !c.is_alphanumeric() && c != '_')
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    let mut hidden = Vec::new();
+    for file in files().iter().filter(|file| file.is_library()) {
+        for rest in file.text.split("#[doc(hidden)]").skip(1) {
+            let item = rest.split_once("pub ").unwrap().1.split(['(', ';']).next().unwrap();
+            let names = item.rsplit_once("::").or_else(|| item.split_once(' ')).unwrap().1;
+            hidden.extend(words(names));
+        }
+    }
+    assert!(hidden.contains(&"simulated".to_owned()), "{hidden:?}");
+
+    for file in files().iter().filter(|file| file.path.starts_with("src/command")) {
+        let paths = file.text.split("use mainspring::").skip(1);
+        let imported =
+            Vec::from_iter(paths.flat_map(|rest| words(rest.split(';').next().unwrap())));
+        for name in &hidden {
+            let is_called =
+                [".", "::"].iter().any(|before| file.text.contains(&format!("{before}{name}(")));
+            assert!(!is_called && !imported.contains(name), "{} uses {name}", file.path);
+        }
+    }
+}
+
 #[test]
 fn loom_is_asked_for_in_one_place() {
     check(|file, complain| {

@@ -379,10 +379,27 @@ impl Exchange {
         }
     }
 
-    /// Makes `leave` return false unless an observer's node has got this state, which is about to be published.
+    /// Makes `leave`, of the node or of the connector, return false unless this state has reached an observer's node.
     ///
-    /// The next call replaces the state.
-    #[doc(hidden)] // for the command `expose`
+    /// Otherwise `leave` only asks whether the home has the last states. A program that reports one value and ends
+    /// uses this to learn whether another process has the value. An observer in the same exchange may not count.
+    ///
+    /// Call this first, and then publish the state or a clone of it: an equal state with data of its own does not
+    /// count. An exchange has one required state, so the next call replaces it.
+    ///
+    /// ```
+    /// # #[cfg(feature = "net")] {
+    /// # use {mainspring::{Engine, node::Node, object::*}, std::time::Duration};
+    /// # let folder = tempfile::tempdir()?;
+    /// let node = Node::builder().state_dir(folder.path()).start(&Engine::new())?;
+    /// let exchange = Exchange::builder().of(&node);
+    ///
+    /// let state = ObjectState::new(b"done".to_vec().into());
+    /// exchange.require_arrival(&state);
+    /// assert!(!node.leave(Duration::from_millis(100)).wait()); // no observer has got it
+    /// # }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn require_arrival(&self, state: &ObjectState) {
         let mut required = self.shared.required.lock();
         *required = None; // first, because the state may be the same
