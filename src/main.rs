@@ -7,10 +7,7 @@ mod command;
 
 #[cfg(unix)]
 fn main() -> std::process::ExitCode {
-    match command::Cli::of_process().run() {
-        Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
-    }
+    command::Cli::of_process().run()
 }
 
 #[cfg(not(unix))]

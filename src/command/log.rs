@@ -8,7 +8,8 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::terminal::say;
+use super::stderr;
+use super::terminal::{printable, say};
 
 const VARIABLE: &str = "RUST_LOG";
 const TARGET: &str = "mainspring";
@@ -55,6 +56,6 @@ impl Write for Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        say(format_args!("{}", String::from_utf8_lossy(&self.0).trim_end()));
+        stderr::write_log(printable(String::from_utf8_lossy(&self.0).trim_end()) + "\n");
     }
 }

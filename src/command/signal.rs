@@ -20,7 +20,7 @@ pub(crate) enum Signal {
 }
 
 impl Signal {
-    fn number(self) -> libc::c_int {
+    pub(crate) fn number(self) -> libc::c_int {
         match self {
             Self::Hangup => SIGHUP,
             Self::Interrupt => SIGINT,

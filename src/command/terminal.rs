@@ -5,14 +5,13 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
+
+use super::stderr;
 
 /// Writes a message to standard error, with its control characters escaped.
-///
-/// The line is written in one piece, because processes may share standard error. A failure does not end the command.
 pub(crate) fn say(message: fmt::Arguments<'_>) {
-    let line = printable(&message.to_string()) + "\n";
-    io::stderr().write_all(line.as_bytes()).ok();
+    stderr::write_message(printable(&message.to_string()) + "\n");
 }
 
 /// Escapes the control characters in a name or a message, also tabs and line ends.

@@ -9,6 +9,8 @@ use crate::command::Failure;
 
 #[derive(Debug)]
 pub(crate) enum Error {
+    /// A prefix of `--subscribe` has so many bytes, and no message may have.
+    LongPrefix(usize),
     /// A file cannot be read.
     File(PathBuf, io::Error),
     /// The socket cannot be set up, or closed in order.
@@ -35,6 +37,10 @@ impl From<sp::Error> for Error {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (code, message) = match error {
+            Error::LongPrefix(bytes) => (
+                2,
+                format!("a prefix of {bytes} bytes matches no message: give a larger --recv-maxsz"),
+            ),
             Error::File(path, source) => (2, format!("{}: {source}", path.display())),
             Error::Socket(error) => (3, error.to_string()),
             Error::Send(error) => (3, format!("cannot send: {error}")),

@@ -10,6 +10,7 @@ use super::args::{Args, SocketType};
 use super::error::Error;
 use super::format::Format;
 use super::monitor;
+use crate::command::pipe::wait_while_read;
 
 /// How long the first broadcast waits for the outcome of the connections.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
@@ -35,7 +36,9 @@ impl<'a> Exchange<'a> {
     }
 
     pub(super) fn run(mut self, data: Option<Message>) -> Result<(), Error> {
-        thread::sleep(self.args.delay.0.unwrap_or_default());
+        if let Some(delay) = self.args.delay.0.filter(|delay| !delay.is_zero()) {
+            self.pause(delay)?;
+        }
         let exchanged = match (data, self.args.socket_type()) {
             (None, _) => self.listen(),
             (Some(data), SocketType::Rep | SocketType::Respondent) => self.answer(&data),
@@ -115,7 +118,7 @@ impl<'a> Exchange<'a> {
             if let Some(interval) = interval {
                 let rest = || interval.saturating_sub(began.elapsed());
                 while self.receive(rest())? && !rest().is_zero() {}
-                thread::sleep(rest());
+                self.pause(rest())?;
             }
         }
 
@@ -131,10 +134,10 @@ impl<'a> Exchange<'a> {
             return self.send_one(data);
         }
         // nanomsg queues a request without a peer, so there the wait for a peer is part of the receive.
-        match self.socket.send_timeout(data.clone(), self.recv_timeout) {
-            Err(sp::Error::TimedOut) => Ok(()),
-            sent => sent.map_err(Error::Send),
-        }
+        let sent = wait(self.args, self.recv_timeout, |time| {
+            unless_timed_out(self.socket.send_timeout(data.clone(), time))
+        });
+        sent?.unwrap_or(Ok(())).map_err(Error::Send)
     }
 
     fn await_reply(&mut self) -> Result<(), Error> {
@@ -153,16 +156,30 @@ impl<'a> Exchange<'a> {
                 sent => return sent.map_err(Error::Send),
             }
             let rest = self.send_timeout.checked_sub(began.elapsed());
-            let ready = self.probe.poll_any(rest.ok_or(Error::Send(sp::Error::TimedOut))?)?[0];
-            if ready.recv && !ready.send {
+            let ready = wait(self.args, rest.ok_or(Error::Send(sp::Error::TimedOut))?, |time| {
+                let ready = self.probe.poll_any(time).map(|all| all[0]);
+                ready.map(|it| (it.recv || it.send).then_some(it)).transpose()
+            });
+            if ready?.transpose()?.is_some_and(|ready| !ready.send) {
                 self.receive(Duration::ZERO)?;
             }
         }
     }
 
+    fn pause(&self, time: Duration) -> Result<(), Error> {
+        let sleep = |time| {
+            thread::sleep(time);
+            None::<()>
+        };
+        wait(self.args, time, sleep).map(drop)
+    }
+
     /// Prints the next message. Returns false if none comes in time, or none can come.
     fn receive(&mut self, timeout: Duration) -> Result<bool, Error> {
-        match self.socket.recv_timeout(timeout) {
+        // The end of a survey is a timeout, too. The next attempt then finds that nothing is asked.
+        let found =
+            wait(self.args, timeout, |time| unless_timed_out(self.socket.recv_timeout(time)));
+        match found?.unwrap_or(Err(sp::Error::TimedOut)) {
             Ok(message) => {
                 self.received += 1;
                 let printed = self.args.format().print(&message, &mut self.out);
@@ -174,4 +191,20 @@ impl<'a> Exchange<'a> {
             Err(error) => Err(Error::Receive(error)),
         }
     }
+}
+
+/// Waits for an attempt to find something within `limit`. A command that prints fails if its reader goes meanwhile.
+fn wait<T>(
+    args: &Args,
+    limit: Duration,
+    mut attempt: impl FnMut(Duration) -> Option<T>,
+) -> Result<Option<T>, Error> {
+    if args.format() == Format::No {
+        return Ok(attempt(limit));
+    }
+    wait_while_read(limit, attempt).map_err(Error::Output)
+}
+
+fn unless_timed_out<T>(result: Result<T, sp::Error>) -> Option<Result<T, sp::Error>> {
+    Some(result).filter(|result| !matches!(result, Err(sp::Error::TimedOut)))
 }

@@ -34,6 +34,11 @@ use exchange::Exchange;
 const REQUEST_LOSSES_MAX: u32 = 5;
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
+    let longest_prefix = args.subscribe.iter().map(|prefix| prefix.len()).max().unwrap_or(0);
+    if args.recv_maxsz > 0 && longest_prefix as u64 > args.recv_maxsz {
+        return Err(Error::LongPrefix(longest_prefix));
+    }
+
     let data = match &args.file {
         Some(path) => Some(read(path)?.into()),
         None => args.data.as_ref().map(|data| Message::from(data.as_bytes())),

@@ -14,6 +14,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
+use crate::command::stderr;
+
 /// Whether the demo is over.
 #[derive(Debug, Default)]
 pub(super) struct StopFlag {
@@ -72,6 +74,7 @@ impl Signals {
             flag::register_conditional_default(signal, Arc::clone(&seen))?;
             flag::register(signal, Arc::clone(&seen))?;
             low_level::pipe::register(signal, handlers.try_clone()?)?;
+            stderr::hurry_at(signal)?;
         }
         Ok(Self(ours))
     }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{IsTerminal, Read};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{process, thread};
@@ -10,10 +11,14 @@ use tokio::sync::watch;
 
 use super::error::Error;
 use crate::command::signal::Signal;
+use crate::command::stderr;
 use crate::command::terminal::say;
 
 /// How long a command that is told to end may take to tell the other nodes.
 pub(super) const FAREWELL: Duration = Duration::from_secs(1);
+
+/// How long the reader of answers may pause after an early end.
+const READER_PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Reads some files of the command again, and tells the user.
 pub(super) type Reload = Box<dyn Fn() + Send>;
@@ -24,6 +29,8 @@ pub(super) struct EarlyEnd {
     leave: OnceLock<Box<dyn Fn() + Send + Sync>>,
     action: OnEarlyEnd,
     reason: watch::Sender<Option<Error>>,
+    /// The command has printed something since the last look. Relaxed: it orders no other data.
+    has_printed: AtomicBool,
 }
 
 /// What a signal or a refusal does to a command.
@@ -35,6 +42,8 @@ pub(super) enum OnEarlyEnd {
     Close,
     /// The node leaves, and the process exits a moment later if it still runs: its output may block for ever.
     CloseThenExit,
+    /// The node leaves, and the command prints the answers that it has. The process exits if they are not read.
+    CloseThenPrint,
     /// The node leaves, and the process exits: the command may wait for input for ever.
     Exit,
 }
@@ -45,8 +54,12 @@ impl EarlyEnd {
         action: OnEarlyEnd,
         reloads: Vec<Reload>,
     ) -> Result<Arc<Self>, Error> {
-        let this =
-            Arc::new(Self { leave: OnceLock::new(), action, reason: watch::Sender::new(None) });
+        let this = Arc::new(Self {
+            leave: OnceLock::new(),
+            action,
+            reason: watch::Sender::new(None),
+            has_printed: AtomicBool::new(false),
+        });
         this.catch(Signal::Interrupt, || false)?;
         this.catch(Signal::Terminate, || false)?;
 
@@ -99,8 +112,9 @@ impl EarlyEnd {
     }
 
     fn begin(&self, reason: Error) {
-        let code = reason.exit_code().into();
-        let Some(leave) = self.leave.get() else { process::exit(code) };
+        stderr::hurry();
+        let code = reason.exit_code();
+        let Some(leave) = self.leave.get() else { exit(code) };
         if self.action == OnEarlyEnd::Exit && !reason.is_silent() {
             say(format_args!("error: {reason}"));
         }
@@ -110,12 +124,26 @@ impl EarlyEnd {
         }
 
         leave();
-        if self.action == OnEarlyEnd::CloseThenExit {
-            thread::sleep(FAREWELL);
+        match self.action {
+            OnEarlyEnd::Continue | OnEarlyEnd::Close => return,
+            OnEarlyEnd::CloseThenExit => thread::sleep(FAREWELL),
+            OnEarlyEnd::CloseThenPrint => self.wait_while_printing(),
+            OnEarlyEnd::Exit => {}
         }
-        if self.action != OnEarlyEnd::Close {
-            process::exit(code);
+        exit(code);
+    }
+
+    fn wait_while_printing(&self) {
+        self.note_printed();
+        while self.has_printed.swap(false, Ordering::Relaxed) {
+            thread::sleep(READER_PAUSE_MAX);
         }
+        say(format_args!("error: standard output is not read, so the last answers are lost"));
+    }
+
+    /// Standard output has taken some bytes. That delays the exit of [`OnEarlyEnd::CloseThenPrint`].
+    pub(super) fn note_printed(&self) {
+        self.has_printed.store(true, Ordering::Relaxed);
     }
 
     /// Blocks for good if another thread is ending the process.
@@ -135,4 +163,9 @@ impl EarlyEnd {
     pub(super) fn take_reason(&self) -> Option<Error> {
         self.reason.send_replace(None)
     }
+}
+
+fn exit(code: u8) -> ! {
+    stderr::flush();
+    process::exit(code.into())
 }

@@ -45,6 +45,8 @@ pub(crate) enum Error {
     Unread { after: Option<(String, u64)> },
     /// No subscriber has come, or moved, in this time.
     Timeout(Duration),
+    /// No line or state, as `what` says, has come in this time.
+    Silence { what: &'static str, time: Duration },
     /// Members that may have subscribers do not answer.
     Unreached(Unreached),
     /// A publisher has removed the subscriber.
@@ -130,6 +132,7 @@ impl fmt::Display for Error {
             Self::Timeout(time) => {
                 write!(f, "no subscriber has come or handled a line for {time:?}")
             }
+            Self::Silence { what, time } => write!(f, "no {what} has come for {time:?}"),
             Self::Unreached(error) => write!(f, "subscribers may be missing, {error}"),
             Self::Removed => f.write_str("a publisher has removed this subscriber"),
             Self::Unanswered { asked, failed, doubtful } => {

@@ -75,8 +75,9 @@ impl KeyArgs {
             }
             None => ("certificates", node.reload_certificates().err().map(|it| it.to_string())),
         };
+        let files = Vec::from_iter(self.files().into_iter().map(Path::to_string_lossy)).join(", ");
         match error {
-            None => say(format_args!("note: the {what} are reloaded")),
+            None => say(format_args!("note: the {what} are reloaded from {files}")),
             Some(error) => say(format_args!("warning: the {what} stay as they were: {error}")),
         }
     }

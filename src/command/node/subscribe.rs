@@ -1,19 +1,21 @@
 //! `mainspring subscribe`: prints the lines that are sent to a topic, on any node.
 
 use std::io::{self, Write};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::ArgAction;
 use mainspring::node::{Delivery, Gap, Topic};
-use mainspring::{Engine, Event, Receiver, Seq};
+use mainspring::{Engine, Event, Receiver, RecvTimeoutError, Seq};
 
 use super::connection::ConnectionArgs;
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use crate::command::json::{escape, write_number, write_text};
+use crate::command::pipe::wait_while_read;
 use crate::command::route::check_stdout;
 use crate::command::terminal::{Escapes, say};
-use crate::command::values::number;
+use crate::command::values::{number, time};
 
 /// How many lines are written before their publishers are told.
 const BATCH: usize = 1024;
@@ -37,6 +39,14 @@ pub(crate) struct Args {
     /// End after this many lines
     #[arg(short, long, value_name = "N", value_parser = number(1_usize..))]
     count: Option<usize>,
+
+    /// Give up when no line comes for this time, as 5, 200ms or 2m
+    #[arg(short, long, value_name = "TIME", value_parser = time)]
+    timeout: Option<Duration>,
+
+    /// Begin with the lines that running publishers have kept (`mainspring publish --retain`)
+    #[arg(long, conflicts_with = "pool")]
+    retained: bool,
 
     /// Share the lines with the other workers of this pool, instead of getting all of them
     #[arg(long, value_name = "NAME")]
@@ -64,13 +74,14 @@ With --json:
 Examples:
   mainspring subscribe greetings
   mainspring subscribe greetings --count 1 --json
+  mainspring subscribe ticks --retained --timeout 5     earlier lines, too; until 5 s of silence
   mainspring subscribe work > part-1                    several share `mainspring publish work -k 1`
   mainspring subscribe work --pool workers --id w1      another worker takes over what it leaves
   mainspring subscribe logs -j 10.0.0.2:7001 --secret-file cluster.secret
 
 Exit codes:
   0    it has printed --count lines
-  1    standard output cannot be written, or a publisher has removed the subscriber
+  1    --timeout is up, standard output cannot be written, or a publisher has removed the subscriber
   2    wrong usage
   3    the other nodes refuse this one: another secret, or its name is taken
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)
@@ -96,6 +107,9 @@ fn print(args: &Args, topic: &Topic<Bytes>) -> Result<(), Error> {
     }
     if let Some(lines) = args.prefetch {
         options = options.prefetch(lines);
+    }
+    if args.retained {
+        options = options.retained();
     }
 
     if args.json {
@@ -134,10 +148,10 @@ fn print_lines<T: Send + 'static>(
     let mut out = io::stdout().lock();
     let escapes = Escapes::of_stdout(args.json);
     let (mut left, mut batch) = (args.count.unwrap_or(usize::MAX), Vec::new());
+    let mut silent_since = Instant::now();
     while left > 0 {
         let (mut last, mut notice) = (Seq::ZERO, None);
-        // If the node has left instead, its reason comes first.
-        let first = lines.recv_event().map_err(|_| Error::Removed)?;
+        let first = next_event(&mut lines, args.timeout.unwrap_or(Duration::MAX), silent_since)?;
         let more = std::iter::from_fn(|| lines.try_recv_event().ok());
         for event in [first].into_iter().chain(more).take(BATCH.min(left)) {
             match event {
@@ -154,6 +168,9 @@ fn print_lines<T: Send + 'static>(
             }
         }
         out.write_all(&escapes.apply(&batch)).and_then(|()| out.flush()).map_err(Error::Output)?;
+        if !batch.is_empty() {
+            silent_since = Instant::now();
+        }
         batch.clear();
         lines.handled(last);
         if let Some(gap @ Gap { was_silent: false, .. }) = notice.as_ref().and_then(|it| it.get()) {
@@ -161,4 +178,20 @@ fn print_lines<T: Send + 'static>(
         }
     }
     Ok(())
+}
+
+/// Waits for a line or a notice, until the subscriber has had no line for `time`.
+fn next_event<T: Send + 'static>(
+    lines: &mut Receiver<T>,
+    time: Duration,
+    silent_since: Instant,
+) -> Result<Event<T>, Error> {
+    let rest = time.saturating_sub(silent_since.elapsed());
+    let found = wait_while_read(rest, |limit| match lines.recv_event_timeout(limit) {
+        Ok(event @ (Event::Message(..) | Event::Notice(..))) => Some(Ok(event)),
+        Ok(_) | Err(RecvTimeoutError::Timeout) => None,
+        // If the node has left instead, its reason comes first.
+        Err(_) => Some(Err(Error::Removed)),
+    });
+    found.map_err(Error::Output)?.unwrap_or(Err(Error::Silence { what: "line", time }))
 }

@@ -8,12 +8,13 @@ use std::io::{self, IsTerminal};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 use mainspring::Clock;
 
 use super::args::Args;
-use super::output::is_stdout_a_pipe;
 use super::warning::Warnings;
+use crate::command::bar::draw_target;
+use crate::command::pipe::is_stdout_a_pipe;
 
 /// The time between two updates.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
@@ -88,7 +89,7 @@ fn bar(bytes: Option<u64>) -> ProgressBar {
         }
         None => (ProgressBar::no_length(), "{spinner} {bytes} {msg} [{elapsed}]"),
     };
-    bar.set_draw_target(ProgressDrawTarget::stderr());
+    bar.set_draw_target(draw_target());
     // Both templates are valid. Without a template the bar would still show the bytes.
     if let Ok(style) = ProgressStyle::with_template(template) {
         bar.set_style(style);

@@ -51,7 +51,8 @@ pub(super) fn route(args: &Args) -> Result<Outcome, Error> {
     let destination = Destination::new(args, &mut protected)?;
     let inputs = Inputs::open(paths, memory.open_inputs, args.format(), &protected)?;
 
-    let (stop, notifier) = StopListener::new().map_err(Error::system("catching signals"))?;
+    let (stop, notifier) = StopListener::new(args.out.is_none(), args.quiet)
+        .map_err(Error::system("catching signals"))?;
     let engine = Engine::builder().capacity(LANE).build();
     let engine = engine.map_err(|error| Error::Engine(error.to_string()))?;
     let (distributor, feeds) = Distributor::new(&engine, args.writer_threads());

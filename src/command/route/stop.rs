@@ -4,6 +4,7 @@
 //!  Ctrl-C   ──▶ socket ─┐
 //!  TERM, HUP ─▶ socket ─┼─ poll ──▶ the reader: the only place where a run stops
 //!  a failed output ─────┤
+//!  a closed pipe ───────┤
 //!  inputs that may block┘
 //! ```
 //!
@@ -19,12 +20,16 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::error::Error;
 use crate::command::signal::Signal;
+use crate::command::{pipe, stderr};
 
 /// Polls the reasons to stop, together with inputs. The reader has it.
 #[derive(Debug)]
 pub(super) struct StopListener {
     signals: Vec<(Signal, UnixStream)>,
     output_failed: UnixStream,
+    /// The run writes to standard output, so it ends with the reader of that.
+    uses_stdout: bool,
+    quiet: bool,
 }
 
 /// Tells the reader that an output has failed. The outputs share it.
@@ -40,14 +45,18 @@ pub(super) enum Blocking {
 
 impl StopListener {
     /// Installs the signal handlers: from now on the first signal no longer ends the process.
-    pub(super) fn new() -> io::Result<(Self, StopNotifier)> {
+    pub(super) fn new(uses_stdout: bool, quiet: bool) -> io::Result<(Self, StopNotifier)> {
         let (output_failed, notifier) = UnixStream::pair()?;
         notifier.set_nonblocking(true)?;
         // `nohup` and a shell's `&` protect a process by letting it ignore these two.
         let heeded = [Signal::Interrupt, Signal::Hangup].into_iter().filter(|it| !it.is_ignored());
-        let signals = heeded.chain([Signal::Terminate]).map(|signal| Ok((signal, signal.catch()?)));
+        let signals = heeded.chain([Signal::Terminate]).map(|signal| {
+            let socket = signal.catch()?;
+            stderr::hurry_at(signal.number())?;
+            Ok((signal, socket))
+        });
         let signals = signals.collect::<io::Result<_>>()?;
-        Ok((Self { signals, output_failed }, StopNotifier(notifier)))
+        Ok((Self { signals, output_failed, uses_stdout, quiet }, StopNotifier(notifier)))
     }
 
     /// Returns a signal that has arrived.
@@ -72,6 +81,8 @@ impl StopListener {
             .map(AsFd::as_fd);
         let mut fds: Vec<PollFd<'_>> =
             stops.chain(inputs).map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
+        let input_count = fds.len() - self.signals.len() - 1;
+        fds.extend(pipe::poll_entry().filter(|_| self.uses_stdout && blocking == Blocking::Yes));
         let timeout = match blocking {
             Blocking::No => Some(&Timespec { tv_sec: 0, tv_nsec: 0 }),
             Blocking::Yes => None,
@@ -94,7 +105,11 @@ impl StopListener {
         if ready.next() == Some(true) {
             return Err(Error::OutputFailed);
         }
-        Ok(ready.position(|is_ready| is_ready))
+        // A closed pipe counts last: an input that is ready may have only its end left.
+        match ready.position(|is_ready| is_ready) {
+            Some(index) if index == input_count => Err(Error::ClosedPipe { quiet: self.quiet }),
+            index => Ok(index),
+        }
     }
 }
 

@@ -229,7 +229,8 @@ fn a_subscriber_warns_of_a_gap_and_goes_on_until_it_is_removed() {
     for line in [vec![b'x'; 2 << 20], b"next".to_vec()] {
         publisher.send_timeout(line.into(), LONG).unwrap();
     }
-    assert_eq!(lines_of(&mut subscriber.0.stdout).next().unwrap().unwrap(), "next");
+    let mut printed = lines_of(&mut subscriber.0.stdout);
+    assert_eq!(printed.next().unwrap().unwrap(), "next");
     assert!(topic.remove(&topic.subscribers()[0].address));
     let said: Vec<_> = lines_of(&mut subscriber.0.stderr).map(Result::unwrap).collect();
     let gap = "warning: 1 message from test is missing: the message is too large: 2097152 bytes";
@@ -243,7 +244,8 @@ fn an_exposer_fails_if_its_last_state_does_not_arrive() {
     let mut observer = user.piped("observe 1");
     let mut exposer = user.piped("expose 1 --exit --timeout 300ms");
     writeln!(exposer.0.stdin.as_ref().unwrap(), "first").unwrap();
-    assert_eq!(lines_of(&mut observer.0.stdout).next().unwrap().unwrap(), "first");
+    let mut printed = lines_of(&mut observer.0.stdout);
+    assert_eq!(printed.next().unwrap().unwrap(), "first");
     send_signal(&observer.0, "STOP");
     writeln!(exposer.0.stdin.as_ref().unwrap(), "last").unwrap();
     assert_eq!(exposer.0.wait().unwrap().code(), Some(1));

@@ -167,6 +167,27 @@ fn json_behind_a_comment_is_a_warning() {
 }
 
 #[test]
+fn an_exposer_warns_if_it_offers_only_the_last_line_of_a_document() {
+    let user = User::new();
+    for (content, args, warns) in [
+        ("port: 80\nhost: a\n", "in", true),
+        ("port: 80\nhost: a\n", "in --raw", true),
+        ("port: 80\nhost: a", "-", true),
+        ("port: 80\nhost: a\n", "in --whole", false),
+        ("port: 80\n\n", "in", false),
+        ("21\n{\"a\":1}\n", "in", false),
+        ("a,b\nc,d\n", "in --csv", false),
+    ] {
+        fs::write(user.path("in"), content).unwrap();
+        let mut exposer = user.piped(&format!("expose 1 {args} --exit --timeout 1ms"));
+        // An exposer of a file may have ended.
+        exposer.0.stdin.take().unwrap().write_all(content.as_bytes()).ok();
+        let said = Vec::from_iter(lines_of(&mut exposer.0.stderr).map(Result::unwrap));
+        assert_eq!(said.iter().any(|line| line.contains("--whole")), warns, "{args}: {said:?}");
+    }
+}
+
+#[test]
 fn an_empty_input_is_no_whole_state() {
     let output = User::new().run(&["expose", "1", "--whole", "--exit"]);
     assert_ended(&output, 1, "error: the last state has not arrived: the input is empty\n");

@@ -7,7 +7,9 @@ mod forms;
 mod namespaces;
 mod objects;
 mod operations;
+mod pipes;
 mod pools;
+mod retained;
 mod router;
 mod services;
 mod token_files;
@@ -18,6 +20,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tempfile::TempDir;
 
 use super::process::heed_signals;
@@ -73,6 +76,19 @@ struct Running(Child);
 impl Drop for Running {
     fn drop(&mut self) {
         self.0.kill().and_then(|()| self.0.wait()).ok();
+    }
+}
+
+impl Running {
+    /// Waits for the exit code, and leaves the input open. Fails if the process does not end.
+    #[track_caller]
+    fn code(&mut self) -> Option<i32> {
+        let pid = Pid::from_child(&self.0);
+        let (sender, ended) = std::sync::mpsc::channel();
+        let wait = move || waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);
+        std::thread::spawn(move || sender.send(rustix::io::retry_on_intr(wait).is_ok()));
+        assert_eq!(ended.recv_timeout(delivery::LONG), Ok(true), "the process has not ended");
+        self.0.wait().unwrap().code()
     }
 }
 

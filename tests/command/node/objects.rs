@@ -74,7 +74,7 @@ fn an_observer_of_a_tag_prints_each_report_once_also_when_the_home_leaves() {
     wait_until_shown(&user, "The home is first.");
     let (_observer, lines) = start(&user, "observe --tag 7 --name reader", "");
     let _staying = start(&user, "expose 100 --tag 7", "on\n");
-    assert_eq!(lines.recv_timeout(LONG).unwrap(), "100\ton");
+    assert_eq!(lines.recv_timeout(LONG).unwrap(), "100 #7\ton");
 
     for room in 1..=10 {
         if room == 6 {
@@ -83,7 +83,7 @@ fn an_observer_of_a_tag_prints_each_report_once_also_when_the_home_leaves() {
         }
         let (mut exposer, _) = start(&user, &format!("expose {room} --tag 7 --exit"), "on\n");
         assert!(exposer.0.wait().unwrap().success());
-        assert_eq!(lines.recv_timeout(LONG).unwrap(), format!("{room}\ton"));
+        assert_eq!(lines.recv_timeout(LONG).unwrap(), format!("{room} #7\ton"));
     }
 }
 
@@ -146,4 +146,13 @@ fn an_exposer_that_exits_waits_for_a_home_that_answers_late() {
     assert_eq!(output.recv_timeout(Duration::from_secs(1)), Err(RecvTimeoutError::Timeout));
     send_signal(&home.0, "CONT");
     assert_eq!(lines.recv_timeout(LONG).unwrap(), "late");
+}
+
+#[test]
+fn each_line_of_a_tag_names_its_object_with_all_tags() {
+    let user = User::new();
+    let _exposer = start(&user, r#"expose "heat" --tag 7 --tag "hall" --whole"#, "a\nb\n");
+    let printed = |args: &[&str]| user.run(&[&["observe", "-c1", "--tag=7"], args].concat()).stdout;
+    assert_eq!(text(&printed(&[])), "\"heat\" #\"hall\" #7\ta\n\"heat\" #\"hall\" #7\tb\n");
+    assert_eq!(text(&printed(&[r#""heat""#, r#"--tag="hall""#])), "a\nb\n");
 }

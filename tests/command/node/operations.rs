@@ -110,7 +110,7 @@ fn the_certificates_of_the_manual_work_and_sighup_reloads_them() {
     // Only a subscriber that has read the new files admits a node of the new authority.
     issue();
     subscriber.signal("HUP");
-    subscriber.expect("note: the certificates are reloaded");
+    subscriber.expect("note: the certificates are reloaded from node-1.pem, node-1.key, ca.pem");
     let members = user.run(&words(&format!("members -j {seed} {}", keys("node-3"))));
     assert_eq!(code(members.status), Some(0), "{members:?}");
 
@@ -144,6 +144,67 @@ fn sighup_changes_the_secret_and_no_line_is_lost() {
 
     let members = |file| user.run(&["members", "-j", &seed, "--secret-file", file]).status.code();
     assert_eq!([members("old"), members("new")], [Some(3), Some(0)]);
+}
+
+#[test]
+fn each_node_command_names_the_secret_file_that_it_has_reloaded() {
+    let user = User::new();
+    new_secret(&user, "key");
+    for command in [
+        "publish t",
+        "subscribe t",
+        "ask s",
+        "serve s -x cat",
+        "observe 1",
+        "expose 1",
+        "router -b ws://127.0.0.1:0",
+    ] {
+        let args = command.replacen(' ', " -v -l 127.0.0.1:0 --secret-file key ", 1);
+        let command = Watched::start(&user, &args);
+        command.expect("the node has started");
+        command.signal("HUP");
+        command.expect("note: the secrets are reloaded from key");
+    }
+}
+
+#[test]
+fn a_value_that_can_never_match_is_refused_at_the_start() {
+    let user = User::new();
+    for (args, advice) in [
+        (&*format!("observe 1 --voters a,{}", "b".repeat(256)), "1 to 255 bytes"),
+        ("observe 1 --voters a\nb", "as a,b,c"),
+        ("subscribe t --join 127.0.0.1:0", "port 0"),
+        ("subscribe t --join ws://127.0.0.1:1", "neither a host name nor"),
+        ("subscribe t --advertise 127.0.0.1:0", "port 0"),
+        ("subscribe t --pool=", "1 to 255 bytes"),
+        ("subscribe t --pool p --retained", "cannot be used with"),
+        ("publish t --require-pool=", "1 to 255 bytes"),
+        ("publish t --retain 1 --by round-robin", "only broadcasts"),
+        ("publish t --retain 1 --key 1", "cannot be used with"),
+        ("publish t --retain 1 --retain-bytes 0", "a size from 1"),
+        ("cat --sub -X socket --subscribe sport --recv-maxsz 4", "a larger --recv-maxsz"),
+    ] {
+        let mut command = Watched::start(&user, args);
+        command.expect(advice);
+        assert_eq!(command.finish(), Some(2), "{args}");
+    }
+}
+
+#[test]
+fn a_publisher_warns_when_its_lines_no_longer_reach_a_pool() {
+    let user = User::new();
+    let auditor = Watched::start(&user, "subscribe t");
+    let mut worker = Watched::start(&user, "subscribe t --pool workers --count 1");
+    let mut publisher = Watched::start(&user, "publish t -w2 --linger 10ms");
+    publisher.pass("first", &auditor);
+    assert_eq!(worker.finish(), Some(0));
+
+    let began = Instant::now();
+    while !publisher.lines.try_iter().any(|line| line.starts_with("warning: the pool \"workers\""))
+    {
+        assert!(began.elapsed().as_secs() < 60);
+        publisher.pass("next", &auditor);
+    }
 }
 
 #[test]

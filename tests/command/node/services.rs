@@ -311,6 +311,76 @@ fn an_interrupted_asker_names_its_open_request() {
     assert_eq!(asker.0.wait().unwrap().code(), Some(130));
 }
 
+/// The answers are more than a pipe holds, and more than a task's cooperative budget.
+#[test]
+fn a_signal_discards_no_answer_that_waits_behind_an_open_request() {
+    const ANSWERS: usize = 200;
+    for is_read in [true, false] {
+        let user = User::new();
+        let (node, _) = user.node();
+        let service = node.service::<Bytes, Bytes>("s").unwrap();
+        let mut inbox = service.serve_options().prefetch(2).open().unwrap();
+        let mut asker = user.piped("ask s -w1 -P1000");
+        write!(asker.0.stdin.as_ref().unwrap(), "{}", "x\n".repeat(ANSWERS + 2)).unwrap();
+        let mut next_reply = || inbox.recv_timeout(LONG).unwrap().1.1;
+        let _first = next_reply();
+        let answers = Vec::from_iter((0..ANSWERS).map(|number| format!("{number:02000}")));
+        for answer in &answers {
+            next_reply().send(answer.clone().into()).unwrap();
+        }
+        // With this prefetch, the last request comes only when the asker has all those answers.
+        let _last = next_reply();
+
+        send_signal(&asker.0, "TERM");
+        if is_read {
+            let printed = lines_of(&mut asker.0.stdout).map(Result::unwrap);
+            // The reader is slow on purpose: it takes longer than the command waits for a stopped one.
+            assert!(printed.inspect(|_| std::thread::sleep(Duration::from_millis(30))).eq(answers));
+            assert_eq!(said(&mut asker).filter(|line| line.ends_with(MAY_HAVE_RUN)).count(), 2);
+        } else {
+            assert!(said(&mut asker).any(|line| line.ends_with("the last answers are lost")));
+        }
+        assert_eq!(asker.code(), Some(143));
+    }
+}
+
+#[test]
+fn a_whole_input_is_one_request() {
+    let user = User::new();
+    let _server = user.serve(&["--raw"], &["sh", "-c", "tr '\\n' /"]);
+    assert_eq!(user.answers(&["-w1", "--whole"], "\u{feff}a\r\n\nb\n"), "a\r//b\n");
+    assert_eq!(user.answers(&["--whole", "--raw", "-Kkey"], "\u{feff}a\nb\n"), "\u{feff}a/b/\n");
+    assert_eq!(user.answers(&["--whole"], ""), "\n");
+
+    let line = "x".repeat(1023) + "\n";
+    assert_eq!(user.answers(&["--whole"], &line.repeat(1024)).len(), 1 << 20);
+    assert_failed(&user.ask(&["--whole"], &line.repeat(1025)), 4, HAS_NOT_RUN);
+    assert_failed(&user.ask(&["--whole"], &line.repeat(17 << 10)), 1, "than 16777216 bytes");
+    assert_eq!(user.ask(&["--whole", "hello"], "").status.code(), Some(2));
+}
+
+#[test]
+fn a_server_says_why_its_program_cannot_be_run() {
+    let user = User::new();
+    fs::create_dir(user.path("bin")).unwrap();
+    for file in ["bin/tool", "my script"] {
+        fs::write(user.path(file), "#!/bin/sh\n").unwrap();
+    }
+    for (program, ending) in [
+        ("./missing", r#"there is no program "./missing""#),
+        ("missing", r#"there is no program "missing" in PATH"#),
+        ("tool", r#"bin/tool" may not be run: it needs the permission to execute (chmod +x)"#),
+        ("./my script", "(chmod +x)"),
+        ("my script", "write ./ before a file of this folder"),
+        ("./bin", "that is a folder"),
+        ("tr a-z A-Z", "as separate words, without quotes around it, or after `sh -c`"),
+        ("sed s/a/b/", "`sh -c`"),
+    ] {
+        let mut command = user.command(&["serve", "s", "--exec", program]);
+        assert_failed(&command.env("PATH", user.path("bin")).output().unwrap(), 2, ending);
+    }
+}
+
 #[test]
 fn a_publisher_of_the_same_name_does_not_end_a_server() {
     let user = User::new();

@@ -10,6 +10,7 @@ use crate::command::demo::error::Error;
 use crate::command::demo::stop::{Signals, StopFlag};
 use crate::command::digits::group_digits;
 use crate::command::json::print_line;
+use crate::command::pipe::wait_while_read;
 
 /// The time between two lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +43,12 @@ pub(crate) fn show_lines(
 /// Waits for a signal until `deadline`. Returns whether there was one.
 pub(crate) fn wait_for_signal(signals: &Signals, deadline: Instant) -> Result<bool, Error> {
     let failed = |source| Error::System { what: "waiting for signals", source };
-    signals.wait(deadline).map_err(failed)
+    let limit = deadline.saturating_duration_since(Instant::now());
+    let found = wait_while_read(limit, |time| match signals.wait(Instant::now() + time) {
+        Ok(false) => None,
+        found => Some(found),
+    });
+    found.map_err(Error::Output)?.unwrap_or(Ok(false)).map_err(failed)
 }
 
 fn line(sample: &Sample) -> String {

@@ -20,12 +20,13 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
 use mainspring::Engine;
+use mainspring::node::NAME_MAX;
 use mainspring::object::{
     Denial, DescriptorError, Exchange, HomeOffer, ObjectDescriptor, TagDescriptor,
 };
 
 use super::connection::{Connection, ConnectionArgs, runtime};
-use super::early_end::{EarlyEnd, OnEarlyEnd, Reload};
+use super::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd, Reload};
 use super::error::Error;
 use crate::command::values::{number, size, time_within};
 use upstream::{Upstream, UpstreamArgs};
@@ -104,8 +105,15 @@ pub(crate) struct ExchangeArgs {
     lease: Duration,
 }
 
-fn voter(name: &str) -> Result<String, &'static str> {
-    Some(name.trim().to_owned()).filter(|name| !name.is_empty()).ok_or("a voter needs a name")
+/// A voter with a name that no node can have would count towards the size of the majority, and never vote.
+fn voter(name: &str) -> Result<String, String> {
+    let name = name.trim();
+    if !(1..=NAME_MAX).contains(&name.len()) || name.contains(char::is_control) {
+        return Err(format!(
+            "give the --name of each voter, as a,b,c: 1 to {NAME_MAX} bytes without control characters"
+        ));
+    }
+    Ok(name.to_owned())
 }
 
 impl ExchangeArgs {
@@ -154,8 +162,10 @@ impl ExchangeArgs {
         offer: HomeOffer,
         command: impl AsyncFnOnce(&Exchange, &Place) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        // As the home, it may still have large states for others.
-        self.run_and_leave(offer, Duration::from_secs(10), command).map(drop)
+        // As the home, it may still have large states for others. A client is never the home.
+        let within =
+            if self.upstream.upstream.is_some() { FAREWELL } else { Duration::from_secs(10) };
+        self.run_and_leave(offer, within, command).map(drop)
     }
 
     /// Runs a command, and lets the exchange leave `within` a time. Returns whether its last states have arrived.

@@ -1,10 +1,10 @@
 //! `mainspring observe`: prints the states of an object, or of all objects with a tag.
 
 use std::cell::Cell;
-use std::io::{self, IsTerminal, Write};
-use std::pin::Pin;
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::pin::pin;
 use std::task::{Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 use mainspring::object::{
@@ -13,12 +13,15 @@ use mainspring::object::{
 };
 use serde::de::IgnoredAny;
 use serde_json::json;
+use tokio::time::sleep;
 
 use super::{ExchangeArgs, Place, Subject, SubjectArgs, watched};
 use crate::command::json::write_text;
+use crate::command::node::connection::PATIENCE;
 use crate::command::node::error::Error;
+use crate::command::pipe::reader_gone;
 use crate::command::terminal::{Escapes, say};
-use crate::command::values::number;
+use crate::command::values::{number, time};
 
 /// Print the states of a shared object, from this machine or others.
 ///
@@ -38,6 +41,10 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "N", value_parser = number(1_u64..))]
     count: Option<u64>,
 
+    /// Give up when no new state comes for this time, as 5, 200ms or 2m
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    timeout: Option<Duration>,
+
     #[command(flatten)]
     pub(in crate::command) exchange: ExchangeArgs,
 }
@@ -48,13 +55,13 @@ const AFTER_HELP: &str = r#"With --json:
 
 Examples:
   mainspring observe '"temperature"'
-  mainspring observe '{"room":1}' --tag '"sensor"' --count 1
-  mainspring observe --tag '"sensor"'           each line has the object, a tab, and the state
+  mainspring observe '{"room":1}' --tag '"sensor"' --count 1 --timeout 5
+  mainspring observe --tag '"sensor"'      each line has the object and its tags, a tab, and the state
   mainspring observe '"temperature"' --upstream ws://127.0.0.1:3001
 
 Exit codes:
   0    it has printed --count states
-  1    standard output cannot be written
+  1    --timeout is up, or standard output cannot be written
   2    wrong usage
   3    the other nodes or the upstream refuse this command
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)
@@ -83,33 +90,51 @@ async fn observe(
             (watched(exchange.tag_observe_contract(tag).build(), &denied, warn_of_losses()), true)
         }
     };
-    let states = streams.flat_map_unordered(None, |mut states: ObjectStateStream| {
+    let mut states = streams.flat_map_unordered(None, |mut states: ObjectStateStream| {
         stream::poll_fn(move |cx| {
             let next = ready!(states.poll_next_unpin(cx));
             Poll::Ready(next.map(|state| (states.descriptor().clone(), !states.is_repeat(), state)))
         })
     });
-    let mut states = states.peekable();
-    let first = tokio::time::timeout(Duration::from_secs(3), Pin::new(&mut states).peek());
-    if first.await.is_err() && io::stderr().is_terminal() {
-        say(format_args!("note: waiting for an exposer; see `mainspring objects`"));
-    }
+
     let escapes = Escapes::of_stdout(args.json);
+    let time = args.timeout.unwrap_or(Duration::MAX);
     let mut left = args.count.unwrap_or(u64::MAX);
-    while left > 0
-        && let Some((object, is_new, state)) = states.next().await
-    {
+    let mut silent_since = Instant::now();
+    let mut may_note = io::stderr().is_terminal();
+    let mut reader_gone = pin!(reader_gone());
+    while left > 0 {
+        let next = tokio::select! {
+            biased;
+            next = states.next() => next,
+            error = &mut reader_gone => return Err(Error::Output(error)),
+            () = sleep(time.saturating_sub(silent_since.elapsed())) => {
+                return Err(Error::Silence { what: "state", time });
+            }
+            () = sleep(PATIENCE), if std::mem::take(&mut may_note) => {
+                say(format_args!("note: waiting for an exposer; see `mainspring objects`"));
+                continue;
+            }
+        };
+        let Some((object, is_new, state)) = next else { break };
+
         place.early_end().halt_if_exiting(); // then all states become stale
         left -= u64::from(is_new);
-        let line = match (args.json, is_new) {
-            (true, _) => json_line(&object, &state),
+        let mut out = BufWriter::new(io::stdout().lock());
+        let mut print = |line: &[u8]| out.write_all(&escapes.apply(line));
+        let printed = match (args.json, is_new) {
+            (true, _) => print(&json_line(&object, &state)),
             (false, true) if names_objects => {
-                [object.json_to_string().as_bytes(), b"\t", &state.data, b"\n"].concat()
+                named_lines(&object, &state.data).try_for_each(|line| print(&line))
             }
-            (false, true) => [&state.data[..], b"\n"].concat(),
-            (false, false) => Vec::new(),
+            (false, true) => print(&[&state.data[..], b"\n"].concat()),
+            (false, false) => Ok(()),
         };
-        io::stdout().write_all(&escapes.apply(&line)).map_err(Error::Output)?;
+        printed.and_then(|()| out.flush()).map_err(Error::Output)?;
+
+        if is_new {
+            silent_since = Instant::now();
+        }
         if let Some(reason) = state.freshness.reason().filter(|_| !args.json) {
             say(format_args!("note: {object} is stale: {reason}"));
         }
@@ -135,6 +160,13 @@ fn warn_of_losses() -> impl FnMut(&TagObserveContract) -> Option<Denial> {
         }
         contract.denial()
     }
+}
+
+/// Puts the object and its tags before each line of a state.
+fn named_lines(object: &ObjectDescriptor, data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let name = object.to_string();
+    data.split(|byte| *byte == b'\n')
+        .map(move |line| [name.as_bytes(), b"\t", line, b"\n"].concat())
 }
 
 fn json_line(object: &ObjectDescriptor, state: &ObjectState) -> Vec<u8> {

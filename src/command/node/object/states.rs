@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
+use super::observe::is_json;
 use crate::command::node::error::Error;
 use crate::command::route::{Batch, Records};
 use crate::command::terminal::say;
@@ -22,12 +23,14 @@ impl States {
     pub(super) fn read(mut self, mut offer: impl FnMut(Bytes)) -> Result<(), Error> {
         let is_file = self.records.are_files();
         let (mut has_text, mut ends_blank, mut has_warned) = (false, false, false);
+        let mut document = Document::default();
         while let Some(batch) = self.records.next_batch().map_err(Error::Input)? {
             if self.is_whole {
                 let text = self.read_rest(&batch)?;
                 let state = if self.is_raw { &text } else { text.trim_ascii_end() };
                 return self.fit(text.slice_ref(state), &batch).map(offer);
             }
+            document.add(&batch, is_file);
             for (line, _) in batch.lines() {
                 if self.is_raw {
                     offer(self.fit(line, &batch)?);
@@ -54,6 +57,9 @@ impl States {
         }
         if self.is_whole {
             return Err(Error::StateLost("the input is empty"));
+        }
+        if document.has_several_lines() && !has_warned && !self.records.is_table() {
+            warn("only the last line stays as the state: give --whole to offer all lines as one");
         }
         if ends_blank && has_text && !is_file {
             warn("the last line is empty, and so is the state");
@@ -88,6 +94,33 @@ impl States {
             return Err(invalid(of, format!("a state is longer than {max} bytes")));
         }
         Ok(state)
+    }
+}
+
+/// Tells a text such as `config.yaml` from a series of states: lines of JSON, or lines that a pipe yields over time.
+#[derive(Default)]
+struct Document {
+    /// Lines that are not blank.
+    lines: u64,
+    has_plain_text: bool,
+    is_stream: bool,
+}
+
+impl Document {
+    fn add(&mut self, batch: &Batch, is_file: bool) {
+        // A last line without a line feed is always a batch of its own.
+        self.is_stream |= !is_file && self.lines > 0 && batch.text.ends_with(b"\n");
+        if self.is_stream {
+            return;
+        }
+        for (line, _) in batch.lines().filter(|(line, _)| !line.trim_ascii().is_empty()) {
+            self.lines += 1;
+            self.has_plain_text = self.has_plain_text || !is_json(&line);
+        }
+    }
+
+    fn has_several_lines(&self) -> bool {
+        self.lines > 1 && self.has_plain_text && !self.is_stream
     }
 }
 

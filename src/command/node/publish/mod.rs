@@ -1,6 +1,7 @@
 //! `mainspring publish`: sends lines to the subscribers of a topic, on all nodes.
 //!
-//! Each line that is read is handled by its subscribers, or listed as undelivered.
+//! Each line that is read is handled by its subscribers, or listed as undelivered. With `--retain`, a line needs no
+//! subscriber. The command then never ends with 0, which would claim that each line was handled.
 //!
 //! | file | has |
 //! |---|---|
@@ -23,7 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{ArgAction, ValueEnum, value_parser};
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressStyle};
 use mainspring::Engine;
 use mainspring::node::{Node, Slow, Topic, TopicError};
 
@@ -31,12 +32,16 @@ use super::connection::{ConnectionArgs, runtime};
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::read_ahead::LINE_MAX;
+use crate::command::bar::draw_target;
 use crate::command::route::{By, FieldArgs, ProtectedFiles, RecordOptions, Records, Rule};
-use crate::command::values::{TimeOrNone, number, time, time_or_none};
+use crate::command::values::{TimeOrNone, number, size_within, time, time_or_none};
 use distributor::Distributor;
 use input::Input;
 use sending::Sending;
 use undelivered::List;
+
+/// The most messages that a topic retains.
+const RETAIN_MAX: usize = 1 << 24;
 
 /// Send lines to the subscribers of a topic, on this machine and others.
 ///
@@ -66,9 +71,18 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "TIME", value_parser = time)]
     timeout: Option<Duration>,
 
-    /// Number of subscribers to wait for; with 0, a line that finds none running is undelivered
-    #[arg(short, long, value_name = "N", default_value = "1", value_parser = number(0_usize..))]
-    wait_for: usize,
+    /// Number of subscribers to wait for; with 0, a line that finds none running is undelivered or
+    /// retained [default: 1, or 0 with --retain]
+    #[arg(short, long, value_name = "N", value_parser = number(0_usize..))]
+    wait_for: Option<usize>,
+
+    /// Keep the last N lines for `mainspring subscribe --retained`, and stay after the input has ended
+    #[arg(long, value_name = "N", conflicts_with = "key", value_parser = number(1..=RETAIN_MAX))]
+    retain: Option<usize>,
+
+    /// Most bytes of the retained lines
+    #[arg(long, value_name = "SIZE", requires = "retain", value_parser = size_within(1, 1 << 40))]
+    retain_bytes: Option<u64>,
 
     /// What a subscriber causes that stays too far behind
     #[arg(long, value_name = "RULE", default_value = "wait")]
@@ -96,6 +110,12 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     pub(in crate::command) connection: ConnectionArgs,
+}
+
+impl Args {
+    fn wait_for(&self) -> usize {
+        self.wait_for.unwrap_or_else(|| self.retain.is_none().into())
+    }
 }
 
 /// The argument of `--slow`.
@@ -140,6 +160,7 @@ Examples:
   mainspring publish work -b broadcast -k 1 jobs        all to an auditor, by key within a pool
   mainspring publish work --timeout 10 -u rest jobs     what does not arrive is in `rest`
   tail -f app.log | mainspring publish logs             each line as it arrives
+  ./ticker | mainspring publish ticks --retain 100      the last 100 also to late subscribers
   mainspring publish orders -j 10.0.0.2:7001 --secret-file cluster.secret < orders.txt
 
 Exit codes:
@@ -164,9 +185,11 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
         None if !has_key || !args.require_pool.is_empty() => Rule::Broadcast,
         by => Rule::new(by, key).map_err(Error::Input)?,
     };
+    if args.retain.is_some() && !matches!(rule, Rule::Broadcast) {
+        return Err(Error::Usage("--retain keeps only broadcasts: leave out --by".to_owned()));
+    }
     let is_typed = args.files.is_empty() && io::stdin().is_terminal();
-    let bar =
-        if args.quiet || is_typed { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    let bar = if args.quiet || is_typed { ProgressBar::hidden() } else { spinner() };
     let warnings = (!args.quiet).then(|| bar.clone());
 
     // A wrong file is reported before the wait for subscribers.
@@ -191,7 +214,11 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
 
     let sending = Sending { args, connection: &connection, topic, undelivered, bar: &bar };
     let input = Input::start(records, undelivered)?;
-    let to = Distributor::new(&engine, topic, &rule, has_key);
+    let to = if args.retain.is_some() && args.wait_for() == 0 {
+        Distributor::Feed(topic.broadcaster())
+    } else {
+        Distributor::new(&engine, topic, &rule, has_key)
+    };
     let errors = runtime()?.block_on(sending.run(input, to));
 
     // The list tells what the node has lost.
@@ -200,11 +227,21 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
     Ok(early_end.into_iter().chain(errors).chain(undelivered.finish()).collect())
 }
 
+fn spinner() -> ProgressBar {
+    ProgressBar::with_draw_target(None, draw_target()).with_style(ProgressStyle::default_spinner())
+}
+
 fn open_topic(node: &Node, args: &Args) -> Result<Topic<Bytes>, TopicError> {
     let mut options = node.topic_options().slow(args.slow.into()).patience(args.patience);
     let linger = args.linger.map(|time| time.0.unwrap_or(Duration::MAX));
-    if let Some(time) = linger.or_else(|| (args.wait_for == 0).then_some(Duration::ZERO)) {
+    if let Some(time) = linger.or_else(|| (args.wait_for == Some(0)).then_some(Duration::ZERO)) {
         options = options.linger(time);
+    }
+    if let Some(lines) = args.retain {
+        options = options.retain(lines);
+    }
+    if let Some(bytes) = args.retain_bytes {
+        options = options.retain_bytes(bytes.try_into().unwrap_or(usize::MAX));
     }
     for pool in &args.require_pool {
         options = options.require_pool(pool);

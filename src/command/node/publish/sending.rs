@@ -1,5 +1,6 @@
 //! Waits for the subscribers, sends the lines, and waits until they are handled.
 
+use std::fmt;
 use std::future::pending;
 use std::time::{Duration, Instant};
 
@@ -72,13 +73,14 @@ impl Sending<'_> {
     ) -> Result<(), Stop> {
         let searching = Instant::now();
         errors.extend(self.find_running().await?);
-        if self.topic.subscribers().len() < self.args.wait_for {
-            self.wait_for_subscribers(self.args.wait_for, searching).await?;
+        if self.topic.subscribers().len() < self.args.wait_for() {
+            self.wait_for_subscribers(self.args.wait_for(), searching).await?;
             // The node of the first one may know others.
             *errors = Vec::from_iter(self.find_running().await?);
         }
 
         let (began, mut lines) = (Instant::now(), 0);
+        let mut pools = self.pools();
         loop {
             let batch = match self.unless_ended(input.next()).await? {
                 Ok(batch) => batch,
@@ -90,13 +92,38 @@ impl Sending<'_> {
             }
             let Some(batch) = batch else { break };
             lines += self.send_batch(&batch, to).await?;
+            self.warn_of_ended_pools(&mut pools);
             if self.undelivered.has_failed() {
                 return Err(Stop::Ended);
             }
             let rate = group_digits((lines as f64 / began.elapsed().as_secs_f64()) as u64);
             self.bar.set_message(format!("{} lines, {rate} a second", group_digits(lines)));
         }
-        self.in_time(self.topic.flush(), Instant::now()).await
+        self.in_time(self.topic.flush(), Instant::now()).await?;
+
+        // The retained lines end with the process. An error must not wait for that.
+        if self.args.retain.is_some() && errors.is_empty() {
+            self.bar.finish_and_clear();
+            self.note("the input has ended; the retained lines stay until Ctrl-C");
+            return self.in_time(pending(), Instant::now()).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the names of the pools that have a worker, or linger.
+    fn pools(&self) -> Vec<String> {
+        self.topic.stats().pools.into_iter().map(|pool| pool.name).collect()
+    }
+
+    /// The lines that an ended pool misses are not undelivered, so nothing else tells of them.
+    fn warn_of_ended_pools(&self, pools: &mut Vec<String>) {
+        let before = std::mem::replace(pools, self.pools());
+        for name in before.iter().filter(|name| !pools.contains(name)) {
+            self.tell(format_args!(
+                "warning: the pool {name:?} has lost its last worker, and misses all lines until another \
+                 one comes; see --linger and --require-pool"
+            ));
+        }
     }
 
     /// Waits for the subscribers that run already. Returns an error that names the members which are not reached.
@@ -125,7 +152,9 @@ impl Sending<'_> {
             }
             match to.try_send(line, key) {
                 Ok(()) => {}
-                Err(TrySendError::NoMember(line)) if self.args.wait_for == 0 => unheard.push(line),
+                Err(TrySendError::NoMember(line)) if self.args.wait_for() == 0 => {
+                    unheard.push(line);
+                }
                 Err(error) => {
                     self.undelivered.add(unheard.drain(..), NO_SUBSCRIBER);
                     let line = error.into_inner();
@@ -146,7 +175,7 @@ impl Sending<'_> {
             if error.reason != Reason::NoMember {
                 return Err(Stop::Ended);
             }
-            if self.args.wait_for == 0 {
+            if self.args.wait_for() == 0 {
                 self.undelivered.add([error.value], NO_SUBSCRIBER);
                 break;
             }
@@ -199,8 +228,12 @@ impl Sending<'_> {
     }
 
     fn note(&self, text: &str) {
+        self.tell(format_args!("note: {text}"));
+    }
+
+    fn tell(&self, message: fmt::Arguments<'_>) {
         if !self.args.quiet {
-            self.bar.suspend(|| say(format_args!("note: {text}")));
+            self.bar.suspend(|| say(message));
         }
     }
 }

@@ -1,12 +1,15 @@
 //! `mainspring ask`: sends requests to a service, and prints the answers in the order of the requests.
 
+use std::collections::VecDeque;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesOrdered;
+use futures_util::FutureExt;
+use futures_util::future::OptionFuture;
 use mainspring::Engine;
 use mainspring::node::{Ask, Service};
+use tokio::task::unconstrained;
 use tokio::time::timeout;
 
 use super::outcomes::Outcomes;
@@ -14,6 +17,7 @@ use super::requests::{Request, RequestArgs, Requests};
 use crate::command::node::connection::{ConnectionArgs, MEMBERS_TIMEOUT, PATIENCE, runtime};
 use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
 use crate::command::node::error::Error;
+use crate::command::pipe::reader_gone;
 use crate::command::route::check_stdout;
 use crate::command::terminal::say;
 use crate::command::values::{number, time};
@@ -69,6 +73,7 @@ Examples:
   mainspring ask orders 'buy 5' --key-text ada          to the server that has the key `ada`
   mainspring ask orders --jsonl -k account < orders     each line by a field of JSON Lines
   mainspring ask resize --parallel 8 --json < images    eight requests at once
+  mainspring ask lint --whole < config.yaml             all lines as one request
 
 Exit codes:
   0    every request was answered
@@ -83,7 +88,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     check_stdout().map_err(Error::Input)?;
     let requests = Requests::open(&args.requests)?;
     let engine = Engine::new();
-    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenExit, Vec::new())?;
+    let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenPrint, Vec::new())?;
     let service = connection.node.service(&args.service).map_err(Error::Topic)?;
 
     let asking = Asking { args, service, early_end: &connection.early_end };
@@ -104,6 +109,7 @@ impl Asking<'_> {
             biased;
             () = self.early_end.wait() => return Ok(()),
             found = self.find_servers(requests.have_keys()) => found?,
+            error = reader_gone() => return Err(Error::Output(error)),
         }
         self.ask_all(requests).await
     }
@@ -133,25 +139,34 @@ impl Asking<'_> {
     }
 
     async fn ask_all(&self, mut requests: Requests) -> Result<(), Error> {
-        let mut outcomes = Outcomes::new(self.args.json);
-        let mut open = FuturesOrdered::new();
+        let mut outcomes = Outcomes::new(self.args.json, self.early_end);
+        let mut open = VecDeque::new();
+        let mut reader_gone = pin!(reader_gone());
         // How the input has ended. The open requests get their outcomes also after an error.
         let mut input_end = None;
         while input_end.is_none() || !open.is_empty() {
             let may_ask = input_end.is_none() && open.len() < self.args.parallel;
             tokio::select! {
                 biased;
-                Some(outcome) = open.next() => outcomes.add(outcome)?,
+                Some(outcome) = OptionFuture::from(open.front_mut()) => {
+                    open.pop_front();
+                    outcomes.add(outcome)?;
+                }
                 () = self.early_end.wait() => break,
                 next = requests.next(), if may_ask => match next {
                     Ok(Some(request)) => open.push_back(self.ask(request)),
                     end => input_end = Some(end.map(drop)),
                 },
+                error = &mut reader_gone => return Err(Error::Output(error)),
             }
         }
 
-        for _ in 0..open.len() {
-            outcomes.add_abandoned()?;
+        // Answers may wait behind a request that is still open. The task's cooperative budget must not hide them.
+        for ask in open {
+            match unconstrained(ask).now_or_never() {
+                Some(outcome) => outcomes.add(outcome)?,
+                None => outcomes.add_abandoned()?,
+            }
         }
         input_end.transpose()?;
         outcomes.finish()

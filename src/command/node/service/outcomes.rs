@@ -7,11 +7,17 @@ use bytes::Bytes;
 use mainspring::node::AskError;
 use serde_json::json;
 
-use crate::command::json::{print_line, write_text};
+use crate::command::json::write_text;
+use crate::command::node::early_end::EarlyEnd;
 use crate::command::node::error::Error;
+use crate::command::stderr;
 use crate::command::terminal::{Escapes, say};
 
-pub(super) struct Outcomes {
+/// A long answer is written in pieces, so that a slow reader differs from one that has stopped.
+const PIECE: usize = 4096;
+
+pub(super) struct Outcomes<'a> {
+    early_end: &'a EarlyEnd,
     is_json: bool,
     /// The number of the last request that has an outcome. Requests count from 1.
     last: u64,
@@ -20,9 +26,9 @@ pub(super) struct Outcomes {
     doubtful: u64,
 }
 
-impl Outcomes {
-    pub(super) fn new(is_json: bool) -> Self {
-        Self { is_json, last: 0, failed: 0, doubtful: 0 }
+impl<'a> Outcomes<'a> {
+    pub(super) fn new(is_json: bool, early_end: &'a EarlyEnd) -> Self {
+        Self { early_end, is_json, last: 0, failed: 0, doubtful: 0 }
     }
 
     /// Prints the outcome of the next request.
@@ -43,10 +49,16 @@ impl Outcomes {
         } else {
             line.extend(answer);
         }
+        self.print(line)
+    }
+
+    fn print(&self, mut line: Vec<u8>) -> Result<(), Error> {
         line.push(b'\n');
-        io::stdout()
-            .write_all(&Escapes::of_stdout(self.is_json).apply(&line))
-            .map_err(Error::Output)
+        for piece in Escapes::of_stdout(self.is_json).apply(&line).chunks(PIECE) {
+            io::stdout().write_all(piece).map_err(Error::Output)?;
+            self.early_end.note_printed();
+        }
+        Ok(())
     }
 
     /// Prints the outcome of the next request, which was still open when the command had to end.
@@ -59,13 +71,17 @@ impl Outcomes {
         self.failed += 1;
         self.doubtful += u64::from(may_have_run);
 
+        if !self.is_json {
+            // Nothing else tells which request has failed, so this line must not be dropped.
+            stderr::wait_for_space();
+        }
         say(format_args!("error: request {}: {cause}", self.last));
         if !self.is_json {
             return Ok(());
         }
         let error = cause.to_string();
         let line = json!({"request": self.last, "error": error, "may_have_run": may_have_run});
-        print_line(&line).map_err(Error::Output)
+        self.print(line.to_string().into_bytes())
     }
 
     /// Returns an error unless each request has its answer.

@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -54,14 +54,38 @@ struct Pipes<'a> {
     answer: Vec<u8>,
 }
 
-/// Returns whether a path, or a name in `PATH`, is that of a file that may be run.
-pub(super) fn is_program(name: &OsStr) -> bool {
-    let may_run = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
-    if name.as_bytes().contains(&b'/') {
-        return may_run(Path::new(name));
+/// Checks that a path, or a name in `PATH`, is that of a file that may be run. The error says what to change.
+pub(super) fn check_program(name: &OsStr) -> Result<(), String> {
+    let is_path = name.as_bytes().contains(&b'/');
+    let candidates = match env::var_os("PATH") {
+        _ if is_path => vec![PathBuf::from(name)],
+        Some(all) => env::split_paths(&all).map(|folder| folder.join(name)).collect(),
+        // Without the variable, the system has folders of its own.
+        None => return Ok(()),
+    };
+    let files = Vec::from_iter(candidates.iter().filter(|path| path.is_file()));
+    if files.iter().any(|file| access(*file, Access::EXEC_OK).is_ok()) {
+        return Ok(());
     }
-    // Without the variable, the system has folders of its own.
-    env::var_os("PATH").is_none_or(|all| env::split_paths(&all).any(|it| may_run(&it.join(name))))
+    if let Some(file) = files.first() {
+        return Err(format!(
+            "{file:?} may not be run: it needs the permission to execute (chmod +x)"
+        ));
+    }
+
+    let advice = match Path::new(name).metadata() {
+        Err(error) if is_path && error.kind() == ErrorKind::PermissionDenied => {
+            return Err(format!("{name:?} may not be run: {error}"));
+        }
+        Ok(found) if is_path && found.is_dir() => ": that is a folder",
+        Ok(found) if found.is_file() => " in PATH: write ./ before a file of this folder",
+        _ if name.as_bytes().iter().any(u8::is_ascii_whitespace) => {
+            ": give a command line as separate words, without quotes around it, or after `sh -c`"
+        }
+        _ if is_path => "",
+        _ => " in PATH",
+    };
+    Err(format!("there is no program {name:?}{advice}"))
 }
 
 impl Program {
@@ -168,6 +192,10 @@ impl From<io::Error> for NoAnswer {
 impl fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            // The file was there when the server started.
+            Self::Start(error) if error.kind() == ErrorKind::NotFound => {
+                f.write_str("cannot start: it has gone, or the interpreter after its #! is missing")
+            }
             Self::Start(error) => write!(f, "cannot start: {error}"),
             Self::Status(status) => write!(f, "has failed, with {status}"),
             Self::TooLong => write!(f, "has printed more than {MESSAGE_MAX} bytes"),

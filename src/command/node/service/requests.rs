@@ -1,7 +1,8 @@
-//! The requests of `ask`: its argument, or the lines of standard input.
+//! The requests of `ask`: its argument, the lines of standard input, or that input as a whole.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
+use std::io;
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
@@ -23,6 +24,10 @@ pub(super) struct RequestArgs {
     #[command(flatten)]
     fields: FieldArgs,
 
+    /// Send all of standard input as one request; without its last line feed, unless --raw is given
+    #[arg(long, conflicts_with_all = ["request", "key", "jsonl", "table"])]
+    whole: bool,
+
     /// Decode nothing: send the bytes between the line feeds as they are
     #[arg(long)]
     raw: bool,
@@ -36,8 +41,11 @@ pub(super) struct Request {
 
 pub(super) struct Requests {
     waiting: VecDeque<Request>,
-    /// None if the request is an argument.
+    /// None if the request is an argument, and after a whole input.
     input: Option<ReadAhead>,
+    /// With `--whole`: what was read so far.
+    whole: Option<Vec<u8>>,
+    is_raw: bool,
     /// The key of all requests.
     key: Option<Bytes>,
     has_key_fields: bool,
@@ -49,6 +57,8 @@ impl Requests {
         let mut this = Self {
             waiting: VecDeque::new(),
             input: None,
+            whole: args.whole.then(Vec::new),
+            is_raw: args.raw,
             key: args.key_text.as_deref().map(to_bytes),
             has_key_fields: args.fields.key().is_some(),
         };
@@ -81,6 +91,7 @@ impl Requests {
 
     /// Returns the next request; none at the end. Not to be called after the end or an error. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Request>, Error> {
+        self.read_whole().await?;
         if self.waiting.is_empty()
             && let Some(input) = &mut self.input
             && let Some(batch) = input.next().await?
@@ -91,5 +102,24 @@ impl Requests {
             }
         }
         Ok(self.waiting.pop_front())
+    }
+
+    /// With `--whole`, reads the input to its end, and queues it as the only request. Cancel safe.
+    async fn read_whole(&mut self) -> Result<(), Error> {
+        let (Some(input), Some(text)) = (&mut self.input, &mut self.whole) else { return Ok(()) };
+        while let Some(batch) = input.next().await? {
+            text.extend_from_slice(&batch.text);
+            if text.len() > LINE_MAX {
+                let source = io::Error::other(format!("is longer than {LINE_MAX} bytes"));
+                return Err(Error::File { name: batch.name().to_owned(), source });
+            }
+        }
+
+        // `serve` adds it again.
+        text.pop_if(|last| *last == b'\n' && !self.is_raw);
+        let body = std::mem::take(text).into();
+        self.waiting.push_back(Request { body, key: self.key.clone() });
+        self.input = None;
+        Ok(())
     }
 }

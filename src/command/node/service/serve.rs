@@ -13,7 +13,7 @@ use mainspring::{Engine, Receiver, Reply};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::program::{Program, is_program};
+use super::program::{Program, check_program};
 use crate::command::node::connection::{ConnectionArgs, runtime};
 use crate::command::node::early_end::{EarlyEnd, FAREWELL, OnEarlyEnd};
 use crate::command::node::error::Error;
@@ -85,9 +85,7 @@ Exit codes:
   130  interrupted (Ctrl-C); 143 terminated (SIGTERM); 129 hung up (SIGHUP)";
 
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    if !is_program(&args.exec[0]) {
-        return Err(Error::Usage(format!("--exec: there is no program {:?}", args.exec[0])));
-    }
+    check_program(&args.exec[0]).map_err(|why| Error::Usage(format!("--exec: {why}")))?;
     let runtime = runtime()?;
     let engine = Engine::new();
     let connection = args.connection.start(&engine, OnEarlyEnd::Continue, Vec::new())?;

@@ -37,6 +37,7 @@ pub(crate) struct Records {
     inputs: Inputs,
     open: Option<OpenInput>,
     is_raw: bool,
+    is_table: bool,
     skipped: u64,
     splitter: Splitter,
     /// The beginning of the next line.
@@ -84,6 +85,7 @@ impl Records {
             inputs,
             open: None,
             is_raw,
+            is_table: fields.is_table(),
             skipped: fields.skipped(),
             splitter,
             buffer: BytesMut::new(),
@@ -94,6 +96,10 @@ impl Records {
     /// Whether all inputs are regular files, which have an end.
     pub(crate) fn are_files(&self) -> bool {
         self.inputs.bytes().is_some()
+    }
+
+    pub(crate) fn is_table(&self) -> bool {
+        self.is_table
     }
 
     /// Returns the next lines; none at the end. Waits for no more than a line.

@@ -10,8 +10,6 @@ use std::io;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{FileType, fstat};
-
 use crate::command::route::error::Error;
 use crate::command::route::input::ProtectedFiles;
 
@@ -47,10 +45,4 @@ pub(crate) fn open_stdout(protected: &mut ProtectedFiles) -> Result<File, Error>
         protected.add(&metadata, "standard output".into());
     }
     Ok(file)
-}
-
-/// Some shells make their pipes of sockets.
-pub(crate) fn is_stdout_a_pipe() -> bool {
-    let kind = fstat(io::stdout()).map(|stat| FileType::from_raw_mode(stat.st_mode));
-    matches!(kind, Ok(FileType::Fifo | FileType::Socket))
 }

@@ -1,7 +1,6 @@
 //! The table at the end of a run, on standard error: each receiver's messages, last sequence number and clock, and the
 //! totals with their rate. It shows what is in the files, also if the run ended early.
 
-use std::io::{self, Write};
 use std::time::Duration;
 
 use comfy_table::{CellAlignment, LineStyle, Table, presets};
@@ -9,6 +8,7 @@ use mainspring::Seq;
 use ratatui::text::Span;
 
 use super::writer::{OutputReport, ReceiverTotals};
+use crate::command::stderr;
 
 /// The columns of a terminal that the table may fill.
 const WIDTH: usize = 80;
@@ -47,7 +47,7 @@ pub(crate) fn print_summary(reports: &[OutputReport], elapsed: Duration) {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    writeln!(io::stderr(), "{}\n {}", table.trim_fmt(), total.rate(elapsed)).ok();
+    stderr::write_message(format!("{}\n {}\n", table.trim_fmt(), total.rate(elapsed)));
 }
 
 /// Keeps the end of a name that needs more than `width` columns.
