@@ -1,6 +1,8 @@
 //! One listener and its clients: breaks, restarts, limits, TLS and the end.
 
-use std::net::TcpListener;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::thread;
 use std::time::Duration;
 
 use mainspring::Engine;
@@ -74,6 +76,36 @@ fn pings_find_a_dead_peer_on_both_sides_and_keep_an_idle_one() {
 }
 
 #[test]
+fn a_steady_reader_stays_connected_while_its_proxy_takes_nothing() {
+    let root = Exchange::new();
+    let builder = WebsocketListener::builder().idle_timeout(Duration::from_secs(3));
+    let listener = builder.bind(root.clone(), FREE_PORT).unwrap();
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (exchange, _connector) = client(&format!("ws://{}", proxy.local_addr().unwrap()), "slow");
+    let mut near = proxy.accept().unwrap().0;
+    let mut far = TcpStream::connect(listener.address()).unwrap();
+    let (mut from, mut to) = (near.try_clone().unwrap(), far.try_clone().unwrap());
+    thread::spawn(move || std::io::copy(&mut from, &mut to));
+    thread::spawn(move || {
+        // The sleep is the slow line. In these six seconds, the proxy frees too little of its socket's buffer to
+        // unblock the listener, and passes less than one piece of the state in each idle timeout.
+        for _ in 0..60 {
+            let mut bytes = [0; 700];
+            let len = far.read(&mut bytes)?;
+            near.write_all(&bytes[..len])?;
+            thread::sleep(Duration::from_millis(100));
+        }
+        std::io::copy(&mut far, &mut near)
+    });
+
+    let mut observed = Observer::new(&exchange);
+    let (_contract, sink) = expose(&root);
+    sink.publish(ObjectState::new(vec![7; 8 << 20].into())).unwrap();
+    // The proxy serves no second connection.
+    assert_eq!(observed.states.recv_timeout(LONG).unwrap().data.len(), 8 << 20);
+}
+
+#[test]
 fn a_client_that_returns_replaces_its_old_connection_at_once() {
     let root = Exchange::new();
     let builder = WebsocketListener::builder().idle_timeout(Duration::from_secs(3600));
@@ -89,7 +121,7 @@ fn a_client_that_returns_replaces_its_old_connection_at_once() {
     sink.publish(state(2)).unwrap();
     wire.lead_to(&listener);
     // The sink goes on if the old connection has ended by then. Otherwise a new one comes.
-    std::thread::spawn(move || {
+    thread::spawn(move || {
         let _next = contract.recv().inspect(|sink| sink.publish(state(2)).unwrap());
         contract.recv()
     });

@@ -174,7 +174,8 @@ fn a_client_that_never_reads_is_closed_and_delays_no_other() {
 
     let mut rng = fastrand::Rng::with_seed(1);
     while scene.listener.clients().len() == 2 {
-        // The stranger is not silent.
+        // The stranger is not silent, and its pongs answer no ping.
+        socket.send(Message::Pong(rng.u64(1 << 60..).to_le_bytes().to_vec().into())).ok();
         socket.send(Message::binary(Vec::new())).ok();
         let data = DataBytes::new((0..10_000).map(|_| rng.u8(..)).collect());
         sink.publish(ObjectState::new(data.clone())).unwrap();

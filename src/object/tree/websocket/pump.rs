@@ -2,6 +2,10 @@
 //!
 //! One turn reads a little and writes one message, so neither direction and no other connection has to wait long.
 //! The link is asked for a message only when the socket has taken the last one: until then it conflates.
+//!
+//! A blocked socket does not prove that the peer has stopped reading: a proxy takes megabytes at once, and then nothing
+//! until the peer has read most of them. So the pump puts pings between the data. Every WebSocket answers a ping when
+//! it reads it, so the pongs show the peer's progress through any proxy.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -14,6 +18,7 @@ use tokio_tungstenite::tungstenite::{Bytes, Message};
 
 use super::socket::{CLOSE_TIMEOUT, End, Socket, data_of};
 use crate::object::time;
+use crate::object::tree::pieces::MESSAGE_MAX;
 use crate::object::tree::reason::CloseReason;
 
 /// Each side sends so many pings in the idle timeout.
@@ -22,6 +27,11 @@ const BEATS: u32 = 4;
 const TURN: Duration = Duration::from_millis(1);
 /// After a longer turn, the connection is not read for as long again. The runtime attends to the others meanwhile.
 const LONG_TURN: Duration = Duration::from_millis(5);
+
+/// The fewest bytes between two pings. A peer has to read so many in the idle timeout.
+const STRIDE_MIN: usize = 4 << 10;
+/// A faster peer gets a ping for each such fraction of what it has read since the last beat.
+const STRIDES_A_BEAT: u64 = 8;
 
 /// The state machine at one end of a connection.
 pub(super) trait Link {
@@ -37,6 +47,41 @@ pub(super) async fn own_waker() -> Waker {
     poll_fn(|cx| Poll::Ready(cx.waker().clone())).await
 }
 
+/// How far the peer has read. Each field is a position in the bytes of all messages, and at most `sent`.
+#[derive(Default)]
+struct Positions {
+    sent: u64,
+    /// The position of the last ping, which is also its payload.
+    pinged: u64,
+    /// The position of the last ping that the peer has answered.
+    read: u64,
+    read_at_beat: u64,
+}
+
+impl Positions {
+    /// How many bytes may be sent before the next ping.
+    fn until_ping(&self) -> usize {
+        let stride = (self.read - self.read_at_beat) / STRIDES_A_BEAT;
+        let stride = stride.clamp(STRIDE_MIN as u64, MESSAGE_MAX as u64);
+        (self.pinged + stride).saturating_sub(self.sent) as usize
+    }
+
+    fn ping(&mut self) -> Message {
+        self.pinged = self.sent;
+        Message::Ping(Bytes::copy_from_slice(&self.sent.to_le_bytes()))
+    }
+
+    /// Returns whether the pong shows progress. A peer may also send pongs without reading anything.
+    fn handle_pong(&mut self, payload: &[u8]) -> bool {
+        let position = payload.try_into().map_or(0, u64::from_le_bytes);
+        let is_progress = self.read < position && position <= self.pinged;
+        if is_progress {
+            self.read = position;
+        }
+        is_progress
+    }
+}
+
 pub(super) struct Pump<'a, L> {
     socket: &'a mut Socket,
     link: L,
@@ -46,9 +91,10 @@ pub(super) struct Pump<'a, L> {
     /// The socket has yet to take the last message.
     is_blocked: bool,
     is_beat_due: bool,
-    /// The beats since a message has arrived, and since the socket has taken one.
+    /// The beats since a message has arrived, and since the socket has taken one or the peer has read on.
     silent: u32,
     unread: u32,
+    positions: Positions,
     period: Duration,
 }
 
@@ -64,6 +110,7 @@ impl<'a, L: Link> Pump<'a, L> {
             is_beat_due: false,
             silent: 0,
             unread: 0,
+            positions: Positions::default(),
             period: idle_timeout / BEATS,
         }
     }
@@ -101,6 +148,7 @@ impl<'a, L: Link> Pump<'a, L> {
         while beat.as_mut().poll(cx).is_ready() {
             beat.as_mut().reset(Instant::from_std(time::now()) + self.period);
             self.is_beat_due = true;
+            self.positions.read_at_beat = self.positions.read;
             self.silent += u32::from(
                 self.link.wants_input() && self.unhandled.is_empty() && self.pause.is_none(),
             );
@@ -123,6 +171,11 @@ impl<'a, L: Link> Pump<'a, L> {
         }
         if self.unhandled.is_empty() {
             let Poll::Ready(next) = self.socket.poll_next_unpin(cx) else { return Ok(false) };
+            if let Some(Ok(Message::Pong(payload))) = &next
+                && self.positions.handle_pong(payload)
+            {
+                self.unread = 0;
+            }
             self.unhandled = data_of(next)?;
             self.silent = 0;
         }
@@ -149,10 +202,10 @@ impl<'a, L: Link> Pump<'a, L> {
         if !self.is_blocked {
             if std::mem::take(&mut self.is_beat_due) {
                 // A browser answers a ping even while its page sleeps, but the page sees only a message.
-                self.socket.start_send_unpin(Message::Ping(Bytes::new()))?;
+                self.socket.start_send_unpin(self.positions.ping())?;
                 self.socket.start_send_unpin(Message::Binary(Bytes::new()))?;
             } else if let Some(message) = self.link.transmit()? {
-                self.socket.start_send_unpin(Message::Binary(message.into()))?;
+                self.queue(message.into())?;
             } else {
                 return Ok(false);
             }
@@ -162,6 +215,19 @@ impl<'a, L: Link> Pump<'a, L> {
             self.unread = 0;
         }
         Ok(!self.is_blocked)
+    }
+
+    /// Cuts the data into messages at each ping. A slow peer needs short ones: it takes half a message for silence.
+    fn queue(&mut self, mut data: Bytes) -> Result<(), End> {
+        while !data.is_empty() {
+            let len = data.len().min(self.positions.until_ping());
+            self.positions.sent += len as u64;
+            self.socket.start_send_unpin(match len {
+                0 => self.positions.ping(),
+                _ => Message::Binary(data.split_to(len)),
+            })?;
+        }
+        Ok(())
     }
 
     /// Sends the states that are due.
