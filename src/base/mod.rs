@@ -4,12 +4,15 @@
 //! |---|---|
 //! | `backoff` | growing pauses between attempts |
 //! | `deadlines` | which key is due when |
+//! | `http` | requests, refusals and the upgrade to a WebSocket |
 //! | `log` | events for the crate `tracing` |
 //! | `tls` | certificates in PEM form, and the algorithms of TLS |
 //! | `varint` | numbers on the wire, seven bits a byte |
 
 mod backoff;
 mod deadlines;
+#[cfg(any(feature = "websocket", all(feature = "sp", unix)))]
+pub(crate) mod http;
 mod log;
 #[cfg(any(feature = "net", feature = "websocket", all(feature = "sp", unix)))]
 pub(crate) mod tls;

@@ -73,6 +73,8 @@ fn a_refusal_names_the_version_and_a_request_needs_its_host() {
     let old = refusal("Version: 13", "Version: 8");
     assert!(old.starts_with("http/1.1 426") && old.contains("\r\nsec-websocket-version: 13\r\n"));
     assert!(refusal("Host: localhost\r\n", "").starts_with("http/1.1 400"));
+    assert!(refusal("Host:", "Host: other\r\nHost:").starts_with("http/1.1 400"));
+    assert!(old.contains("\r\nconnection: upgrade, close\r\n"));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod connections;
 mod decoding;
+mod http;
 mod levels;
 mod page;
 mod rights;

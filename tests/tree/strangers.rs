@@ -109,6 +109,10 @@ fn a_frame_that_no_client_sends_ends_its_connection() {
         assert_closed(socket, reason);
     }
 
+    let mut socket = scene.admitted();
+    socket.get_mut().write_all(b"\x81\x81\0\0\0\0\xff").unwrap();
+    assert_closed(socket, CloseReason::NotUtf8);
+
     // The header of a WebSocket frame of 2^62 bytes.
     let mut socket = scene.admitted();
     socket.get_mut().write_all(&[0x82, 0xff, 0x40, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4]).unwrap();

@@ -36,10 +36,12 @@ pub enum CloseReason {
     Replaced = 4007,
     /// The rights of the client have changed. They hold from its next connection on.
     NewRights = 4008,
+    /// A text or the reason of a close is no UTF-8.
+    NotUtf8 = 1007,
 }
 
 impl CloseReason {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::GoingAway,
         Self::Malformed,
         Self::TooLarge,
@@ -53,6 +55,7 @@ impl CloseReason {
         Self::Unread,
         Self::Replaced,
         Self::NewRights,
+        Self::NotUtf8,
     ];
 
     /// Returns the code of the close frame.
@@ -85,6 +88,7 @@ impl fmt::Display for CloseReason {
         f.write_str(match self {
             Self::GoingAway => "the other side is going away",
             Self::Malformed => "a message is not of mainspring's protocol",
+            Self::NotUtf8 => "a text is no UTF-8",
             Self::TooLarge => "a message or a state is beyond its limit",
             Self::Busy => "the listener takes no more clients",
             Self::Version => "there is no common version of the protocol",

@@ -1,20 +1,16 @@
 //! The handshake of a WebSocket: an upgrade of HTTP, whose subprotocol names the server's protocol.
 //!
-//! tungstenite parses and writes both heads, and checks the request. Its check of the response is private to its
-//! connection type, and admits extensions that were not asked for.
+//! `base::http` has the rules for both heads. This file adds the path, the origins and the subprotocol.
 
 use tungstenite::ClientRequestBuilder;
 use tungstenite::client::IntoClientRequest;
-use tungstenite::error::{Error, ProtocolError};
 use tungstenite::handshake::machine::TryParse;
 use tungstenite::handshake::{client, derive_accept_key, server};
-use tungstenite::http::header::{
-    CONNECTION, CONTENT_LENGTH, HOST, ORIGIN, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_EXTENSIONS,
-    SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, UPGRADE,
-};
-use tungstenite::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
+use tungstenite::http::header::{ORIGIN, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_PROTOCOL};
+use tungstenite::http::{StatusCode, Uri};
 
 use super::buffer::{Input, Output};
+use crate::base::http::{self, tokens};
 use crate::sp::error::Fault;
 
 const HTTP_MAX: usize = 16 << 10;
@@ -35,6 +31,12 @@ struct Refusal(StatusCode, Fault);
 
 const BAD_REQUEST: Refusal = Refusal(StatusCode::BAD_REQUEST, Fault::Handshake);
 
+impl From<http::Refusal> for Refusal {
+    fn from(refusal: http::Refusal) -> Self {
+        Self(refusal.status, Fault::Handshake)
+    }
+}
+
 impl Upgrade {
     pub(super) fn new(server_protocol: &str, uri: Uri) -> Self {
         let subprotocol = format!("{server_protocol}.sp.nanomsg.org");
@@ -43,27 +45,20 @@ impl Upgrade {
 
     /// Goes on as the server. Returns whether the handshake is complete.
     pub(super) fn serve(&self, input: &mut Input, output: &mut Output) -> Result<bool, Fault> {
-        let Some(request) = parse(input).transpose() else { return Ok(false) };
-        let admitted = request.or(Err(BAD_REQUEST)).and_then(|request| self.admit(&request));
+        let Some(request) = take_request(input).transpose() else { return Ok(false) };
+        let admitted = request.and_then(|request| self.admit(&request));
         let (response, outcome) = match admitted {
             Ok(response) => (response, Ok(true)),
-            Err(Refusal(status, fault)) => (refusal(status), Err(fault)),
+            Err(Refusal(status, fault)) => (http::last_response(status, 0), Err(fault)),
         };
-        let mut text = Vec::new();
-        server::write_response(&mut text, &response).or(Err(Fault::Handshake))?;
-        output.copy(&text);
+        output.copy(&http::head_bytes(&response).ok_or(Fault::Handshake)?);
         outcome
     }
 
     fn admit(&self, request: &server::Request) -> Result<server::Response, Refusal> {
-        let mut response = server::create_response(request).map_err(|error| match error {
-            Error::Protocol(ProtocolError::MissingSecWebSocketVersionHeader) => {
-                Refusal(StatusCode::UPGRADE_REQUIRED, Fault::Handshake)
-            }
-            _ => BAD_REQUEST,
-        })?;
+        let mut response = http::accept_websocket(request)?;
         let headers = request.headers();
-        if !headers.contains_key(HOST) || !["/", request.uri().path()].contains(&self.uri.path()) {
+        if !["/", request.uri().path()].contains(&self.uri.path()) {
             return Err(BAD_REQUEST);
         }
         if !headers.get_all(ORIGIN).iter().all(|origin| self.admits(origin.as_bytes())) {
@@ -99,15 +94,10 @@ impl Upgrade {
             return Ok(false);
         };
 
-        // The checks of RFC 6455, 4.1.
-        let Some(response) = parse::<client::Response>(input)? else { return Ok(false) };
+        let Some(response) = take_response(input)? else { return Ok(false) };
         let headers = response.headers();
-        let has = |name, word| tokens(headers, name).any(|token| token.eq_ignore_ascii_case(word));
-        if response.status() != StatusCode::SWITCHING_PROTOCOLS
-            || !has(UPGRADE, "websocket")
-            || !has(CONNECTION, "upgrade")
+        if !http::opens_websocket(response.status(), headers)
             || !tokens(headers, SEC_WEBSOCKET_ACCEPT).eq([accept])
-            || tokens(headers, SEC_WEBSOCKET_EXTENSIONS).any(|name| !name.is_empty())
         {
             return Err(Fault::Handshake);
         }
@@ -116,32 +106,20 @@ impl Upgrade {
     }
 }
 
-fn refusal(status: StatusCode) -> server::Response {
-    let mut response = server::Response::default();
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_LENGTH, 0.into());
-    if status == StatusCode::UPGRADE_REQUIRED {
-        headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-        headers.insert(SEC_WEBSOCKET_VERSION, 13.into());
-    }
-    response
-}
-
-/// Returns the items of all headers with this name.
-fn tokens(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
-    let lists = headers.get_all(name).into_iter().flat_map(HeaderValue::to_str);
-    lists.flat_map(|list| list.split(',')).map(str::trim)
-}
-
-/// Takes the head of an HTTP request or response, if all of it has arrived.
-fn parse<T: TryParse>(input: &mut Input) -> Result<Option<T>, Fault> {
+/// Takes the head of a request, if all of it has arrived.
+fn take_request(input: &mut Input) -> Result<Option<server::Request>, Refusal> {
     let arrived = &input[..input.len().min(HTTP_MAX)];
     // For a URL without a path, nng leaves the target of its request empty.
     let repaired = arrived.strip_prefix(b"GET  ").map(|rest| [b"GET / ", rest].concat());
     let added = usize::from(repaired.is_some());
-    match T::try_parse(repaired.as_deref().unwrap_or(arrived)) {
-        Ok(Some((length, head))) => Ok(input.take(length - added, 0).map(|_| head)),
+    let parsed = http::parse_request(repaired.as_deref().unwrap_or(arrived), HTTP_MAX + added)?;
+    Ok(parsed.and_then(|(length, head)| input.take(length - added, 0).map(|_| head)))
+}
+
+/// Takes the head of a response, if all of it has arrived.
+fn take_response(input: &mut Input) -> Result<Option<client::Response>, Fault> {
+    match client::Response::try_parse(&input[..input.len().min(HTTP_MAX)]) {
+        Ok(Some((length, head))) => Ok(input.take(length, 0).map(|_| head)),
         Ok(None) if input.len() < HTTP_MAX => Ok(None),
         _ => Err(Fault::Handshake),
     }

@@ -211,6 +211,8 @@ fn wrong_settings_end_a_router_with_their_cause() {
         ("--bind 127.0.0.1:3001", 2, "must have the form ws://host:port"),
         ("--bind wss://127.0.0.1:0", 2, "a certificate and its key"),
         ("--bind ws://127.0.0.1:0 --allow-origin example.org", 2, "is no origin"),
+        ("--bind ws://127.0.0.1:0 --allow-host a.example:1", 2, "without a scheme, a port"),
+        ("--bind ws://127.0.0.1:0 --upstream ws://127.0.0.1:0", 2, "a port above 0"),
         ("--tokens absent", 1, "absent: No such file"),
         ("--upstream ws://127.0.0.1:1 --join 127.0.0.1:1", 2, "cannot be used with"),
         (&format!("--bind {taken}"), 1, "cannot listen at 127.0.0.1:"),

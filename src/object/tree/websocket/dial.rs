@@ -10,12 +10,13 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::client_async_with_config;
-use tokio_tungstenite::tungstenite::error::ProtocolError;
-use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
+use tungstenite::error::ProtocolError;
+use tungstenite::{Bytes, Error, Message};
 
 use super::error::{UpstreamError, WebsocketError};
 use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream, Unvectored};
 use super::url::Url;
+use crate::base::http::opens_websocket;
 use crate::base::tls::{Certificates, explain_failure};
 use crate::object::table::ExchangeSnapshot;
 use crate::object::tree::handshake::{self, Hello};
@@ -32,6 +33,9 @@ impl Dialer {
     /// Without certificates to trust, `wss://` trusts those of the system.
     pub(super) fn new(url: &str, trusted: Option<&[u8]>) -> Result<Self, WebsocketError> {
         let url = Url::parse(url)?;
+        if url.port == 0 {
+            return Err(WebsocketError::Url("of an upstream must have a port above 0"));
+        }
         if !url.has_tls {
             let unused = || WebsocketError::Tls("certificates need a URL with wss://".to_owned());
             return trusted.is_none().then_some(Self { url, tls: None }).ok_or_else(unused);
@@ -82,7 +86,8 @@ impl Dialer {
             None => Box::new(tcp),
         };
         match client_async_with_config(&self.url.uri, stream, Some(socket::config())).await {
-            Ok((socket, _)) => Ok(socket),
+            Ok((socket, head)) if opens_websocket(head.status(), head.headers()) => Ok(socket),
+            Ok(_) => Err(io::Error::other("the server uses an extension of WebSocket").into()),
             Err(Error::Http(response)) => Err(UpstreamError::Http(response.status().as_u16())),
             Err(Error::Io(error)) => Err(error.into()),
             Err(Error::Protocol(ProtocolError::HttparseError(_))) => {

@@ -32,6 +32,8 @@ pub enum WebsocketError {
     NoRoot,
     /// The system refuses a thread or a descriptor.
     System(io::Error),
+    /// This text is no host, such as `example.org`.
+    Host(String),
 }
 
 impl fmt::Display for WebsocketError {
@@ -41,6 +43,10 @@ impl fmt::Display for WebsocketError {
             Self::Origin(text) => {
                 write!(f, "{text:?} is no origin: give one such as https://example.org")
             }
+            Self::Host(text) => write!(
+                f,
+                "{text:?} is no host: give one such as example.org, without a scheme, a port or a pattern"
+            ),
             Self::Bind { address, source } => write!(f, "cannot listen at {address}: {source}"),
             Self::Unprotected(address) => {
                 write!(

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use tokio::time::{Instant, Sleep, sleep, timeout};
-use tokio_tungstenite::tungstenite::{Bytes, Message};
+use tungstenite::{Bytes, Message};
 
 use super::socket::{CLOSE_TIMEOUT, End, Socket, data_of};
 use crate::object::time;

@@ -10,9 +10,9 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::error::ProtocolError;
-use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
+use tungstenite::error::ProtocolError;
+use tungstenite::protocol::{CloseFrame, WebSocketConfig};
+use tungstenite::{Bytes, Error, Message};
 
 use super::error::UpstreamError;
 use crate::object::tree::pieces::MESSAGE_MAX;
@@ -84,6 +84,7 @@ impl From<Error> for End {
             Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)
             | Error::ConnectionClosed
             | Error::AlreadyClosed => Self::cut(),
+            Error::Utf8(_) => Self::Here(CloseReason::NotUtf8),
             Error::Capacity(_) => Self::Here(CloseReason::TooLarge),
             _ => Self::Here(CloseReason::Malformed),
         }

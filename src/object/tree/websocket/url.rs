@@ -1,7 +1,7 @@
 //! `Url`: `ws://host:port/path` or `wss://…`, without any part in which a secret could stand.
 
-use tokio_tungstenite::tungstenite::http::Uri;
-use tokio_tungstenite::tungstenite::http::uri::Authority;
+use tungstenite::http::Uri;
+use tungstenite::http::uri::Authority;
 
 use super::error::WebsocketError;
 

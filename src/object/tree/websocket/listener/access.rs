@@ -4,11 +4,12 @@
 //! `Origin`. A page can also point its own host name at a loopback address, which shows in `Host`.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
-use tokio_tungstenite::tungstenite::http::Uri;
-use tokio_tungstenite::tungstenite::http::uri::Authority;
+use tungstenite::http::Uri;
+use tungstenite::http::uri::Authority;
 
+use crate::base::http::parse_authority;
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::rights::Rights;
 use crate::object::tree::websocket::token::{Digest, Pass, Tokens};
@@ -34,9 +35,15 @@ pub(super) struct Origin {
 impl Origin {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let uri: Uri = text.to_ascii_lowercase().parse().ok()?;
-        let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);
+        let (scheme, authority) =
+            (uri.scheme_str()?, parse_authority(uri.authority()?.as_str().as_bytes())?);
         let is_plain = uri.path() == "/" && !text.contains(['@', '?', '#', '*']);
-        is_plain.then(|| Self::of(scheme, authority))
+        is_plain.then(|| Self::of(scheme, &authority))
+    }
+
+    /// Whether a browser can send this origin. No page has the scheme of a WebSocket, and a file's origin is `null`.
+    pub(super) fn is_of_page(&self) -> bool {
+        !matches!(&*self.scheme, "ws" | "wss" | "file") && parse_host(&self.host).is_some()
     }
 
     fn of(scheme: &str, authority: &Authority) -> Self {
@@ -47,23 +54,25 @@ impl Origin {
 }
 
 impl Sites {
-    /// Checks the headers `Host` and `Origin`. Returns what is refused. Only browsers send an origin.
-    pub(super) fn check(&self, host: Option<&str>, origin: Option<&str>) -> Result<(), String> {
-        let authority = host.and_then(|host| host.parse::<Authority>().ok());
-        if self.is_loopback && !authority.as_ref().is_some_and(|it| self.allows_host(&host_of(it)))
-        {
-            return Err(format!("the host {:?} is not allowed", host.unwrap_or_default()));
+    /// Checks the host of a request, and its headers `Origin`, which only browsers send. Returns what is refused.
+    pub(super) fn check<'a>(
+        &self,
+        authority: Option<&Authority>,
+        origins: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), String> {
+        let host = authority.map(host_of).unwrap_or_default();
+        if self.is_loopback && !self.allows_host(&host) {
+            return Err(format!("the host {host:?} is not allowed"));
         }
 
-        let Some(text) = origin else { return Ok(()) };
         let is_allowed = |origin: Origin| {
             self.origins.contains(&origin)
                 || self.is_loopback && is_loopback(&origin.host)
-                || authority.is_some_and(|own| Origin::of(&origin.scheme, &own) == origin)
+                || authority.is_some_and(|own| Origin::of(&origin.scheme, own) == origin)
         };
-        match Origin::parse(text).is_some_and(is_allowed) {
-            true => Ok(()),
-            false => Err(format!("the origin {text:?} is not allowed")),
+        match origins.into_iter().find(|text| !Origin::parse(text).is_some_and(is_allowed)) {
+            None => Ok(()),
+            Some(text) => Err(format!("the origin {text:?} is not allowed")),
         }
     }
 
@@ -72,6 +81,16 @@ impl Sites {
             || self.hosts.contains(host)
             || self.origins.iter().any(|origin| origin.host == host)
     }
+}
+
+/// Returns a host in the form in which it is compared. None if no request can have it.
+pub(super) fn parse_host(text: &str) -> Option<String> {
+    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
+    let is_label = |label: &str| {
+        !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+    };
+    let is_name = text.strip_suffix('.').unwrap_or(text).split('.').all(is_label);
+    (is_name || bare.parse::<Ipv6Addr>().is_ok()).then(|| bare.to_ascii_lowercase())
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -112,7 +131,8 @@ mod tests {
     fn a_listener_beyond_loopback_allows_its_own_origin_and_the_listed_ones() {
         let origins = [Origin::parse("https://App.example:443/").unwrap()].into();
         let sites = Sites { origins, ..Sites::default() };
-        let allows = |origin| sites.check(Some("router.example:3001"), origin).is_ok();
+        let own = "router.example:3001".parse().unwrap();
+        let allows = |origin: Option<&str>| sites.check(Some(&own), origin).is_ok();
 
         assert!(allows(None) && allows(Some("http://router.example:3001")));
         assert!(allows(Some("https://app.example")));

@@ -10,7 +10,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-use super::access::{Access, Origin, Sites};
+use super::access::{Access, Origin, Sites, parse_host};
 use super::clients::Clients;
 use super::server::{Metrics, Server, acceptor};
 use super::snapshots::Snapshots;
@@ -82,9 +82,10 @@ impl ListenerBuilder {
 
     /// Lets a listener at a loopback address answer under another host name, which a proxy passes on.
     ///
+    /// The name has no scheme and no port, and is allowed with each port.
     /// The hosts of [allowed origins](Self::allow_origin) are allowed already.
     pub fn allow_host(mut self, host: &str) -> Self {
-        self.hosts.push(host.to_ascii_lowercase());
+        self.hosts.push(host.to_owned());
         self
     }
 
@@ -197,12 +198,17 @@ impl ListenerBuilder {
         if !is_loopback && self.access.tokens.is_none() && self.access.open.is_none() {
             return Err(WebsocketError::Unprotected(address));
         }
-        let parse =
-            |text: &String| Origin::parse(text).ok_or_else(|| WebsocketError::Origin(text.clone()));
+        let origin = |text: &String| {
+            let origin = Origin::parse(text).filter(Origin::is_of_page);
+            origin.ok_or_else(|| WebsocketError::Origin(text.clone()))
+        };
+        let host =
+            |text: &String| parse_host(text).ok_or_else(|| WebsocketError::Host(text.clone()));
+        let hosts = self.hosts.iter().map(host).chain([Ok(url.host.clone())]);
         Ok(Sites {
             is_loopback,
-            origins: self.origins.iter().map(parse).collect::<Result<_, _>>()?,
-            hosts: self.hosts.iter().chain([&url.host]).cloned().collect(),
+            origins: self.origins.iter().map(origin).collect::<Result<_, _>>()?,
+            hosts: hosts.collect::<Result<_, _>>()?,
         })
     }
 }

@@ -1,16 +1,16 @@
-//! The HTTP request that begins a connection. A connection has one: it becomes a WebSocket, or ends with the answer.
+//! Reads the HTTP request that begins a connection, and sends the answer. `base::http` has the rules.
 
-use std::io;
+use std::time::SystemTime;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio_tungstenite::tungstenite::handshake::server::{Request, Response, write_response};
-use tokio_tungstenite::tungstenite::http::{self, StatusCode, Version};
+use tungstenite::handshake::server::{Request, Response};
+use tungstenite::http::{StatusCode, header};
 
+use crate::base::http::{Refusal, head_bytes, last_response, parse_request};
 use crate::object::tree::websocket::socket::Stream;
 
 /// The most bytes of a request. Cookies of other programs on the same host count.
 const HEAD_MAX: usize = 32 << 10;
-const HEADERS_MAX: usize = 100;
 
 /// The page loads nothing foreign, runs no inline script, and is shown in no frame.
 const POLICY: &str =
@@ -32,75 +32,60 @@ impl Answer {
         Self { status, content_type: "text/plain; charset=utf-8", body: format!("{reason}\n") }
     }
 
-    pub(super) async fn send(
-        &self,
-        stream: &mut Box<dyn Stream>,
-        with_body: bool,
-    ) -> io::Result<()> {
-        let mut head = http::Response::builder()
-            .status(self.status)
-            .header("Content-Type", self.content_type)
-            .header("Content-Length", self.body.len())
-            .header("Content-Security-Policy", POLICY)
-            .header("X-Content-Type-Options", "nosniff")
-            .header("Cache-Control", "no-store")
-            .header("Connection", "close");
-        match self.status {
-            StatusCode::UNAUTHORIZED => head = head.header("WWW-Authenticate", "Bearer"),
-            StatusCode::METHOD_NOT_ALLOWED => head = head.header("Allow", "GET, HEAD"),
-            _ => {}
+    /// Returns none if the connection has broken.
+    pub(super) async fn send(&self, stream: &mut Box<dyn Stream>, with_body: bool) -> Option<()> {
+        let date = httpdate::fmt_http_date(SystemTime::now());
+        let of_all = [
+            (header::DATE, &*date),
+            (header::CONTENT_TYPE, self.content_type),
+            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (header::CACHE_CONTROL, "no-store"),
+        ];
+        let of_status = match self.status {
+            StatusCode::UNAUTHORIZED => {
+                Some((header::WWW_AUTHENTICATE, r#"Bearer realm="mainspring""#))
+            }
+            StatusCode::METHOD_NOT_ALLOWED => Some((header::ALLOW, "GET, HEAD")),
+            _ => None,
+        };
+
+        let mut head = last_response(self.status, self.body.len());
+        for (name, value) in of_all.into_iter().chain(of_status) {
+            head.headers_mut().insert(name, value.parse().ok()?);
         }
-        send_head(stream, &head.body(()).map_err(io::Error::other)?).await?;
-        stream.write_all(if with_body { self.body.as_bytes() } else { &[] }).await
+        send_head(stream, &head).await?;
+        stream.write_all(if with_body { self.body.as_bytes() } else { &[] }).await.ok()?;
+        stream.flush().await.ok()
     }
 }
 
-pub(super) async fn send_head(stream: &mut Box<dyn Stream>, head: &Response) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    write_response(&mut bytes, head).map_err(io::Error::other)?;
-    stream.write_all(&bytes).await?;
-    stream.flush().await
+impl From<Refusal> for Answer {
+    fn from(Refusal { status, reason }: Refusal) -> Self {
+        Self::refusal(status, reason)
+    }
 }
 
-/// Returns the request and the bytes behind it. None if the connection ends first.
+pub(super) async fn send_head(stream: &mut Box<dyn Stream>, head: &Response) -> Option<()> {
+    stream.write_all(&head_bytes(head)?).await.ok()?;
+    stream.flush().await.ok()
+}
+
+/// Reads into `bytes` until they begin with a request. Returns it and its length, or none if the connection ends first.
 pub(super) async fn read_request(
     stream: &mut Box<dyn Stream>,
-) -> Option<Result<(Request, Vec<u8>), Answer>> {
-    let mut bytes = Vec::new();
+    bytes: &mut Vec<u8>,
+) -> Option<Result<(usize, Request), Refusal>> {
     loop {
         bytes.reserve(1024);
-        stream.read_buf(&mut bytes).await.ok().filter(|len| *len > 0)?;
-        match parse(&bytes) {
-            Ok(Some((request, len))) => return Some(Ok((request, bytes.split_off(len)))),
-            Ok(None) if bytes.len() < HEAD_MAX => {}
-            Ok(None) => {
-                let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-                return Some(Err(Answer::refusal(status, "the request is too long")));
-            }
-            Err(_) => {
-                return Some(Err(Answer::refusal(StatusCode::BAD_REQUEST, "this is no HTTP")));
-            }
+        stream.read_buf(bytes).await.ok().filter(|len| *len > 0)?;
+        if let Some(parsed) = parse_request(bytes, HEAD_MAX).transpose() {
+            return Some(parsed);
         }
     }
 }
 
-/// Returns the request and its length, if all of it is there.
-fn parse(bytes: &[u8]) -> Result<Option<(Request, usize)>, Box<dyn std::error::Error>> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut parsed = httparse::Request::new(&mut headers);
-    let httparse::Status::Complete(len) = parsed.parse(bytes)? else { return Ok(None) };
-
-    let mut request = Request::builder()
-        .method(parsed.method.unwrap_or_default())
-        .uri(parsed.path.unwrap_or_default())
-        .version(if parsed.version == Some(0) { Version::HTTP_10 } else { Version::HTTP_11 });
-    for header in parsed.headers {
-        request = request.header(header.name, header.value);
-    }
-    Ok(Some((request.body(())?, len)))
-}
-
-/// A value that is no ASCII is returned as an empty one.
-pub(super) fn header<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
-    request.headers().get(name).map(|value| value.to_str().unwrap_or_default())
+/// Returns each header with this name. A value that is no ASCII is returned as an empty one.
+pub(super) fn headers<'a>(request: &'a Request, name: &str) -> impl Iterator<Item = &'a str> {
+    request.headers().get_all(name).into_iter().map(|value| value.to_str().unwrap_or_default())
 }

@@ -21,15 +21,16 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::handshake::server::create_response;
-use tokio_tungstenite::tungstenite::http::{Method, StatusCode};
-use tokio_tungstenite::tungstenite::protocol::Role;
+use tungstenite::Message;
+use tungstenite::handshake::server::{Request, Response};
+use tungstenite::http::StatusCode;
+use tungstenite::protocol::Role;
 
 use super::clients::{Admission, Client};
-use super::http::{self, Answer, header};
+use super::http::{self, Answer, headers};
 use super::server::Server;
 use super::{page, snapshots};
+use crate::base::http::{accept_websocket, host, wants_websocket};
 use crate::base::log;
 use crate::object::tree::handshake::{self, Hello};
 use crate::object::tree::listener_link::ListenerLink;
@@ -149,37 +150,33 @@ impl Connection {
             None => Box::new(tcp),
         };
 
-        let (request, rest) = match http::read_request(&mut stream).await? {
-            Ok(read) => read,
-            Err(refusal) => return self.answer(stream, &refusal, true).await,
+        let mut bytes = Vec::new();
+        let upgraded = match http::read_request(&mut stream, &mut bytes).await? {
+            Ok((len, request)) => self.upgrade(&request).await.map(|response| (len, response)),
+            Err(refusal) => Err(refusal.into()),
         };
-        let answer =
-            match self.server.sites.check(header(&request, "Host"), header(&request, "Origin")) {
-                Err(reason) => Answer::refusal(StatusCode::FORBIDDEN, reason),
-                Ok(())
-                    if header(&request, "Upgrade")
-                        .is_some_and(|it| it.eq_ignore_ascii_case("websocket")) =>
-                {
-                    match create_response(&request) {
-                        Ok(response) => {
-                            http::send_head(&mut stream, &response).await.ok()?;
-                            let config = Some(socket::config());
-                            return Some(
-                                WebSocketStream::from_partially_read(
-                                    stream,
-                                    rest,
-                                    Role::Server,
-                                    config,
-                                )
-                                .await,
-                            );
-                        }
-                        Err(error) => Answer::refusal(StatusCode::BAD_REQUEST, error),
-                    }
-                }
-                Ok(()) => page::answer(&self.server, &request).await,
-            };
-        self.answer(stream, &answer, request.method() != Method::HEAD).await
+        match upgraded {
+            Ok((len, response)) => {
+                http::send_head(&mut stream, &response).await?;
+                let (rest, config) = (bytes.split_off(len), Some(socket::config()));
+                Some(WebSocketStream::from_partially_read(stream, rest, Role::Server, config).await)
+            }
+            Err(answer) => {
+                // By the bytes, because this also holds for a request that cannot be parsed.
+                let with_body = !bytes.trim_ascii_start().starts_with(b"HEAD ");
+                self.answer(stream, &answer, with_body).await
+            }
+        }
+    }
+
+    /// Returns the response that opens a WebSocket, or else a page or a refusal.
+    async fn upgrade(&self, request: &Request) -> Result<Response, Answer> {
+        let allowed = self.server.sites.check(host(request)?.as_ref(), headers(request, "Origin"));
+        allowed.map_err(|reason| Answer::refusal(StatusCode::FORBIDDEN, reason))?;
+        match wants_websocket(request) {
+            true => Ok(accept_websocket(request)?),
+            false => Err(page::answer(&self.server, request).await),
+        }
     }
 
     async fn answer(
@@ -194,7 +191,7 @@ impl Connection {
         if answer.status.is_client_error() && answer.status != StatusCode::NOT_FOUND {
             self.server.clients.count_refused_request();
         }
-        answer.send(&mut stream, with_body).await.ok()?;
+        answer.send(&mut stream, with_body).await?;
         timeout(CLOSE_TIMEOUT, socket::finish(&mut stream)).await.ok();
         None
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use tokio_tungstenite::tungstenite::handshake::server::Request;
-use tokio_tungstenite::tungstenite::http::{Method, StatusCode};
+use tungstenite::handshake::server::Request;
+use tungstenite::http::{Method, StatusCode};
 
 use super::clients::ClientSnapshot;
-use super::http::{Answer, header};
+use super::http::{Answer, headers};
 use super::server::Server;
 use crate::Stats;
 use crate::object::table::ObjectSnapshot;
@@ -31,8 +31,13 @@ pub(super) async fn answer(server: &Server, request: &Request) -> Answer {
     if !server.has_page {
         return Answer::refusal(StatusCode::UPGRADE_REQUIRED, "this is a WebSocket of mainspring");
     }
-    if request.method() != Method::GET && request.method() != Method::HEAD {
-        return Answer::refusal(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are served");
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        let known = ["POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE"];
+        let status = match known.contains(&request.method().as_str()) {
+            true => StatusCode::METHOD_NOT_ALLOWED,
+            false => StatusCode::NOT_IMPLEMENTED,
+        };
+        return Answer::refusal(status, "only GET and HEAD are served");
     }
     let answer = match request.uri().path() {
         "/" => Ok(Answer::ok("text/html; charset=utf-8", include_str!("index.html"))),
@@ -47,7 +52,7 @@ pub(super) async fn answer(server: &Server, request: &Request) -> Answer {
 
 fn rights(server: &Server, request: &Request) -> Result<Rights, Answer> {
     // A proxy in front may have a password of its own, under another scheme.
-    let credentials = header(request, "Authorization").and_then(|it| it.split_once(' '));
+    let credentials = headers(request, "Authorization").next().and_then(|it| it.split_once(' '));
     let token = credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
     let pass = server.clients.pass_for(token.map(|(_, token)| token.trim()));
     pass.map(|pass| pass.rights).map_err(|reason| Answer::refusal(StatusCode::UNAUTHORIZED, reason))
