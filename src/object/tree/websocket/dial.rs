@@ -1,13 +1,16 @@
 //! `Dialer`: opens one connection to an upstream, up to the listener's first message.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::SinkExt;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{SinkExt, StreamExt};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_tungstenite::client_async_with_config;
 use tungstenite::error::ProtocolError;
@@ -23,6 +26,11 @@ use crate::object::tree::handshake::{self, Hello};
 use crate::object::tree::reason::CloseReason;
 
 const SNAPSHOT_MAX: usize = 256 << 20;
+
+/// The lead of each address over the next one, as in RFC 8305. It spares a healthy server a second handshake.
+const HEAD_START: Duration = Duration::from_millis(250);
+/// All addresses start within this time, however many there are.
+const STARTS_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Dialer {
     pub(super) url: Url,
@@ -57,8 +65,11 @@ impl Dialer {
     }
 
     pub(super) async fn dial(&self, hello: &Hello) -> Result<(Socket, Bytes), UpstreamError> {
+        let mut failure = None;
         let dialing = async {
-            let mut socket = self.open().await?;
+            let addresses: Vec<_> = lookup_host((&*self.url.host, self.url.port)).await?.collect();
+            // Only one connection gets the hello, because a second one would replace it at the listener.
+            let mut socket = self.open_any(&addresses, &mut failure).await?;
             socket.send(Message::Binary(hello.write().into())).await.map_err(End::from)?;
             match socket::receive(&mut socket).await {
                 Ok(first) => Ok((socket, first)),
@@ -68,13 +79,45 @@ impl Dialer {
                 }
             }
         };
-        timeout(HANDSHAKE_TIMEOUT, dialing)
-            .await
-            .unwrap_or_else(|_| Err(CloseReason::Silent.into()))
+        let dialed = timeout(HANDSHAKE_TIMEOUT, dialing).await;
+        dialed.unwrap_or_else(|_| {
+            Err(failure.filter(is_answer).unwrap_or_else(|| CloseReason::Silent.into()))
+        })
     }
 
-    async fn open(&self) -> Result<Socket, UpstreamError> {
-        let tcp = TcpStream::connect((&*self.url.host, self.url.port)).await?;
+    /// Tries the addresses side by side, and returns the first WebSocket.
+    ///
+    /// Meanwhile `failure` has the most telling error so far, for a caller whose time runs out.
+    async fn open_any(
+        &self,
+        addresses: &[SocketAddr],
+        failure: &mut Option<UpstreamError>,
+    ) -> Result<Socket, UpstreamError> {
+        let head_start = HEAD_START.min(STARTS_WITHIN / addresses.len().max(1) as u32);
+        let mut untried = addresses.iter();
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            attempts.extend(untried.next().map(|address| self.open(*address)));
+            let ended = tokio::select! {
+                ended = attempts.next() => ended,
+                () = sleep(head_start), if untried.len() > 0 => continue,
+            };
+            match ended {
+                Some(Ok(socket)) => {
+                    *failure = None;
+                    return Ok(socket);
+                }
+                Some(Err(error)) => *failure = failure.take().filter(is_answer).or(Some(error)),
+                None => {
+                    let no_address = || io::Error::other("the host has no address").into();
+                    return Err(failure.take().unwrap_or_else(no_address));
+                }
+            }
+        }
+    }
+
+    async fn open(&self, address: SocketAddr) -> Result<Socket, UpstreamError> {
+        let tcp = TcpStream::connect(address).await?;
         socket::tune(&tcp)?;
         let stream: Box<dyn Stream> = match self.tls.clone() {
             Some((config, name)) => Box::new(
@@ -117,6 +160,11 @@ impl Dialer {
     }
 }
 
+/// Whether a server has answered. That tells the user more than an address at which nothing listens.
+fn is_answer(error: &UpstreamError) -> bool {
+    !matches!(error, UpstreamError::Io(error) if error.raw_os_error().is_some())
+}
+
 fn tls_error(error: io::Error) -> UpstreamError {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => {
@@ -124,5 +172,30 @@ fn tls_error(error: io::Error) -> UpstreamError {
         }
         Some(cause) => UpstreamError::Tls(explain_failure(cause)),
         None => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+    use crate::object::{Exchange, WebsocketListener};
+
+    #[tokio::test]
+    async fn a_silent_or_closed_address_hides_neither_a_listener_nor_its_refusal() {
+        let listener = WebsocketListener::new(Exchange::new(), "ws://127.0.0.1:0").await.unwrap();
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (silent, closed) = (silent.local_addr().unwrap(), closed.local_addr().unwrap());
+        let open = async |url, addresses: [SocketAddr; 3]| {
+            let dialer = Dialer::new(url, None).unwrap();
+            timeout(6 * HANDSHAKE_TIMEOUT, dialer.open_any(&addresses, &mut None)).await.unwrap()
+        };
+
+        assert!(open("ws://localhost", [silent, closed, listener.address()]).await.is_ok());
+        let refused = open("ws://other.example", [closed, listener.address(), closed]).await;
+        assert!(matches!(refused, Err(UpstreamError::Http(403))));
     }
 }
