@@ -86,6 +86,21 @@ fn a_self_signed_certificate_needs_trust_its_name_and_its_dates() {
     assert_refused(identity(&other), trusting(Tls::default(), &other), 1, "another host");
 }
 
+#[test]
+fn replaced_certificates_hold_for_endpoints_that_exist() {
+    let old = certificate(&["other.invalid"]);
+    let tls = trusting(identity(&old), &old);
+    let mut net = Net::with_tls(tls.clone());
+    let (mut push, mut pull) = (net.socket::<Push>(), net.socket::<Pull>());
+    push.connect(pull.bind(ANY_TLS_PORT).unwrap().url()).unwrap();
+    until(&mut push, |stats| !stats.faults.is_empty());
+
+    assert_fails!(tls.replace(&identity(&LOCAL)), Tls(_));
+    assert_fails!(tls.replace(&trusting(Tls::default(), &LOCAL)), Tls(_));
+    tls.replace(&trusting(identity(&LOCAL), &LOCAL)).unwrap();
+    pass(&mut push, &mut pull, "job");
+}
+
 /// Exchanges the greetings of PAIR, with which any session tickets arrive.
 fn greet(stream: &mut (impl Read + Write)) {
     stream.write_all(&greeting(0x10)).unwrap();

@@ -42,6 +42,13 @@ impl Certificates {
         Ok(())
     }
 
+    /// Whether these have an identity and trusted certificates wherever the others do.
+    #[cfg(all(feature = "sp", unix))]
+    pub(crate) fn can_replace(&self, others: &Self) -> bool {
+        (self.identity.is_some() || others.identity.is_none())
+            && (self.roots.is_some() || others.roots.is_none())
+    }
+
     pub(crate) fn roots_mut(&mut self) -> &mut RootCertStore {
         Arc::make_mut(self.roots.get_or_insert_with(|| RootCertStore::empty().into()))
     }

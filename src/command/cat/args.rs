@@ -141,7 +141,7 @@ pub(crate) struct Args {
     /// Accept only peers that show one of these certificates, or one that they have signed (PEM)
     #[arg(long, value_name = "PATH", help_heading = "TLS")]
     pub(super) cacert: Option<PathBuf>,
-    /// The certificate chain that peers are shown (PEM)
+    /// The certificate chain that peers are shown (PEM); SIGHUP reads all files of TLS again
     #[arg(short = 'E', long, value_name = "PATH", help_heading = "TLS")]
     pub(super) cert: Option<PathBuf>,
     /// The certificate's private key, unless it is in the same file (PEM)

@@ -18,13 +18,15 @@ mod monitor;
 
 pub(crate) use args::Args;
 
-use std::io::{self, Read};
+use std::io::{self, IsTerminal, Read};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
 use mainspring::sp::{self, ConfigOption, Message, Session, Socket, Tls};
 
+use super::Failure;
+use super::signal::Signal;
 use super::terminal::say;
 use args::SocketType;
 use error::Error;
@@ -38,7 +40,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         Some(path) => Some(read(path)?.into()),
         None => args.data.as_ref().map(|data| Message::from(data.as_bytes())),
     };
-    let mut session = Session::builder().tls(tls(args)?).build()?;
+    let files = [&args.cacert, &args.cert, &args.key].map(Clone::clone);
+    let tls = read_tls(&files)?;
+    reload_at_hangup(tls.clone(), files).map_err(sp::Error::System)?;
+    let mut session = Session::builder().tls(tls).build()?;
     let mut socket = open(&mut session, args)?;
     thread::scope(|scope| {
         if args.verbose >= args.silent {
@@ -81,15 +86,44 @@ fn open(session: &mut Session, args: &Args) -> Result<Socket, sp::Error> {
     Ok(socket)
 }
 
-fn tls(args: &Args) -> Result<Tls, Error> {
+/// The files of the authorities, the chain and the key.
+type TlsFiles = [Option<PathBuf>; 3];
+
+fn read_tls([authorities, chain, key]: &TlsFiles) -> Result<Tls, Error> {
     let mut tls = Tls::default();
-    if let Some(authorities) = &args.cacert {
+    if let Some(authorities) = authorities {
         tls = tls.trust(&read(authorities)?)?;
     }
-    if let Some(chain) = &args.cert {
-        tls = tls.identity(&read(chain)?, &read(args.key.as_ref().unwrap_or(chain))?)?;
+    if let Some(chain) = chain {
+        tls = tls.identity(&read(chain)?, &read(key.as_ref().unwrap_or(chain))?)?;
     }
     Ok(tls)
+}
+
+/// Makes SIGHUP read the files again. Without a file, or with a pipe, the signal keeps its effect.
+fn reload_at_hangup(tls: Tls, files: TlsFiles) -> io::Result<()> {
+    let mut given = files.iter().flatten().peekable();
+    if given.peek().is_none() || !given.all(|path| path != "-" && path.is_file()) {
+        return Ok(());
+    }
+    let terminal = fs::File::open("/dev/tty").ok().filter(|_| !Signal::Hangup.is_ignored());
+    let mut signals = Signal::Hangup.catch()?;
+    let reload = move || {
+        while signals.read_exact(&mut [0]).is_ok() {
+            // A terminal that has closed is none any more. Then the signal means what its name says.
+            if terminal.as_ref().is_some_and(|it| !it.is_terminal()) {
+                std::process::exit(Signal::Hangup.exit_code().into());
+            }
+            match read_tls(&files).and_then(|new| Ok(tls.replace(&new)?)) {
+                Ok(()) => say(format_args!("note: the certificates are reloaded")),
+                Err(error) => {
+                    let cause = Failure::from(error).messages.concat();
+                    say(format_args!("warning: the certificates stay as they were: {cause}"));
+                }
+            }
+        }
+    };
+    thread::Builder::new().name("signal".to_owned()).spawn(reload).map(drop)
 }
 
 /// Reads a file, or standard input for `-`.

@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::task::Waker;
 use std::{io, thread};
 
 use rustix::io::Errno;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
+use rustls::{ClientConnection, ServerConnection};
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tungstenite::http::Uri;
 
@@ -80,7 +80,8 @@ impl Transport for Tcp {
         }
         let name = ServerName::try_from(address.host.clone());
         let name = name.map_err(|_| bad_address("the host is no valid name or address"))?;
-        let side = Side::Client(self.tls.as_ref().map(Tls::client).transpose()?, name);
+        self.tls.as_ref().map(Tls::client).transpose()?; // fails now, and not at each connection
+        let side = Side::Client(self.tls.clone(), name);
         let (layers, waker) = (self.layers(&address, side, setup)?, setup.watcher.waker());
         Ok(Box::new(Dialer {
             address,
@@ -100,7 +101,8 @@ impl Transport for Tcp {
         if address.host.is_empty() && self.family == Some(Family::V6) {
             address.host = "::".to_owned();
         }
-        let side = Side::Server(self.tls.as_ref().map(Tls::server).transpose()?);
+        self.tls.as_ref().map(Tls::server).transpose()?; // fails now, and not at each connection
+        let side = Side::Server(self.tls.clone());
         let layers = self.layers(&address, side, setup)?;
         let local = address.resolve(self.family(setup.options)).map_err(io::Error::other)?[0];
         let socket = open(local)?;
@@ -137,8 +139,8 @@ fn keep_alive(tcp: &TcpStream, options: &Options) -> io::Result<()> {
 }
 
 enum Side {
-    Client(Option<Arc<ClientConfig>>, ServerName<'static>),
-    Server(Option<Arc<ServerConfig>>),
+    Client(Option<Tls>, ServerName<'static>),
+    Server(Option<Tls>),
 }
 
 /// What makes a pipe of a TCP stream.
@@ -155,12 +157,12 @@ impl Layers {
         tcp.set_nodelay(self.options.tcp_no_delay)?;
         keep_alive(&tcp, &self.options)?;
         let stream: Box<dyn Stream> = match &self.side {
-            Side::Client(Some(config), name) => {
-                let tls = ClientConnection::new(config.clone(), name.clone()).map_err(fault)?;
+            Side::Client(Some(tls), name) => {
+                let tls = ClientConnection::new(tls.client()?, name.clone()).map_err(fault)?;
                 Box::new(Encrypted::new(tls.into(), tcp))
             }
-            Side::Server(Some(config)) => {
-                let tls = ServerConnection::new(config.clone()).map_err(fault)?;
+            Side::Server(Some(tls)) => {
+                let tls = ServerConnection::new(tls.server()?).map_err(fault)?;
                 Box::new(Encrypted::new(tls.into(), tcp))
             }
             _ => Box::new(tcp),

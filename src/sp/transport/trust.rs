@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::traits::bad_address;
@@ -31,7 +32,7 @@ use crate::sp::error::Error;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Tls(Certificates);
+pub struct Tls(Arc<Mutex<Certificates>>);
 
 impl Tls {
     /// Sets the certificate chain that peers are shown, and its private key. Both are PEM.
@@ -39,9 +40,8 @@ impl Tls {
     /// # Errors
     ///
     /// [`Error::Tls`] if one cannot be read, or if the key is not the certificate's.
-    pub fn identity(mut self, chain: &[u8], key: &[u8]) -> Result<Self, Error> {
-        self.0.set_identity(chain, key).map_err(Error::Tls)?;
-        Ok(self)
+    pub fn identity(self, chain: &[u8], key: &[u8]) -> Result<Self, Error> {
+        self.changed(|certificates| certificates.set_identity(chain, key))
     }
 
     /// Adds authorities, as PEM. Every peer must show a certificate from one of them, also a peer that connects.
@@ -52,17 +52,44 @@ impl Tls {
     /// # Errors
     ///
     /// [`Error::Tls`] if the text has no certificate, or a bad one.
-    pub fn trust(mut self, authorities: &[u8]) -> Result<Self, Error> {
-        self.0.trust(authorities).map_err(Error::Tls)?;
-        Ok(self)
+    pub fn trust(self, authorities: &[u8]) -> Result<Self, Error> {
+        self.changed(|certificates| certificates.trust(authorities))
+    }
+
+    /// Replaces the certificates of this value and its clones, for the new connections of all endpoints that use them.
+    ///
+    /// To renew a certificate, give the session a clone, and keep this value. Open connections stay.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Tls`] if that would remove the identity or all trust: a listener without trust would admit any peer.
+    pub fn replace(&self, new: &Self) -> Result<(), Error> {
+        let new = new.0.lock().clone();
+        let mut own = self.0.lock();
+        if !new.can_replace(&own) {
+            return Err(Error::Tls("a replacement cannot remove the identity or the trust".into()));
+        }
+        *own = new;
+        Ok(())
+    }
+
+    /// Returns a changed copy. The clones of this value stay as they are.
+    fn changed(
+        &self,
+        change: impl FnOnce(&mut Certificates) -> Result<(), String>,
+    ) -> Result<Self, Error> {
+        let mut certificates = self.0.lock().clone();
+        change(&mut certificates).map_err(Error::Tls)?;
+        Ok(Self(Arc::new(Mutex::new(certificates))))
     }
 
     pub(super) fn client(&self) -> io::Result<Arc<ClientConfig>> {
-        self.0.client()?.ok_or_else(|| bad_address("connecting with TLS needs a trusted authority"))
+        let missing = || bad_address("connecting with TLS needs a trusted authority");
+        self.0.lock().client()?.ok_or_else(missing)
     }
 
     pub(super) fn server(&self) -> io::Result<Arc<ServerConfig>> {
         let missing = || bad_address("binding with TLS needs a certificate and its key");
-        self.0.server()?.ok_or_else(missing)
+        self.0.lock().server()?.ok_or_else(missing)
     }
 }

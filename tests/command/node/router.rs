@@ -201,6 +201,65 @@ fn tokens_decide_and_stand_in_no_log() {
     }
 }
 
+/// Writes a new self-signed certificate to the files `cert` and `key`.
+fn renew_certificate(user: &User) {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    fs::write(user.path("cert"), made.cert.pem()).unwrap();
+    fs::write(user.path("key"), made.signing_key.serialize_pem()).unwrap();
+}
+
+#[test]
+fn sighup_reloads_the_token_and_the_trust_of_each_client() {
+    let user = User::new();
+    let renew = |token: &str| {
+        let entry = format!(r#"{{"token": "{token}", "observe": true, "expose": true}}"#);
+        fs::write(user.path("tokens"), entry).unwrap();
+        fs::write(user.path("own"), token).unwrap();
+        renew_certificate(&user);
+    };
+    renew("old-token-0123456789");
+    let (root, url) =
+        router(&user, "--bind wss://127.0.0.1:0 --tokens tokens --tls-cert cert --tls-key key");
+    let mut clients = ["router --bind ws://127.0.0.1:0", "observe 1", "expose 1"].map(|command| {
+        let args = format!("{command} -v -u {url} --token-file own --trust cert");
+        let mut client = Process::start(&user, &args, "7\n");
+        client.says("connected");
+        client
+    });
+
+    fs::write(user.path("own"), "short").unwrap();
+    send_signal(&clients[0].running.0, "HUP");
+    clients[0].says("warning: the token for the upstream stays as it was: own: a token has");
+    clients[0].says("note: the trusted certificates are reloaded");
+
+    renew("new-token-0123456789");
+    send_signal(&root.running.0, "HUP");
+    for client in &mut clients {
+        client.says("no trusted authority");
+        send_signal(&client.running.0, "HUP");
+        client.says("note: the token for the upstream is reloaded");
+        client.says("note: connected to");
+    }
+}
+
+#[test]
+fn sighup_reloads_the_certificate_of_cat() {
+    let user = User::new();
+    renew_certificate(&user);
+    let args = "cat -v --rep --bind tls+tcp://127.0.0.1:0 --cert cert --key key --data pong";
+    let mut server = Process::start(&user, args, "");
+    let url = server.says("listening at ").replace("listening at ", "");
+
+    renew_certificate(&user);
+    send_signal(&server.running.0, "HUP");
+    server.says("note: the certificates are reloaded");
+    fs::remove_file(user.path("key")).unwrap();
+    send_signal(&server.running.0, "HUP");
+    server.says("warning: the certificates stay as they were: key: ");
+    let args = format!("cat --req --connect {url} --cacert cert --data ping --ascii");
+    Process::start(&user, &args, "").says("pong");
+}
+
 #[test]
 fn wrong_settings_end_a_router_with_their_cause() {
     let user = User::new();

@@ -2,6 +2,7 @@
 //!
 //! | file | has |
 //! |---|---|
+//! | `reload.rs` | reads tokens and certificates again at SIGHUP |
 //! | `upstream.rs` | the connection to a router |
 //! | `states.rs` | the states in a file |
 //! | `observe.rs`, `expose.rs`, `objects.rs` | prints states; offers them; shows all objects |
@@ -10,6 +11,7 @@
 pub(super) mod expose;
 pub(super) mod objects;
 pub(super) mod observe;
+mod reload;
 pub(super) mod router;
 mod states;
 mod upstream;
@@ -28,6 +30,7 @@ use super::connection::{Connection, ConnectionArgs, runtime};
 use super::early_end::{EarlyEnd, OnEarlyEnd, Reload};
 use super::error::Error;
 use crate::command::values::{number, size, time_within};
+use reload::Reloads;
 use upstream::{Upstream, UpstreamArgs};
 
 /// Which objects a command is about.
@@ -122,7 +125,7 @@ impl ExchangeArgs {
         &self,
         offer: Option<HomeOffer>,
         action: OnEarlyEnd,
-        reloads: Vec<Reload>,
+        mut reloads: Vec<Reload>,
     ) -> Result<(Exchange, Place), Error> {
         let engine = Engine::new();
         let mut builder = Exchange::builder().state_max(self.state_max);
@@ -137,11 +140,13 @@ impl ExchangeArgs {
             return Ok((exchange, Place::Node(connection)));
         }
 
+        let started = Reloads::new();
+        reloads.extend(self.upstream.reloads(&started));
         let early_end = EarlyEnd::catch_signals(action, reloads)?;
         let exchange = builder.on(&engine);
         let name = self.connection.name.as_deref();
         let upstream = url.map(|url| self.upstream.connect((url, name), &exchange, &early_end));
-        let upstream = upstream.transpose()?;
+        let upstream = upstream.transpose()?.inspect(|it| started.set_target(it));
         if upstream.is_none() {
             early_end.set_leave(|| ());
         }

@@ -1,7 +1,7 @@
 //! `mainspring router`: an exchange with a listener, its page and its metrics.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainspring::object::{
@@ -9,6 +9,7 @@ use mainspring::object::{
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::reload::{Noun, Reloads, regular_file};
 use super::{ExchangeArgs, Place};
 use crate::command::node::connection::runtime;
 use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
@@ -105,7 +106,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let mut builder = args.builder()?;
     raise_file_limit(args.clients_max as u64);
 
-    let started = Arc::new(OnceLock::new());
+    let started = Reloads::new();
     let reloads = args.reloads(&started);
     let is_node = args.node || args.exchange.names_cluster();
     let offer = is_node.then_some(HomeOffer::Always);
@@ -117,7 +118,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 
     let served = builder.bind(exchange, &args.bind).map_err(explain).and_then(|listener| {
         let listener = Arc::new(listener);
-        started.get_or_init(|| Arc::downgrade(&listener));
+        started.set_target(&listener);
         announce(args, &listener);
         runtime().map(|runtime| runtime.block_on(place.early_end().wait()))
     });
@@ -125,20 +126,16 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     served.and(ended)
 }
 
-/// The listener, once it has started.
-type Started = Arc<OnceLock<Weak<WebsocketListener>>>;
-
 impl Args {
-    /// A pipe cannot be read again.
-    fn reloads(&self, listener: &Started) -> Vec<Reload> {
-        let file = |path: &Option<PathBuf>| path.clone().filter(|path| path.is_file());
-        let tokens = file(&self.tokens).map(|path| {
-            reload("tokens", listener, move |listener| {
+    fn reloads(&self, started: &Reloads<WebsocketListener>) -> Vec<Reload> {
+        let tokens = regular_file(&self.tokens).map(|path| {
+            started.of(Noun::Plural("tokens"), move |listener| {
                 read_tokens(&path).map(|it| listener.set_tokens(it))
             })
         });
-        let identity = file(&self.tls_cert).zip(file(&self.tls_key)).map(|(chain, key)| {
-            reload("certificates of wss://", listener, move |listener| {
+        let identity = regular_file(&self.tls_cert).zip(regular_file(&self.tls_key));
+        let identity = identity.map(|(chain, key)| {
+            started.of(Noun::Plural("certificates of wss://"), move |listener| {
                 let (chain, key) = (read_text(&chain)?, read_text(&key)?);
                 listener.set_identity(chain.as_bytes(), key.as_bytes()).map_err(Error::Websocket)
             })
@@ -196,19 +193,6 @@ fn explain(error: WebsocketError) -> Error {
         )),
         error => Error::Websocket(error),
     }
-}
-
-fn reload(
-    what: &'static str,
-    listener: &Started,
-    load: impl Fn(&WebsocketListener) -> Result<(), Error> + Send + 'static,
-) -> Reload {
-    let listener = listener.clone();
-    Box::new(move || match listener.wait().upgrade().map(|listener| load(&listener)) {
-        Some(Ok(())) => say(format_args!("note: the {what} are reloaded")),
-        Some(Err(error)) => say(format_args!("warning: the {what} stay as they were: {error}")),
-        None => {}
-    })
 }
 
 /// Each client takes a descriptor, and a process begins with about a thousand.

@@ -1,6 +1,6 @@
 //! The options by which a command connects to a router, and the notes about that connection.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,8 +10,9 @@ use mainspring::object::{
     ConnectorBuilder, Exchange, ExchangeSnapshot, Token, UpstreamStatus, WebsocketConnector,
 };
 
+use super::reload::{Noun, Reloads, regular_file};
 use crate::command::node::connection::runtime;
-use crate::command::node::early_end::{EarlyEnd, FAREWELL};
+use crate::command::node::early_end::{EarlyEnd, FAREWELL, Reload};
 use crate::command::node::error::Error;
 use crate::command::node::keys::read_text;
 use crate::command::terminal::say;
@@ -45,11 +46,12 @@ pub(super) struct UpstreamArgs {
     #[arg(short, long, visible_alias = "connect", value_name = "URL", conflicts_with_all = OF_NODES)]
     pub(super) upstream: Option<String>,
 
-    /// File with the token for the upstream. The variable MAINSPRING_TOKEN can have the token itself
+    /// File with the token for the upstream; SIGHUP reads it again. The variable MAINSPRING_TOKEN can have
+    /// the token itself
     #[arg(long, value_name = "FILE", requires = "upstream")]
     token_file: Option<PathBuf>,
 
-    /// Certificates that wss:// trusts [default: those of the system]
+    /// Certificates that wss:// trusts; SIGHUP reads them again [default: those of the system]
     #[arg(long, value_name = "FILE", requires = "upstream")]
     trust: Option<PathBuf>,
 }
@@ -87,6 +89,20 @@ impl UpstreamArgs {
         Ok(upstream)
     }
 
+    pub(super) fn reloads(&self, started: &Reloads<Upstream>) -> Vec<Reload> {
+        let token = regular_file(&self.token_file).map(|path| {
+            started.of(Noun::Singular("token for the upstream"), move |upstream| {
+                read_token(&path).map(|token| upstream.connector.set_token(token))
+            })
+        });
+        let trust = regular_file(&self.trust).map(|path| {
+            started.of(Noun::Plural("trusted certificates"), move |upstream| {
+                upstream.connector.set_trust(read_text(&path)?.as_bytes()).map_err(Error::Websocket)
+            })
+        });
+        token.into_iter().chain(trust).collect()
+    }
+
     pub(super) fn snapshot(&self, url: &str) -> Result<ExchangeSnapshot, Error> {
         let snapshot = self.builder()?.snapshot(url).map_err(Error::Websocket)?.wait();
         snapshot.map_err(|source| Error::Upstream { url: url.to_owned(), source })
@@ -104,16 +120,20 @@ impl UpstreamArgs {
     }
 
     fn token(&self) -> Result<Option<Token>, Error> {
-        let (name, text) = match (
-            &self.token_file,
-            std::env::var_os(TOKEN_VARIABLE).filter(|text| !text.is_empty()),
-        ) {
-            (Some(path), _) => (path.display().to_string(), read_text(path)?),
-            (None, Some(text)) => (TOKEN_VARIABLE.to_owned(), text.to_string_lossy().into_owned()),
-            (None, None) => return Ok(None),
-        };
-        text.parse().map(Some).map_err(|error| Error::Usage(format!("{name}: {error}")))
+        if let Some(path) = &self.token_file {
+            return read_token(path).map(Some);
+        }
+        let text = std::env::var_os(TOKEN_VARIABLE).filter(|text| !text.is_empty());
+        text.map(|text| parse_token(TOKEN_VARIABLE, &text.to_string_lossy())).transpose()
     }
+}
+
+fn read_token(path: &Path) -> Result<Token, Error> {
+    parse_token(&path.display().to_string(), &read_text(path)?)
+}
+
+fn parse_token(source: &str, text: &str) -> Result<Token, Error> {
+    text.parse().map_err(|error| Error::Usage(format!("{source}: {error}")))
 }
 
 impl Upstream {

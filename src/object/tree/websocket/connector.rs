@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
+use tungstenite::http::Uri;
 
 use super::dial::Dialer;
 use super::error::{UpstreamError, WebsocketError};
@@ -77,8 +78,10 @@ pub struct ConnectorBuilder {
 }
 
 struct Upstream {
-    dialer: Dialer,
-    hello: Hello,
+    url: Uri,
+    /// Each attempt takes the newest dialer and hello.
+    dialer: Mutex<Arc<Dialer>>,
+    hello: Mutex<Hello>,
     /// None once the connector is dropped. Its task may run a little longer.
     link: Mutex<Option<ClientLink>>,
     status: watch::Sender<UpstreamStatus>,
@@ -122,8 +125,9 @@ impl ConnectorBuilder {
         let dialer = self.dialer(url.as_ref())?;
         let [instance, seed] = [0, 1].map(|it| RandomState::new().hash_one(it));
         let upstream = Arc::new(Upstream {
-            dialer,
-            hello: Hello { instance, ..self.hello },
+            url: dialer.url.uri.clone(),
+            dialer: Mutex::new(Arc::new(dialer)),
+            hello: Mutex::new(Hello { instance, ..self.hello }),
             link: Mutex::new(Some(ClientLink::new(&exchange, seed).ok_or(WebsocketError::NoRoot)?)),
             status: watch::Sender::new(UpstreamStatus::Connecting),
         });
@@ -196,6 +200,22 @@ impl WebsocketConnector {
         }))
     }
 
+    /// Replaces the token for the next connections. The present one lasts while the listener knows its token.
+    pub fn set_token(&self, token: Token) {
+        self.upstream.hello.lock().token = Some(token.0);
+    }
+
+    /// Replaces the certificates that `wss://` trusts, for the next connections. They are PEM.
+    ///
+    /// # Errors
+    ///
+    /// If one is bad, or the connector has no TLS. The connector keeps what it had.
+    pub fn set_trust(&self, certificates: &[u8]) -> Result<(), WebsocketError> {
+        let dialer = Dialer::new(&self.upstream.url.to_string(), Some(certificates))?;
+        *self.upstream.dialer.lock() = Arc::new(dialer);
+        Ok(())
+    }
+
     /// Ends the sinks of the exchange, sends their last states, and then ends the exchange for good.
     ///
     /// The connector goes on connecting for them, `within` the time. The result is true if the root has accepted the
@@ -223,7 +243,7 @@ impl Upstream {
     }
 
     async fn keep_connected(self: Arc<Self>, mut stop: Stop) {
-        let url = &self.dialer.url.uri;
+        let url = &self.url;
         let mut told = String::new();
         loop {
             let error = self.run_connection(&mut stop).await;
@@ -247,8 +267,10 @@ impl Upstream {
     }
 
     async fn run_connection(&self, stop: &mut Stop) -> UpstreamError {
+        let dialer = self.dialer.lock().clone();
+        let hello = self.hello.lock().clone();
         let (mut socket, welcome) = tokio::select! {
-            dialed = self.dialer.dial(&self.hello) => match dialed {
+            dialed = dialer.dial(&hello) => match dialed {
                 Ok(dialed) => dialed,
                 Err(error) => return error,
             },
@@ -258,7 +280,7 @@ impl Upstream {
         let connected = self.with(|link| link.connect(&welcome, &waker));
         let end = match connected.unwrap_or(Err(CloseReason::GoingAway)) {
             Ok(idle_timeout) => {
-                log!(INFO, upstream = self.dialer.url.uri; "connected");
+                log!(INFO, upstream = self.url; "connected");
                 self.status.send_replace(UpstreamStatus::Connected);
                 let stop = async {
                     stop.wait().await;
@@ -305,7 +327,7 @@ impl Drop for WebsocketConnector {
 
 impl fmt::Debug for WebsocketConnector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let url = &self.upstream.dialer.url.uri;
+        let url = &self.upstream.url;
         f.debug_struct("WebsocketConnector")
             .field("url", url)
             .field("status", &self.status())
