@@ -319,6 +319,11 @@ impl Exchange {
         &self.shared.engine
     }
 
+    /// Returns the most bytes of a state. A client takes this limit from the root of its tree when it connects.
+    pub fn state_max(&self) -> usize {
+        self.shared.state_max()
+    }
+
     pub(super) fn is_of_node(&self) -> bool {
         #[cfg(feature = "net")]
         return self.network.is_some();

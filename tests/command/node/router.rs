@@ -139,6 +139,23 @@ fn an_exposer_that_exits_knows_whether_its_state_has_arrived_through_two_routers
 }
 
 #[test]
+fn an_exposer_takes_the_limit_of_a_root_that_starts_before_it_or_after_it() {
+    let user = User::new();
+    let root = format!("ws://127.0.0.1:{}", free_port());
+    let (_branch, url) = router(&user, &format!("--state-max 10 --upstream {root}"));
+    let expose = |name| {
+        let args = format!("expose {name} --state-max 10 -u {url}");
+        Process::start(&user, &args, "more than ten bytes\n")
+    };
+    let mut early = expose(1);
+    early.says("note: waiting for the root");
+    let _root = router(&user, &format!("--bind {root} --state-max 100"));
+    Process::start(&user, &format!("observe 1 -u {url}"), "").says("more than ten bytes");
+    let _late = expose(2);
+    Process::start(&user, &format!("observe 2 -u {url}"), "").says("more than ten bytes");
+}
+
+#[test]
 fn a_router_without_its_root_says_so_to_its_clients_and_in_its_metrics() {
     let user = User::new();
     let (_router, url) = router(&user, &format!("--upstream ws://127.0.0.1:{}", free_port()));

@@ -107,9 +107,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 async fn expose(
     args: &Args,
     subject: Subject,
-    states: States,
+    mut states: States,
     exchange: &Exchange,
 ) -> Result<(), Error> {
+    if let Some(of_root) = args.exchange.upstream.state_max(exchange).await {
+        states.state_max = states.state_max.max(of_root);
+        states.records.set_line_max(states.state_max.saturating_add(b"\r".len()));
+    }
     let ((lines, mut newest), (done, ended)) = (watch::channel(Bytes::new()), oneshot::channel());
     let reader = move || done.send(states.read(|state| _ = lines.send_replace(state))).is_ok();
     thread::Builder::new().name("input".to_owned()).spawn(reader).map_err(Error::System)?;

@@ -22,6 +22,11 @@ const TOKEN_VARIABLE: &str = "MAINSPRING_TOKEN";
 /// After this time without an answer of the root, the user is told.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// How long the input of a command waits for the root's limit of a state.
+const LIMIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// No root has a higher limit.
+const STATE_MAX_MAX: usize = 1 << 30;
+
 /// The options that make no sense without a node.
 const OF_NODES: [&str; 13] = [
     "join",
@@ -87,6 +92,15 @@ impl UpstreamArgs {
         let (watched, runtime) = (upstream.clone(), runtime()?);
         early_end.spawn("upstream", move || runtime.block_on(watched.watch()))?;
         Ok(upstream)
+    }
+
+    /// Returns the most bytes of a state that the root may take, or none without an upstream.
+    ///
+    /// A root that is away must not block the input. Then any limit is possible, and the sink checks each state later.
+    pub(super) async fn state_max(&self, exchange: &Exchange) -> Option<usize> {
+        self.upstream.as_ref()?;
+        let settled = tokio::time::timeout(LIMIT_TIMEOUT, exchange.settled()).await;
+        Some(settled.map_or(STATE_MAX_MAX, |()| exchange.state_max()))
     }
 
     pub(super) fn reloads(&self, started: &Reloads<Upstream>) -> Vec<Reload> {

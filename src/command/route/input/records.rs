@@ -91,6 +91,10 @@ impl Records {
         })
     }
 
+    pub(crate) fn set_line_max(&mut self, bytes: usize) {
+        self.splitter.max_line = bytes.min(LINE_MAX);
+    }
+
     /// Whether all inputs are regular files, which have an end.
     pub(crate) fn are_files(&self) -> bool {
         self.inputs.bytes().is_some()
