@@ -208,6 +208,23 @@ test("the router's page obeys the token, filters, and shows names and values as 
   assert.ok(urls.length > 0 && urls.every((url) => !url.includes("0123456789")));
 });
 
+test("the router's page fits 500 px, lists tags, and shows no raw bytes and no reversed text", LIMIT, async (t) => {
+  const router = await startRouter(t);
+  const client = ["-t", '"room"', "-u", router.url, "--name", "a\u202Eb"];
+  start(t, ["observe", ...client]);
+  start(t, ["expose", '"c\u2067d"', ...client], `e\u200F${"f".repeat(400)}\n`);
+  start(t, ["expose", '"image"', "--raw", "--whole", ...client], Buffer.alloc(2000, 0xff));
+
+  const page = await open(t, router.url.replace("ws", "http"));
+  await page.setViewportSize({ width: 500, height: 800 });
+  await page.getByText("2,000 bytes, binary (").waitFor();
+  await page.getByText(String.raw`e\u200ffff`).waitFor();
+  assert.match(await page.innerText("#tags tbody"), /^"room"\s+2\s+a\\u202eb/);
+  assert.doesNotMatch(await page.innerText("main"), /[\p{Bidi_Control}\uFFFD]/u);
+  const boxes = await page.locator("td:visible").evaluateAll((all) => all.map((it) => it.getBoundingClientRect()));
+  assert.ok(boxes.length > 0 && boxes.every(({ width, right }) => width > 300 && right <= 500));
+});
+
 test("the page of a router says that its root is not reached", LIMIT, async (t) => {
   const root = await freeUrl();
   const page = await open(t, (await startRouter(t, ["--upstream", root])).url.replace("ws", "http"));

@@ -53,7 +53,7 @@ impl Rights {
         self
     }
 
-    /// Adds the right to observe all objects, and to read the metrics and the list of clients.
+    /// Adds the right to observe all objects, and to read the metrics. A token with it also sees the list of clients.
     pub fn observe_all(self) -> Self {
         Self { observe: Scope::All, ..self }
     }

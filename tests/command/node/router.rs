@@ -164,6 +164,17 @@ fn a_router_without_its_root_says_so_to_its_clients_and_in_its_metrics() {
 }
 
 #[test]
+fn an_open_router_lists_its_clients_only_if_it_is_told_to() {
+    let user = User::new();
+    for (args, is_hidden) in
+        [("--open observe", true), ("--open --show-clients", false), ("", false)]
+    {
+        let (_router, url) = router(&user, args);
+        assert_eq!(get(&url, "/objects").contains(r#""clients":null"#), is_hidden, "{args}");
+    }
+}
+
+#[test]
 fn a_router_in_a_cluster_joins_its_clients_to_the_nodes() {
     let user = User::new();
     let (_router, url) = router(&user, "--node --name gate");

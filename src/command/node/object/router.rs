@@ -24,7 +24,8 @@ const SPARE_FILES: u64 = 2048;
 /// Let programs, browsers and other routers share objects over WebSocket.
 ///
 /// A router stands alone, below another one (--upstream), or in a cluster (--join, --listen or --node). It serves a
-/// live page at / and metrics at /metrics. It runs until Ctrl-C.
+/// live page at /, metrics at /metrics, and /health, which fails while the root is unreachable. It
+/// runs until Ctrl-C.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples, the file of tokens, and exit codes.")]
 pub(crate) struct Args {
@@ -40,11 +41,15 @@ pub(crate) struct Args {
     #[arg(long, value_name = "RIGHTS", num_args = 0..=1, default_missing_value = "all")]
     open: Option<Open>,
 
+    /// Show the addresses of clients, and the names of their tokens, also to visitors without a token
+    #[arg(long, requires = "open")]
+    show_clients: bool,
+
     /// Origin of web pages that may connect, such as https://example.org; can be given several times
     #[arg(long, value_name = "ORIGIN")]
     allow_origin: Vec<String>,
 
-    /// Host name that a proxy passes to a router on a loopback address; can be given several times
+    /// Host name, without a port, that a proxy passes to a router on a loopback address; can be given several times
     #[arg(long, value_name = "HOST")]
     allow_host: Vec<String>,
 
@@ -157,6 +162,9 @@ impl Args {
         }
         if let (Some(chain), Some(key)) = (&self.tls_cert, &self.tls_key) {
             builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
+        }
+        if self.show_clients {
+            builder = builder.show_clients();
         }
         Ok(match self.open {
             Some(Open::Observe) => builder.open(Rights::none().observe_all()),

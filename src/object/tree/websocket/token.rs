@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::error::Error;
 use std::fmt;
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
@@ -68,6 +69,15 @@ pub(super) type Digest = [u8; 32];
 pub(super) struct Pass {
     pub(super) token_name: Option<String>,
     pub(super) rights: Rights,
+    /// The client is a visitor, and gets no address and no token's name of another client.
+    pub(super) hides_clients: bool,
+}
+
+impl Pass {
+    /// Returns the name of a client as the holder may see it. A client without a name is listed by its address.
+    pub(super) fn shown_name<'a>(&self, name: &'a str) -> &'a str {
+        if self.hides_clients && name.parse::<SocketAddr>().is_ok() { "unnamed" } else { name }
+    }
 }
 
 impl Tokens {
@@ -78,7 +88,7 @@ impl Tokens {
 
     /// Adds a token. The log and the page show its `name`. Returns false if that replaces the same token.
     pub fn insert(&mut self, name: &str, token: &Token, rights: Rights) -> bool {
-        let pass = Pass { token_name: Some(name.to_owned()), rights };
+        let pass = Pass { token_name: Some(name.to_owned()), rights, hides_clients: false };
         self.0.insert(digest_of(&token.0), pass).is_none()
     }
 

@@ -105,12 +105,15 @@ pub(super) struct Access {
     pub(super) tokens: Option<Tokens>,
     /// The rights of a client without a token.
     pub(super) open: Option<Rights>,
+    /// Such a client may see the other clients.
+    pub(super) shows_clients: bool,
 }
 
 impl Access {
     /// A listener without tokens ignores the one that a client shows.
     pub(super) fn admit(&self, token: Option<&Digest>) -> Result<Pass, CloseReason> {
-        let anonymous = |rights| Ok(Pass { token_name: None, rights });
+        let hides_clients = self.open.is_some() && !self.shows_clients;
+        let anonymous = |rights| Ok(Pass { token_name: None, rights, hides_clients });
         match (&self.tokens, token, &self.open) {
             (Some(tokens), Some(token), _) => {
                 tokens.find(token).cloned().ok_or(CloseReason::WrongToken)

@@ -67,8 +67,17 @@ impl ListenerBuilder {
     }
 
     /// Gives these rights to each client without a token, from any machine that reaches the listener.
+    ///
+    /// Such a visitor sees the addresses and the tokens' names of others only
+    /// with [`show_clients`](Self::show_clients).
     pub fn open(mut self, rights: Rights) -> Self {
         self.access.open = Some(rights);
+        self
+    }
+
+    /// Shows the other clients to the visitors of an [open](Self::open) listener, as to a token with the same rights.
+    pub fn show_clients(mut self) -> Self {
+        self.access.shows_clients = true;
         self
     }
 
@@ -118,7 +127,7 @@ impl ListenerBuilder {
         self
     }
 
-    /// Serves the live page at `/`, and the [metrics](WebsocketListener::open_metrics) at `/metrics`.
+    /// Serves the live page at `/`, the [metrics](WebsocketListener::open_metrics) at `/metrics`, and `/health`.
     pub fn page(mut self) -> Self {
         self.has_page = true;
         self

@@ -82,6 +82,10 @@ impl Clients {
         self.inner.lock().access.admit(token.map(digest_of).as_ref())
     }
 
+    pub(super) fn has_tokens(&self) -> bool {
+        self.inner.lock().access.tokens.is_some()
+    }
+
     pub(super) fn admit(
         &self,
         hello: &Hello,

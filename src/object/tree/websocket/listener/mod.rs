@@ -7,7 +7,7 @@
 //! | `snapshots` | the objects, for the page and for `mainspring objects` |
 //! | `server` | what all connections share |
 //! | `http` | the request that begins a connection |
-//! | `page` | the live page and the metrics |
+//! | `page` | the live page, the metrics and the health |
 //! | `serve` | accepts connections, and runs each |
 //! | `builder` | the settings |
 

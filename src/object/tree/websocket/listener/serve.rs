@@ -171,7 +171,12 @@ impl Connection {
 
     /// Returns the response that opens a WebSocket, or else a page or a refusal.
     async fn upgrade(&self, request: &Request) -> Result<Response, Answer> {
-        let allowed = self.server.sites.check(host(request)?.as_ref(), headers(request, "Origin"));
+        let host = host(request)?;
+        // The probe of a load balancer may name no host. A browser always does.
+        if host.is_none() && request.uri().path() == page::HEALTH {
+            return Err(page::answer(&self.server, request).await);
+        }
+        let allowed = self.server.sites.check(host.as_ref(), headers(request, "Origin"));
         allowed.map_err(|reason| Answer::refusal(StatusCode::FORBIDDEN, reason))?;
         match wants_websocket(request) {
             true => Ok(accept_websocket(request)?),
@@ -251,7 +256,7 @@ impl Connection {
         let _copy = self.server.snapshots.copies.acquire().await;
         let snapshot = self.server.snapshots.fresh(&self.server.exchange).await;
         let snapshot = snapshot.ok_or(CloseReason::GoingAway)?;
-        let bytes = postcard::to_stdvec(&snapshots::visible(&snapshot, &client.pass.rights));
+        let bytes = postcard::to_stdvec(&snapshots::visible(&snapshot, &client.pass));
         let bytes = bytes.expect("a snapshot can be serialized");
         drop(snapshot);
 

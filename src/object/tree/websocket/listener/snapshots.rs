@@ -13,7 +13,7 @@ use tokio::time::sleep_until;
 use crate::object::exchange::Exchange;
 use crate::object::table::ExchangeSnapshot;
 use crate::object::time::{self, Instant};
-use crate::object::tree::rights::Rights;
+use crate::object::tree::websocket::token::Pass;
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -67,14 +67,26 @@ fn take(exchange: &Exchange) -> ExchangeSnapshot {
     exchange.snapshot()
 }
 
-/// Returns what a client with these rights could observe.
-pub(super) fn visible(snapshot: &ExchangeSnapshot, rights: &Rights) -> ExchangeSnapshot {
+/// Returns what a client with this pass could observe.
+pub(super) fn visible(snapshot: &ExchangeSnapshot, pass: &Pass) -> ExchangeSnapshot {
+    let rights = &pass.rights;
     let objects = snapshot.objects.iter().filter(|it| rights.observe.reaches(&it.descriptor));
     let tags = snapshot.tags.iter().filter(|it| rights.observe.has(&it.descriptor));
-    ExchangeSnapshot {
+    let mut visible = ExchangeSnapshot {
         node: snapshot.node.clone(),
         is_home: snapshot.is_home,
         objects: objects.cloned().collect(),
         tags: tags.cloned().collect(),
+    };
+
+    let of_objects = visible
+        .objects
+        .iter_mut()
+        .flat_map(|it| it.exposer.iter_mut().chain(&mut it.standbys).chain(&mut it.observers));
+    let of_tags =
+        visible.tags.iter_mut().flat_map(|it| it.exposers.iter_mut().chain(&mut it.observers));
+    for name in of_objects.chain(of_tags) {
+        *name = pass.shown_name(name).to_owned();
     }
+    visible
 }

@@ -1,4 +1,4 @@
-//! The live page and the metrics of a listener.
+//! The live page, the metrics and the health of a listener.
 //!
 //! The files of the page hold no data, so they need no token. Its script asks for `objects` again and again, with the
 //! token in a header. That observes nothing: a look at the page elects no exposer.
@@ -15,10 +15,14 @@ use super::clients::ClientSnapshot;
 use super::http::{Answer, headers};
 use super::server::Server;
 use crate::Stats;
-use crate::object::table::ObjectSnapshot;
-use crate::object::tree::rights::{Rights, Scope};
+use crate::object::state::ObjectState;
+use crate::object::table::{ObjectSnapshot, TagSnapshot};
+use crate::object::tree::rights::Scope;
+use crate::object::tree::websocket::token::Pass;
 
-/// The page shows so many objects, and so many clients.
+pub(super) const HEALTH: &str = "/health";
+
+/// The page shows so many rows of each table.
 const ROWS_MAX: usize = 500;
 /// It shows so many bytes of a value, and so many names in a cell.
 const VALUE_MAX: usize = 300;
@@ -43,6 +47,7 @@ pub(super) async fn answer(server: &Server, request: &Request) -> Answer {
         "/" => Ok(Answer::ok("text/html; charset=utf-8", include_str!("index.html"))),
         "/page.css" => Ok(Answer::ok("text/css; charset=utf-8", include_str!("page.css"))),
         "/page.js" => Ok(Answer::ok("text/javascript; charset=utf-8", include_str!("page.js"))),
+        HEALTH => health(server).await,
         "/metrics" => metrics(server, request),
         "/objects" => objects(server, request).await,
         _ => Err(Answer::refusal(StatusCode::NOT_FOUND, "there is no such page")),
@@ -50,16 +55,31 @@ pub(super) async fn answer(server: &Server, request: &Request) -> Answer {
     answer.unwrap_or_else(|refusal| refusal)
 }
 
-fn rights(server: &Server, request: &Request) -> Result<Rights, Answer> {
+/// Needs no token: a probe has none, and learns only this one fact.
+async fn health(server: &Server) -> Result<Answer, Answer> {
+    match reaches_root(server).await {
+        true => Ok(Answer::ok("text/plain; charset=utf-8", "ok\n")),
+        false => Err(Answer::refusal(StatusCode::SERVICE_UNAVAILABLE, "the root is not reached")),
+    }
+}
+
+/// Asks the root, because a link further up may be broken or silent.
+async fn reaches_root(server: &Server) -> bool {
+    // An exchange that leaves has no path, and answers each question itself.
+    let is_linked = || server.exchange.shared.with(|it| it.has_home() && it.path().is_some());
+    is_linked() && timeout(ROOT_TIMEOUT, server.exchange.settled()).await.is_ok() && is_linked()
+}
+
+fn pass(server: &Server, request: &Request) -> Result<Pass, Answer> {
     // A proxy in front may have a password of its own, under another scheme.
     let credentials = headers(request, "Authorization").next().and_then(|it| it.split_once(' '));
     let token = credentials.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("Bearer"));
     let pass = server.clients.pass_for(token.map(|(_, token)| token.trim()));
-    pass.map(|pass| pass.rights).map_err(|reason| Answer::refusal(StatusCode::UNAUTHORIZED, reason))
+    pass.map_err(|reason| Answer::refusal(StatusCode::UNAUTHORIZED, reason))
 }
 
 fn metrics(server: &Server, request: &Request) -> Result<Answer, Answer> {
-    if rights(server, request)?.observe != Scope::All {
+    if pass(server, request)?.rights.observe != Scope::All {
         let reason = "the metrics need the right to observe all objects";
         return Err(Answer::refusal(StatusCode::FORBIDDEN, reason));
     }
@@ -67,7 +87,8 @@ fn metrics(server: &Server, request: &Request) -> Result<Answer, Answer> {
 }
 
 async fn objects(server: &Server, request: &Request) -> Result<Answer, Answer> {
-    let rights = rights(server, request)?;
+    let pass = pass(server, request)?;
+    let scope = &pass.rights.observe;
     let query = request.uri().query().unwrap_or_default();
     let filter = query.split('&').find_map(|pair| pair.strip_prefix("filter=")).unwrap_or_default();
     let filter = percent_decode_str(filter).decode_utf8_lossy().to_lowercase();
@@ -75,19 +96,23 @@ async fn objects(server: &Server, request: &Request) -> Result<Answer, Answer> {
         filter.is_empty() || name.to_string().to_lowercase().contains(&filter)
     };
 
-    let reaches_root = timeout(ROOT_TIMEOUT, server.exchange.settled()).await.is_ok();
+    let reaches_root = reaches_root(server).await;
     let snapshot = server.snapshots.fresh(&server.exchange).await;
     let ending = || Answer::refusal(StatusCode::SERVICE_UNAVAILABLE, "the listener ends");
     let snapshot = snapshot.ok_or_else(ending)?;
-    let objects = snapshot.objects.iter().filter(|it| rights.observe.reaches(&it.descriptor));
-    let objects =
-        table(objects.filter(|it| is_wanted(&it.descriptor)), |it| object_row(server, it));
-    let clients =
-        (rights.observe == Scope::All).then(|| table(server.clients.snapshot().iter(), client_row));
+
+    let objects = snapshot.objects.iter().filter(|it| scope.reaches(&it.descriptor));
+    let objects = objects.filter(|it| is_wanted(&it.descriptor));
+    let tags = snapshot.tags.iter().filter(|it| it.exposers.len() + it.observers.len() > 0);
+    let tags = tags.filter(|it| scope.has(&it.descriptor) && is_wanted(&it.descriptor));
+    let sees_clients = *scope == Scope::All && !pass.hides_clients;
+    let clients = sees_clients.then(|| table(server.clients.snapshot().iter(), client_row));
     let view = json!({
         "is_root": snapshot.is_home,
         "reaches_root": reaches_root,
-        "objects": objects,
+        "has_tokens": server.clients.has_tokens(),
+        "objects": table(objects, |it| object_row(server, it, &pass)),
+        "tags": table(tags, |it| tag_row(it, &pass)),
         "clients": clients,
     });
     Ok(Answer::ok("application/json", view.to_string()))
@@ -98,28 +123,59 @@ fn table<T>(mut items: impl Iterator<Item = T>, row: impl Fn(T) -> Value) -> Val
     json!({"total": rows.len() + items.count(), "rows": rows})
 }
 
-fn object_row(server: &Server, object: &ObjectSnapshot) -> Value {
+fn object_row(server: &Server, object: &ObjectSnapshot, pass: &Pass) -> Value {
     // A node knows the values of only those objects that pass it.
-    let value = server.exchange.state(&object.descriptor).map(|state| beginning(&state.data));
+    let value = server.exchange.state(&object.descriptor).map(|state| beginning(&state));
     let state = object.state.as_ref().map(|state| {
-        let stale = state.stale.map(|reason| reason.to_string());
-        json!({"value": value, "bytes": state.size, "age": state.age.as_secs_f64(), "stale": stale})
+        json!({
+            "value": value,
+            "is_binary": value == Some(None),
+            "format": *state.format,
+            "bytes": state.size,
+            "age": state.age.as_secs_f64(),
+            "stale": state.stale.map(|reason| reason.to_string()),
+        })
     });
-    let names =
-        |all: &[String]| json!({"total": all.len(), "rows": all[..all.len().min(NAMES_MAX)]});
     json!({
         "name": object.descriptor.json_to_string(),
         "tags": object.descriptor.tags_to_strings(),
         "state": state,
-        "exposer": object.exposer,
-        "standbys": names(&object.standbys),
-        "observers": names(&object.observers),
+        "exposer": object.exposer.as_deref().map(|name| pass.shown_name(name)),
+        "standbys": names(&object.standbys, pass),
+        "observers": names(&object.observers, pass),
     })
 }
 
-fn beginning(data: &[u8]) -> String {
-    let text = String::from_utf8_lossy(&data[..data.len().min(VALUE_MAX)]);
-    if data.len() > VALUE_MAX { format!("{text}…") } else { text.into_owned() }
+fn tag_row(tag: &TagSnapshot, pass: &Pass) -> Value {
+    json!({
+        "name": tag.descriptor.json_to_string(),
+        "objects": tag.objects,
+        "exposers": names(&tag.exposers, pass),
+        "observers": names(&tag.observers, pass),
+    })
+}
+
+fn names(all: &[String], pass: &Pass) -> Value {
+    let rows: Vec<_> = all.iter().take(NAMES_MAX).map(|name| pass.shown_name(name)).collect();
+    json!({"total": all.len(), "rows": rows})
+}
+
+/// Returns the beginning of a state as text, or none if it is binary.
+fn beginning(ObjectState { data, format, .. }: &ObjectState) -> Option<String> {
+    let is_cut = data.len() > VALUE_MAX;
+    let text = match str::from_utf8(&data[..data.len().min(VALUE_MAX)]) {
+        Ok(text) => text,
+        // The cut has split a character.
+        Err(error) if is_cut && error.error_len().is_none() => {
+            str::from_utf8(&data[..error.valid_up_to()]).ok()?
+        }
+        Err(_) => return None,
+    };
+
+    // Small numbers in a binary format are valid UTF-8, too.
+    let claims_text = format.last().is_some_and(|name| name == "JSON" || name == "text");
+    let is_binary = |c: char| c == '\0' || !claims_text && c.is_control() && !c.is_whitespace();
+    (!text.contains(is_binary)).then(|| format!("{text}{}", if is_cut { "…" } else { "" }))
 }
 
 fn client_row(client: &ClientSnapshot) -> Value {

@@ -7,11 +7,14 @@
  * @typedef {{total: number, rows: T[]}} Some the first few of many
  */
 /**
- * @typedef {{value: string | null, bytes: number, age: number, stale: string | null}} State
+ * @typedef {{value: string | null, is_binary: boolean, format: string[], bytes: number, age: number,
+ *            stale: string | null}} State
  * @typedef {{name: string, tags: string[], state: State | null, exposer: string | null,
  *            standbys: Some<string>, observers: Some<string>}} SharedObject
+ * @typedef {{name: string, objects: number, exposers: Some<string>, observers: Some<string>}} Tag
  * @typedef {{name: string, address: string, token: string | null, contracts: number, age: number}} Client
- * @typedef {{is_root: boolean, reaches_root: boolean, objects: Some<SharedObject>, clients: Some<Client> | null}} View
+ * @typedef {{is_root: boolean, reaches_root: boolean, has_tokens: boolean, objects: Some<SharedObject>,
+ *            tags: Some<Tag>, clients: Some<Client> | null}} View
  * @typedef {[text: string, classes?: string]} Cell
  */
 
@@ -31,8 +34,23 @@ function timeText(seconds) {
   return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`;
 }
 
+/**
+ * Escapes control characters as JSON does. Some reverse the text behind them, so one name could pose as another.
+ * @param {string} text
+ */
+function printable(text) {
+  const controls = /(?![\t\n\r])[\p{Control}\p{Bidi_Control}\u2028\u2029]/gu;
+  return text.replace(controls, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/** @param {State} state */
+function summary({ is_binary: isBinary, format, bytes }) {
+  const size = bytes === 1 ? "1 byte" : `${bytes.toLocaleString("en")} bytes`;
+  return `${size}, ${isBinary ? "binary" : "at another node"}${format.length > 0 ? ` (${format.join(", ")})` : ""}`;
+}
+
 /** @type {(text: string | null, classes?: string) => Cell} */
-const cellOf = (text, classes) => (text ? [text, classes] : ["–", "none"]);
+const cellOf = (text, classes) => (text ? [text, classes] : ["–", "none empty"]);
 
 /** @param {Some<string>} names */
 function namesCell({ total, rows }) {
@@ -42,8 +60,8 @@ function namesCell({ total, rows }) {
 /** @type {(object: SharedObject) => Cell} */
 function valueCell({ state, observers }) {
   if (!state) return [observers.total ? "no state yet" : "not observed", "none"];
-  const value = state.value ?? `${state.bytes} bytes, at another node`;
-  return state.stale ? [`${value} (stale: ${state.stale})`, "json stale"] : [value, "json"];
+  const [value, kind] = state.value === null ? [summary(state), "none"] : [state.value, "json"];
+  return state.stale ? [`${value} (stale: ${state.stale})`, `${kind} stale`] : [value, kind];
 }
 
 /** @type {(object: SharedObject) => Cell[]} */
@@ -53,11 +71,16 @@ function objectCells(object) {
     [object.name, "json"],
     cellOf(object.tags.join(" "), "json"),
     valueCell(object),
-    object.state ? [timeText(object.state.age), "number"] : ["–", "number none"],
+    object.state ? [timeText(object.state.age), "number"] : ["–", "number none empty"],
     isFromAbove ? ["upstream", "none"] : cellOf(object.exposer),
     namesCell(object.standbys),
     namesCell(object.observers),
   ];
+}
+
+/** @type {(tag: Tag) => Cell[]} */
+function tagCells({ name, objects, exposers, observers }) {
+  return [[name, "json"], [String(objects), "number"], namesCell(exposers), namesCell(observers)];
 }
 
 /** @type {(client: Client) => Cell[]} */
@@ -81,11 +104,14 @@ function showTable(id, items, cellsOf) {
   const { total, rows } = items ?? { total: 0, rows: [] };
   count.textContent = total > rows.length ? `the first ${rows.length} of ${total}` : String(total);
   while (body.rows.length > rows.length) body.deleteRow(-1);
+  const labels = section.querySelectorAll("th");
   rows.forEach((item, index) => {
     const row = body.rows[index] ?? body.insertRow();
     cellsOf(item).forEach(([text, classes = ""], column) => {
       const cell = row.cells[column] ?? row.insertCell();
-      if (cell.textContent !== text) cell.textContent = text;
+      const shown = printable(text);
+      if (cell.textContent !== shown) cell.textContent = shown;
+      cell.dataset["label"] = labels[column]?.textContent ?? "";
       cell.className = classes;
     });
   });
@@ -101,6 +127,7 @@ function showStatus(text, isLive) {
 /** @param {View | null} view */
 function showView(view) {
   showTable("objects", view && view.objects, objectCells);
+  showTable("tags", view?.tags.total ? view.tags : null, tagCells);
   showTable("clients", view && view.clients, clientCells);
 }
 
@@ -122,7 +149,7 @@ async function refresh() {
   const live = view.is_root ? "live" : "live: the objects that pass this router";
   showStatus(view.reaches_root ? live : "this router does not reach its root", view.reaches_root);
   showView(view);
-  element("login").hidden = Boolean(view.clients);
+  element("login").hidden = Boolean(view.clients) || !view.has_tokens;
   return true;
 }
 
