@@ -122,6 +122,11 @@ impl ObjectDescriptor {
         self.tag_texts().map(str::to_owned).collect()
     }
 
+    /// The bytes of the value and the tags together.
+    pub(super) fn text_len(&self) -> usize {
+        self.0.len()
+    }
+
     fn json_text(&self) -> &str {
         self.0.split_once('\n').map_or(&self.0, |(json, _)| json)
     }

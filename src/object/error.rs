@@ -65,6 +65,8 @@ pub enum Denial {
     TooManyContracts,
     /// The contract exposes, and the tree stands below a cluster with a quorum. Only nodes expose there.
     Quorum,
+    /// The clients of the listener, or of a listener above it, have reached their limit of memory.
+    OutOfMemory,
 }
 
 impl fmt::Display for Denial {
@@ -74,6 +76,7 @@ impl fmt::Display for Denial {
                 "the rights of the client do not cover the contract and all its tags"
             }
             Self::TooManyContracts => "the listener takes no more contracts",
+            Self::OutOfMemory => "the listener has reached its limit of memory for clients",
             Self::Quorum => "a cluster with a quorum takes no exposers from clients",
         })
     }

@@ -74,8 +74,9 @@ pub use table::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
 #[cfg(feature = "websocket")]
 #[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
 pub use tree::websocket::{
-    ClientSnapshot, ConnectorBuilder, ListenerBuilder, Token, TokenError, Tokens, TokensError,
-    UpstreamError, UpstreamStatus, WebsocketConnector, WebsocketError, WebsocketListener,
+    ClientSnapshot, ConnectorBuilder, ListenerBuilder, ListenerLimit, Token, TokenError, Tokens,
+    TokensError, UpstreamError, UpstreamStatus, WebsocketConnector, WebsocketError,
+    WebsocketListener,
 };
 #[doc(hidden)] // for the browser client, and for tests
 pub use tree::{ClientLink, Hello, ListenerLink};

@@ -6,6 +6,7 @@ mod connections;
 mod decoding;
 mod http;
 mod levels;
+mod memory;
 mod page;
 mod rights;
 mod strangers;

@@ -13,6 +13,7 @@ use super::delta;
 use super::wire::{BATCH, Channel, Encoding, Frame, Update, Violation};
 use crate::object::shared::Shared;
 use crate::object::state::{DataBytes, Freshness, ObjectState};
+use crate::object::table::Charge;
 
 /// An update with more bytes is large.
 const SMALL_MAX: usize = 16 << 10;
@@ -30,6 +31,8 @@ pub(in crate::object) struct Transfer {
     in_flight: BTreeSet<Channel>,
     /// The channels that send nothing until the peer has confirmed an update. They come on the agenda after that.
     resting: BTreeSet<Channel>,
+    /// Counts the states that pass, at the listener's end of a link.
+    pub(in crate::object) charge: Option<Charge>,
 }
 
 /// What is left of one batch of states.
@@ -59,6 +62,7 @@ impl Transfer {
             queued: VecDeque::new(),
             in_flight: BTreeSet::new(),
             resting: BTreeSet::new(),
+            charge: None,
         }
     }
 
@@ -137,6 +141,7 @@ impl Transfer {
             Freshness::Stale { since, reason } => Some((reason, self.shared.now() - since)),
         };
         let update = |encoding| Update { channel, version, format, stale, encoding };
+        self.charge.iter().for_each(|charge| charge.count_state(&data));
         let base = flow.sent.replace(data.clone());
         let (update, data) = if has_data {
             (update(Encoding::Same), DataBytes::default())
@@ -150,6 +155,8 @@ impl Transfer {
             self.agenda.add(channel); // for its next state
             return Frame::Update(update).write_with(&data, out);
         }
+        // A large difference waits beside its state.
+        self.charge.iter().for_each(|charge| charge.count_state(&data));
         flow.large = Some(Box::new((update, data)));
         self.resting.insert(channel);
         if flow.is_confirmed {
@@ -233,6 +240,7 @@ impl Transfer {
             }
         };
         let data = flow.received.clone().ok_or(Violation::BadDelta)?;
+        self.charge.iter().for_each(|charge| charge.count_state(&data));
         let freshness = stale.map_or(Freshness::Live, |(reason, time)| {
             let now = self.shared.now();
             Freshness::Stale { since: now.checked_sub(time).unwrap_or(now), reason }

@@ -113,7 +113,8 @@ pub(in crate::object) enum Frame {
     },
     /// The listener's place in the tree has changed.
     Position(Position),
-    /// The listener does not take a contract, or an exchange above it does not.
+    /// The listener does not take a contract, or an exchange above it does not. The data is [`OUT_OF_MEMORY`], or
+    /// empty.
     Deny(ContractId, Denial),
     /// The listener has lost its way to the root for a time. A contract for a tag may have missed objects.
     Gap(ContractId),
@@ -131,6 +132,9 @@ pub(in crate::object) struct Position {
 
 /// Behind a claim: the sink has sent no state.
 pub(in crate::object) const NO_STATE: [u8; 1] = [1];
+
+/// Behind a denial for too many contracts: the limit is that of memory. An older client could not read another variant.
+pub(in crate::object) const OUT_OF_MEMORY: [u8; 1] = [1];
 
 /// A home with its members.
 #[derive(Debug, Serialize, Deserialize)]
@@ -229,6 +233,15 @@ pub(in crate::object) enum Encoding {
 impl Frame {
     pub(in crate::object) fn write(&self, out: &mut Vec<u8>) {
         self.write_with(&[], out);
+    }
+
+    pub(in crate::object) fn write_denial(id: ContractId, denial: Denial, out: &mut Vec<u8>) {
+        match denial {
+            Denial::OutOfMemory => {
+                Self::Deny(id, Denial::TooManyContracts).write_with(&OUT_OF_MEMORY, out)
+            }
+            _ => Self::Deny(id, denial).write(out),
+        }
     }
 
     pub(in crate::object) fn write_with(&self, data: &[u8], out: &mut Vec<u8>) {

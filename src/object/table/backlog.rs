@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::budget::{Charge, object_bytes};
 use super::{Table, Terms};
 use crate::object::cell::Cell;
 use crate::object::lease::{ContractId, Key, Lease};
@@ -28,6 +29,8 @@ struct Remains {
     lease: Arc<Lease>,
     cell: Arc<Cell>,
     bytes: usize,
+    /// Only for the contract of a client.
+    _charge: Option<Charge>,
 }
 
 /// What a contract for a tag has not yielded.
@@ -49,7 +52,7 @@ impl Backlog {
 
     /// Takes the first stream, if its lease is older than the one with this serial.
     pub(super) fn pop_before(&mut self, serial: u64) -> Option<(Arc<Lease>, Arc<Cell>)> {
-        let Remains { lease, cell, bytes } =
+        let Remains { lease, cell, bytes, .. } =
             self.ended.pop_front_if(|it| it.lease.serial < serial)?;
         self.bytes -= bytes;
         Some((lease, cell))
@@ -64,8 +67,13 @@ impl Table {
         for lease in object.streams().filter(is_offer) {
             let Some(state) = object.cell.last() else { return };
             let (cell, bytes) = (object.cell.clone(), state.data.len());
+            let party = &self.nodes[self.contract(lease.contract.key).node as usize];
+            let _charge = party.charge.as_ref().map(|charge| {
+                charge.count_state(&state.data);
+                charge.another(object_bytes(&cell.descriptor))
+            });
             let backlog = self.backlogs.entry(lease.contract.key).or_default();
-            backlog.push(Remains { lease: lease.clone(), cell, bytes });
+            backlog.push(Remains { lease: lease.clone(), cell, bytes, _charge });
         }
     }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::task::Waker;
 
+use super::budget::{Charge, STREAM_BYTES};
 use super::{LOCAL, Party, Role, Table, Target};
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::Denial;
@@ -48,9 +49,27 @@ impl Table {
     // ── as a listener ──────────────────────────────────────────────────────────────────────────────────────
 
     /// `waker` is woken when the [path](Self::path) changes.
-    pub(in crate::object) fn add_client(&mut self, name: &str, waker: Waker) -> Key {
-        let client = Party { name: name.to_owned(), client: Some(waker), ..Party::default() };
+    pub(in crate::object) fn add_client(
+        &mut self,
+        name: &str,
+        waker: Waker,
+        charge: Charge,
+    ) -> Key {
+        let client = Party {
+            name: name.to_owned(),
+            client: Some(waker),
+            charge: Some(charge),
+            ..Party::default()
+        };
         self.nodes.insert(client) as Key
+    }
+
+    /// Counts streams that a contract gains or loses, if it is a client's.
+    pub(super) fn charge_streams(&mut self, contract: Key, streams: isize) {
+        let node = self.contract(contract).node;
+        if let Some(charge) = &mut self.nodes[node as usize].charge {
+            charge.set(charge.bytes().saturating_add_signed(streams * STREAM_BYTES as isize));
+        }
     }
 
     /// Whether a node is this process, or one of its clients.

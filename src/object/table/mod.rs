@@ -12,6 +12,7 @@
 //! | file | content |
 //! |---|---|
 //! | `terms` | what a contract says |
+//! | `budget` | the memory of the clients in a tree |
 //! | `ranking` | contracts in an order that changes |
 //! | `object` | the contracts and leases of one object |
 //! | `backlog` | the offers of objects that have ended |
@@ -27,6 +28,7 @@
 mod backlog;
 mod balance;
 mod branch;
+mod budget;
 mod candidates;
 mod election;
 mod object;
@@ -38,6 +40,7 @@ mod snapshot;
 mod terms;
 
 pub(super) use backlog::Losses;
+pub(super) use budget::{Budget, Charge};
 pub use snapshot::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
 pub(super) use terms::{Target, Terms};
 
@@ -156,6 +159,8 @@ struct Party {
     may_have_sinks: bool,
     /// Only a client in a tree has this.
     client: Option<Waker>,
+    /// For the streams of such a client.
+    charge: Option<Charge>,
 }
 
 impl Table {
@@ -437,11 +442,13 @@ impl Table {
     fn open_stream(&mut self, contract: Key, object: Key) {
         let lease = self.offer(contract, object);
         self.object_mut(object).add_stream(lease);
+        self.charge_streams(contract, 1);
     }
 
     /// Ends the stream of one contract, or all streams.
     fn end_streams(&mut self, object: Key, contract: Option<Key>) {
         while let Some(lease) = self.object_mut(object).remove_stream(contract) {
+            self.charge_streams(lease.contract.key, -1);
             self.offers.remove(&(lease.contract.key, lease.serial));
             lease.end(&mut self.wake_ups);
         }

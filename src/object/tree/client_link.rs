@@ -12,16 +12,17 @@ use super::handshake::Welcome;
 use super::pieces::{Inbound, Outbound};
 use super::reason::CloseReason;
 use crate::base::RetryPauses;
+use crate::object::error::Denial;
 use crate::object::exchange::Exchange;
 use crate::object::handle::question::Question;
 use crate::object::link::hold::Hold;
 use crate::object::link::uplink::Uplink;
-use crate::object::link::wire::{Frame, Position};
+use crate::object::link::wire::{Frame, OUT_OF_MEMORY, Position};
 use crate::object::shared::{STATE_MAX_MAX, Shared};
 use crate::object::table::Table;
 
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
-const PAUSE_LONGEST: Duration = Duration::from_secs(3);
+pub(super) const PAUSE_LONGEST: Duration = Duration::from_secs(3);
 const LEVELS_MAX: usize = 16;
 
 /// A client's end of its connections. While it exists, its exchange elects no exposer.
@@ -187,7 +188,10 @@ impl Connection {
         }
         match frame {
             Frame::Position(position) => adopt(&self.shared, position)?,
-            Frame::Deny(contract, denial) => self.shared.with(|table| table.deny(contract, denial)),
+            Frame::Deny(contract, denial) => {
+                let denial = if data == OUT_OF_MEMORY { Denial::OutOfMemory } else { denial };
+                self.shared.with(|table| table.deny(contract, denial));
+            }
             Frame::Gap(contract) => self.shared.with(|table| table.note_gap_of(contract)),
             frame => self.uplink.handle((frame, data), &mut self.out.frames)?,
         }

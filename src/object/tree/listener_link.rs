@@ -19,9 +19,9 @@ use crate::object::handle::question::Question;
 use crate::object::lease::ContractId;
 use crate::object::link::agenda::Agenda;
 use crate::object::link::session::{Phase, Session, Tenure};
-use crate::object::link::wire::{Frame, Position};
+use crate::object::link::wire::{Encoding, Frame, Position};
 use crate::object::shared::Shared;
-use crate::object::table::{Target, Terms};
+use crate::object::table::{Budget, Charge, Target, Terms};
 
 /// The link takes no input while so many bytes wait for the client. That bounds the answers to one that does not read.
 const UNREAD_MAX: usize = 256 << 10;
@@ -30,6 +30,9 @@ const UNREAD_MAX: usize = 256 << 10;
 /// contract that it may have, and at least the second number.
 const STREAMS_A_CONTRACT: usize = 20;
 const STREAMS_MIN: usize = 1_000_000;
+
+/// An estimate of the memory of a connection with short messages.
+pub(super) const CONNECTION_BYTES: usize = 64 << 10;
 
 /// The listener's end of one connection. Dropping it ends the contracts of the client.
 pub struct ListenerLink {
@@ -50,6 +53,10 @@ struct Client {
     /// Has an item when the position of the listener has changed.
     moves: Agenda<()>,
     out: Outbound,
+    /// The most bytes that have waited in `out`. The buffers of the socket grow with them, and do not shrink.
+    out_peak: usize,
+    /// For the buffers and the session.
+    charge: Charge,
     waker: Waker,
 }
 
@@ -62,12 +69,29 @@ impl ListenerLink {
         contracts_max: usize,
         waker: &Waker,
     ) -> Self {
+        Self::with_budget(exchange, name, rights, contracts_max, Budget::new(None, || ()), waker)
+    }
+
+    /// Admits a client that shares a limit of memory with others.
+    pub(super) fn with_budget(
+        exchange: &Exchange,
+        name: &str,
+        rights: Rights,
+        contracts_max: usize,
+        budget: Arc<Budget>,
+        waker: &Waker,
+    ) -> Self {
+        let mut charge = Charge::new(budget);
+        charge.set(CONNECTION_BYTES);
         let shared = exchange.shared.clone();
         let moves = Agenda::new(waker);
         let on_move = moves.watch(());
-        let party = shared.with(|table| table.add_client(name, on_move));
+        let party = shared.with(|table| table.add_client(name, on_move, charge.another(0)));
+        let mut session = Session::of_party(&shared, RandomState::new().hash_one(()), party, waker);
+        session.transfer.charge = Some(charge.another(0));
+
         let client = Client {
-            session: Session::of_party(&shared, RandomState::new().hash_one(()), party, waker),
+            session,
             shared,
             rights,
             contracts_max,
@@ -76,6 +100,8 @@ impl ListenerLink {
             question: None,
             moves,
             out: Outbound::default(),
+            out_peak: 0,
+            charge,
             waker: waker.clone(),
         };
         Self { inbound: Inbound::default(), client }
@@ -106,13 +132,23 @@ impl ListenerLink {
     pub fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason> {
         let Self { inbound, client } = self;
         let large_max = if client.rights.expose.is_empty() { 0 } else { client.shared.state_max() };
-        inbound.read(bytes, large_max, |frame, data| client.handle(frame, data))
+        inbound.read(bytes, large_max, |frame, data| client.handle(frame, data))?;
+        self.check_memory()
+    }
+
+    /// Fails if the client has taken memory beyond the limit. Its streams also grow while nothing is transmitted.
+    pub(super) fn check_memory(&mut self) -> Result<(), CloseReason> {
+        let Client { session, out, out_peak, charge, .. } = &mut self.client;
+        *out_peak = out.len().max(*out_peak);
+        charge.set(CONNECTION_BYTES + 2 * *out_peak + self.inbound.large_len() + session.bytes());
+        if charge.is_overdrawn() { Err(CloseReason::OutOfMemory) } else { Ok(()) }
     }
 
     /// Returns the next message. To be called only when the socket has taken the one before.
     pub fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason> {
         if self.client.out.wants_batch() {
             self.client.write()?;
+            self.check_memory()?;
         }
         Ok(self.client.out.take_message())
     }
@@ -121,6 +157,7 @@ impl ListenerLink {
 impl Client {
     fn position(&self) -> Result<Position, CloseReason> {
         let path = self.shared.with(|table| table.path()).ok_or(CloseReason::GoingAway)?;
+        self.charge.budget.adapt_to(self.shared.state_max());
         Ok(Position { path, state_max: self.shared.state_max() })
     }
 
@@ -134,9 +171,9 @@ impl Client {
             Frame::Declare(id, target, terms) => {
                 if !self.session.has_contract(*id)
                     && let Some(denial) =
-                        self.check(target, *terms).or_else(|| self.charge(*id, target))
+                        self.check(target, *terms).or_else(|| self.reserve(*id, target))
                 {
-                    Frame::Deny(*id, denial).write(&mut self.out.frames);
+                    Frame::write_denial(*id, denial, &mut self.out.frames);
                     return Ok(());
                 }
             }
@@ -145,6 +182,12 @@ impl Client {
             Frame::Update(update) | Frame::Large { update, .. } => {
                 if self.session.is_feed(update.channel) {
                     return Err(CloseReason::Malformed);
+                }
+                // Before the state is published: its observers would keep it beyond this connection.
+                let len =
+                    if let Encoding::Delta { len } = update.encoding { len } else { data.len() };
+                if len <= self.shared.state_max() && !self.charge.budget.admits_state(len) {
+                    return Err(CloseReason::OutOfMemory);
                 }
             }
             Frame::Ready | Frame::Ping(_) => self.question = Some(Question::ask(&self.shared)),
@@ -170,11 +213,14 @@ impl Client {
         is_full.then_some(Denial::TooManyContracts)
     }
 
-    fn charge(&mut self, id: ContractId, target: &Target) -> Option<Denial> {
+    fn reserve(&mut self, id: ContractId, target: &Target) -> Option<Denial> {
         let streams = self.shared.with(|table| table.streams_for(target));
         let Some(left) = self.streams_left.checked_sub(streams) else {
             return Some(Denial::TooManyContracts);
         };
+        if !self.charge.budget.admits(target.bytes(streams)) {
+            return Some(Denial::OutOfMemory);
+        }
         self.streams_left = left;
         self.streams.extend((streams > 0).then_some((id, streams)));
         None

@@ -76,6 +76,11 @@ struct Large {
 }
 
 impl Inbound {
+    /// How many bytes wait for the rest of their large state.
+    pub(super) fn large_len(&self) -> usize {
+        self.large.as_ref().map_or(0, |large| large.data.len())
+    }
+
     /// How many of these bytes belong to the next frame.
     pub(super) fn frame_len(&self, bytes: &[u8]) -> usize {
         let mut head = self.partial.iter().chain(bytes).copied();

@@ -38,10 +38,12 @@ pub enum CloseReason {
     NewRights = 4008,
     /// A text or the reason of a close is no UTF-8.
     NotUtf8 = 1007,
+    /// The clients of the listener have reached their limit of memory, and this one needs more.
+    OutOfMemory = 4009,
 }
 
 impl CloseReason {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::GoingAway,
         Self::Malformed,
         Self::TooLarge,
@@ -56,6 +58,7 @@ impl CloseReason {
         Self::Replaced,
         Self::NewRights,
         Self::NotUtf8,
+        Self::OutOfMemory,
     ];
 
     /// Returns the code of the close frame.
@@ -91,6 +94,7 @@ impl fmt::Display for CloseReason {
             Self::NotUtf8 => "a text is no UTF-8",
             Self::TooLarge => "a message or a state is beyond its limit",
             Self::Busy => "the listener takes no more clients",
+            Self::OutOfMemory => "the listener has reached its limit of memory for clients",
             Self::Version => "there is no common version of the protocol",
             Self::NoToken => "the listener needs a token",
             Self::WrongToken => "the listener does not know the token",

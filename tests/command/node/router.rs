@@ -289,6 +289,27 @@ fn sighup_reloads_the_certificate_of_cat() {
 }
 
 #[test]
+fn a_limit_that_turns_clients_away_is_named_without_the_log() {
+    let user = User::new();
+    let mut shell = Command::new("sh");
+    let line = "ulimit -n 40 && exec \"$0\" router --bind ws://127.0.0.1:0";
+    shell.args(["-c", line, env!("CARGO_BIN_EXE_mainspring")]).env_remove("RUST_LOG");
+    let mut limited = Process::of(shell, "");
+    let line = limited.says("listening at ");
+    let _clients = [(); 40].map(|()| TcpStream::connect(line.rsplit('/').next().unwrap()).unwrap());
+    limited.says("warning: clients are turned away: the system's limit is 40 open files");
+
+    let (mut small, url) = router(&user, "--memory-max 1MiB --clients-max 2");
+    let observe = || Process::start(&user, &format!("observe 1 -u {url}"), "");
+    let _observer = observe();
+    let mut exposer = Process::start(&user, &format!("expose 1 -u {url}"), &"x".repeat(2 << 20));
+    exposer.says("the listener has reached its limit of memory");
+    small.says("--memory-max");
+    let _others = [observe(), observe()];
+    small.says("--clients-max");
+}
+
+#[test]
 fn wrong_settings_end_a_router_with_their_cause() {
     let user = User::new();
     let (_first, taken) = router(&user, "");

@@ -1,12 +1,15 @@
 //! `mainspring router`: an exchange with a listener, its page and its metrics.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mainspring::object::{
-    HomeOffer, ListenerBuilder, Rights, Tokens, WebsocketError, WebsocketListener,
+    HomeOffer, ListenerBuilder, ListenerLimit, Rights, Tokens, WebsocketError, WebsocketListener,
 };
+use parking_lot::Mutex;
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::reload::{Noun, Reloads, regular_file};
@@ -16,10 +19,12 @@ use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
 use crate::command::node::error::Error;
 use crate::command::node::keys::read_text;
 use crate::command::terminal::say;
-use crate::command::values::{number, time_within};
+use crate::command::values::{number, size_within, time_within};
 
 /// For connections in their handshake, and for all else.
 const SPARE_FILES: u64 = 2048;
+/// The warning about one limit is not repeated for so long.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// Let programs, browsers and other routers share objects over WebSocket.
 ///
@@ -68,6 +73,10 @@ pub(crate) struct Args {
     /// Most contracts of one client, with those of its own clients [default: 100000, and 10000 with --upstream]
     #[arg(long, value_name = "N", value_parser = number(1_usize..))]
     client_contracts_max: Option<usize>,
+
+    /// Most memory of all clients, with their contracts and states [default: 2GiB, or 8 of the largest states]
+    #[arg(long, value_name = "SIZE", value_parser = size_within(1 << 20, 1 << 40))]
+    memory_max: Option<u64>,
 
     /// How long the connection of a client may be silent or unread
     #[arg(long, value_name = "TIME", default_value = "15s")]
@@ -151,6 +160,7 @@ impl Args {
     fn builder(&self) -> Result<ListenerBuilder, Error> {
         let mut builder = WebsocketListener::builder()
             .page()
+            .on_limit(limit_warnings())
             .clients_max(self.clients_max)
             .idle_timeout(self.client_timeout);
         builder =
@@ -162,6 +172,9 @@ impl Args {
         }
         if let (Some(chain), Some(key)) = (&self.tls_cert, &self.tls_key) {
             builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
+        }
+        if let Some(bytes) = self.memory_max {
+            builder = builder.memory_max(bytes.try_into().unwrap_or(usize::MAX));
         }
         if self.show_clients {
             builder = builder.show_clients();
@@ -190,6 +203,32 @@ fn announce(args: &Args, listener: &WebsocketListener) {
     let is_loopback = listener.address().ip().to_canonical().is_loopback();
     if args.tokens.is_some() && args.tls_cert.is_none() && !is_loopback {
         say(format_args!("note: without wss://, the network can read the tokens"));
+    }
+}
+
+/// Returns a function that names a limit and its remedy, also without `-v`.
+fn limit_warnings() -> impl Fn(ListenerLimit) + Send + Sync {
+    let warned = Mutex::new(HashMap::new());
+    move |limit| {
+        let mut warned = warned.lock();
+        let kind = std::mem::discriminant(&limit);
+        if warned.get(&kind).is_none_or(|at: &Instant| at.elapsed() >= WARNING_PAUSE) {
+            warned.insert(kind, Instant::now());
+            say(format_args!("warning: clients are turned away: {}", describe(&limit)));
+        }
+    }
+}
+
+fn describe(limit: &ListenerLimit) -> String {
+    match limit {
+        ListenerLimit::Clients => "there are as many as --clients-max allows".to_owned(),
+        ListenerLimit::Memory => "they need more memory than --memory-max allows".to_owned(),
+        ListenerLimit::System(error) if Errno::from_io_error(error) == Some(Errno::MFILE) => {
+            let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+            format!("the system's limit is {files} open files: raise `ulimit -n`, or LimitNOFILE")
+        }
+        ListenerLimit::System(error) => format!("the system: {error}"),
+        other => format!("{other:?}"),
     }
 }
 

@@ -12,11 +12,14 @@ use crate::object::state::DataVersion;
 
 /// At least so many feeds are remembered, and at most twice as many. Two full backlogs have so many objects.
 const FEEDS: usize = 20_000;
+const ENTRY_BYTES: usize = 128;
 
 #[derive(Default)]
 pub(super) struct Closed {
     /// The last version of each object, and the number of contracts at that time. The second map is the older one.
     feeds: [HashMap<ObjectDescriptor, (DataVersion, u64)>; 2],
+    /// An estimate of the memory of each map.
+    bytes: [usize; 2],
     /// How many contracts the member has declared.
     contracts: u64,
 }
@@ -31,8 +34,16 @@ impl Closed {
     pub(super) fn add(&mut self, object: ObjectDescriptor, last: DataVersion) {
         if self.feeds[0].len() >= FEEDS {
             self.feeds[1] = std::mem::take(&mut self.feeds[0]);
+            self.bytes = [0, self.bytes[0]];
         }
-        self.feeds[0].insert(object, (last, self.contracts));
+        let bytes = ENTRY_BYTES + object.text_len();
+        if self.feeds[0].insert(object, (last, self.contracts)).is_none() {
+            self.bytes[0] += bytes;
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.iter().sum()
     }
 
     /// Whether the contract with this number has had the last state of an ended stream, or a later one.
@@ -46,5 +57,6 @@ impl Closed {
 
     pub(super) fn clear(&mut self) {
         self.feeds = Default::default();
+        self.bytes = [0; 2];
     }
 }

@@ -40,6 +40,9 @@ use feed::Feed;
 use grant::Grant;
 pub(in crate::object) use tenure::{History, Tenure};
 
+/// An estimate of the memory of a feed or a grant.
+const CHANNEL_BYTES: usize = 768;
+
 pub(in crate::object) struct Session {
     shared: Arc<Shared>,
     /// A random number.
@@ -53,6 +56,8 @@ pub(in crate::object) struct Session {
     has_answered: bool,
     /// By the member's ids.
     contracts: BTreeMap<ContractId, Proxy>,
+    /// The sum of their `bytes`.
+    contract_bytes: usize,
     /// The contracts that may have a stream or a sink to yield.
     offers: Agenda<ContractId>,
     /// The contracts that the member has not declared again since it attached.
@@ -97,6 +102,8 @@ struct Proxy {
     /// Its place among all contracts that the member has declared.
     number: u64,
     observes: bool,
+    /// An estimate of its memory.
+    bytes: u32,
     /// What the contract has lost, as far as the member was told.
     losses: Losses,
     waker: Waker,
@@ -136,6 +143,7 @@ impl Session {
             phase: Phase::Detached,
             has_answered: false,
             contracts: BTreeMap::new(),
+            contract_bytes: 0,
             offers: Agenda::new(link),
             undeclared: BTreeSet::new(),
             versions: HashMap::new(),
@@ -161,6 +169,12 @@ impl Session {
 
     pub(in crate::object) fn contract_count(&self) -> usize {
         self.contracts.len()
+    }
+
+    /// Estimates the memory of the contracts and channels, without their streams and states.
+    pub(in crate::object) fn bytes(&self) -> usize {
+        let channels = self.feeds.len() + self.grants.len();
+        self.contract_bytes + channels * CHANNEL_BYTES + self.closed.bytes()
     }
 
     pub(in crate::object) fn has_contract(&self, id: ContractId) -> bool {
@@ -250,7 +264,9 @@ impl Session {
         self.undeclared = self.contracts.keys().copied().collect();
         self.unfed.extend(std::mem::take(&mut self.feeds).into_values().flat_map(Feed::rewind));
         (self.feed_of, self.versions, self.claims) = Default::default();
+        let charge = self.transfer.charge.take();
         self.transfer = Transfer::new(&self.shared, attachment, &self.link);
+        self.transfer.charge = charge;
         Frame::Attached(attachment).write(out);
     }
 
@@ -267,18 +283,21 @@ impl Session {
                 return Err(Violation::TooManyContracts);
             }
             (None, _) => {
+                let bytes = target.bytes(0) as u32;
+                self.contract_bytes += bytes as usize;
                 let contract = Contract::new(&self.shared, self.node, target, terms);
                 let (observes, waker) = (terms == Terms::Observe, self.offers.watch(id));
                 let number = self.closed.add_contract();
                 let losses = Losses::default();
-                self.contracts.insert(id, Proxy { contract, number, observes, losses, waker });
+                let proxy = Proxy { contract, number, observes, bytes, losses, waker };
+                self.contracts.insert(id, proxy);
             }
         }
         Ok(())
     }
 
     fn withdraw(&mut self, id: ContractId) {
-        self.contracts.remove(&id);
+        self.contract_bytes -= self.contracts.remove(&id).map_or(0, |proxy| proxy.bytes as usize);
         self.offers.remove(id);
     }
 

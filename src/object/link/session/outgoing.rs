@@ -123,7 +123,7 @@ impl Session {
             Poll::Ready(Some(leased)) => leased,
             Poll::Ready(None) => {
                 if let Some(denial) = contract.denial() {
-                    Frame::Deny(id, denial).write(out);
+                    Frame::write_denial(id, denial, out);
                     self.withdraw(id);
                 }
                 return;

@@ -22,7 +22,7 @@ use super::worker::{Stop, Worker};
 use crate::base::log;
 use crate::object::exchange::Exchange;
 use crate::object::table::ExchangeSnapshot;
-use crate::object::tree::client_link::ClientLink;
+use crate::object::tree::client_link::{ClientLink, PAUSE_LONGEST};
 use crate::object::tree::handshake::{Hello, NAME_MAX};
 use crate::object::tree::reason::CloseReason;
 use crate::sync::Waiting;
@@ -247,7 +247,11 @@ impl Upstream {
         let mut told = String::new();
         loop {
             let error = self.run_connection(&mut stop).await;
-            let pause = self.with(ClientLink::next_pause);
+            let mut pause = self.with(ClientLink::next_pause);
+            if matches!(error, UpstreamError::Closed(CloseReason::OutOfMemory)) {
+                // The next connection will bring the same states again.
+                pause = pause.map(|pause| pause + PAUSE_LONGEST);
+            }
             let has_left = self.with(|link| link.has_left()) != Some(false);
             let cause = error.to_string();
             let before = self.status.send_replace(UpstreamStatus::Down(error));

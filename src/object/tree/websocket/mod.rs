@@ -22,6 +22,6 @@ mod worker;
 
 pub use connector::{ConnectorBuilder, UpstreamStatus, WebsocketConnector};
 pub use error::{UpstreamError, WebsocketError};
-pub use listener::{ClientSnapshot, ListenerBuilder, WebsocketListener};
+pub use listener::{ClientSnapshot, ListenerBuilder, ListenerLimit, WebsocketListener};
 pub use token::{Token, TokenError, Tokens};
 pub use token_file::TokensError;

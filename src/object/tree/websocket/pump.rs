@@ -40,6 +40,10 @@ pub(super) trait Link {
     fn frame_len(&self, bytes: &[u8]) -> Option<usize>;
     fn handle(&mut self, bytes: &[u8]) -> Result<(), CloseReason>;
     fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason>;
+    /// Is called in each turn, also while the socket is blocked.
+    fn check(&mut self) -> Result<(), CloseReason> {
+        Ok(())
+    }
 }
 
 /// Returns the waker of the calling task.
@@ -135,6 +139,7 @@ impl<'a, L: Link> Pump<'a, L> {
 
     fn turn(&mut self, beat: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Result<(), End> {
         self.keep_time(beat, cx)?;
+        self.link.check()?;
         let has_read = self.read(cx)?;
         let has_written = self.write(cx)?;
         if has_read || has_written {

@@ -12,10 +12,11 @@ use tokio::runtime::Handle;
 
 use super::access::{Access, Origin, Sites, parse_host};
 use super::clients::Clients;
-use super::server::{Metrics, Server, acceptor};
+use super::server::{ListenerLimit, Metrics, OnLimit, Server, acceptor};
 use super::snapshots::Snapshots;
 use super::{WebsocketListener, serve};
 use crate::object::exchange::Exchange;
+use crate::object::table::Budget;
 use crate::object::tree::handshake::Welcome;
 use crate::object::tree::rights::Rights;
 use crate::object::tree::websocket::error::WebsocketError;
@@ -37,6 +38,8 @@ pub struct ListenerBuilder {
     identity: Option<[Vec<u8>; 2]>,
     clients_max: usize,
     contracts_max: Option<usize>,
+    memory_max: Option<usize>,
+    on_limit: OnLimit,
     idle_timeout: Duration,
     has_page: bool,
     metrics: Option<Metrics>,
@@ -52,6 +55,8 @@ impl ListenerBuilder {
             identity: None,
             clients_max: 10_000,
             contracts_max: None,
+            memory_max: None,
+            on_limit: Arc::new(drop),
             idle_timeout: Duration::from_secs(15),
             has_page: false,
             metrics: None,
@@ -119,6 +124,23 @@ impl ListenerBuilder {
         self
     }
 
+    /// Sets the most bytes of [memory](crate::trees#memory) for all clients together, with their contracts and states.
+    ///
+    /// The default is 2 GiB, or eight times the limit of a state if that is more. From three quarters on, the listener
+    /// takes no new client and no new contract. At the limit, it closes each connection that needs more.
+    pub fn memory_max(mut self, bytes: usize) -> Self {
+        self.memory_max = Some(bytes);
+        self
+    }
+
+    /// Calls `report` each time that a limit of the whole listener turns a client, a contract or a state away.
+    ///
+    /// The function runs on the listener's runtime, so it must not block.
+    pub fn on_limit(mut self, report: impl Fn(ListenerLimit) + Send + Sync + 'static) -> Self {
+        self.on_limit = Arc::new(report);
+        self
+    }
+
     /// Sets how long a connection may be silent or unread: 15 s by default, from 100 ms to an hour.
     ///
     /// The clients take this time from the listener. Each side sends four pings in it.
@@ -172,13 +194,17 @@ impl ListenerBuilder {
         let sites = self.sites(&url, address)?;
         socket.listen(BACKLOG).map_err(unbound)?;
 
+        let on_limit = self.on_limit.clone();
+        let budget = Budget::new(self.memory_max, move || on_limit(ListenerLimit::Memory));
+        budget.adapt_to(exchange.state_max());
+
         let has_upstream = exchange.shared.with(|table| table.has_upstream());
         let server = Arc::new(Server {
             exchange,
             port: Mutex::new(None),
             tls: Mutex::new(tls),
             sites,
-            clients: Clients::new(self.access, self.clients_max),
+            clients: Clients::new(self.access, self.clients_max, budget),
             snapshots: Snapshots::new(),
             contracts_max: self.contracts_max.unwrap_or(if has_upstream {
                 10_000
@@ -188,6 +214,7 @@ impl ListenerBuilder {
             idle_timeout: self.idle_timeout,
             has_page: self.has_page,
             metrics: self.metrics,
+            on_limit: self.on_limit,
         });
         let worker = Worker::start(self.runtime, |stop| {
             *server.port.lock() = Some(TcpListener::from_std(socket.into())?);

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::access::Access;
 use crate::engine::open_metrics::{counter, gauge};
+use crate::object::table::Budget;
 use crate::object::time::{self, Instant};
 use crate::object::tree::handshake::Hello;
 use crate::object::tree::reason::CloseReason;
@@ -37,6 +38,7 @@ pub struct ClientSnapshot {
 
 pub(super) struct Clients {
     max: usize,
+    pub(super) budget: Arc<Budget>,
     inner: Mutex<Inner>,
 }
 
@@ -74,8 +76,8 @@ pub(super) struct Admission<'a> {
 const BROKEN: u16 = 1006;
 
 impl Clients {
-    pub(super) fn new(access: Access, max: usize) -> Self {
-        Self { max, inner: Mutex::new(Inner { access, ..Inner::default() }) }
+    pub(super) fn new(access: Access, max: usize, budget: Arc<Budget>) -> Self {
+        Self { max, budget, inner: Mutex::new(Inner { access, ..Inner::default() }) }
     }
 
     pub(super) fn pass_for(&self, token: Option<&str>) -> Result<Pass, CloseReason> {
@@ -160,6 +162,10 @@ impl Clients {
         gauge("listener_clients", "Connected clients.").write(out, [("", clients.len().into())])?;
         gauge("listener_contracts", "Contracts of all clients.")
             .write(out, [("", contracts.into())])?;
+        gauge("listener_memory_bytes", "Estimated memory of all clients.")
+            .write(out, [("", self.budget.used().into())])?;
+        gauge("listener_memory_max_bytes", "The limit of that memory.")
+            .write(out, [("", self.budget.max().into())])?;
 
         let inner = self.inner.lock();
         counter("listener_admitted", "Clients that were admitted.")

@@ -22,6 +22,7 @@ mod snapshots;
 
 pub use builder::ListenerBuilder;
 pub use clients::ClientSnapshot;
+pub use server::ListenerLimit;
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
@@ -28,12 +29,12 @@ use tungstenite::protocol::Role;
 
 use super::clients::{Admission, Client};
 use super::http::{self, Answer, headers};
-use super::server::Server;
+use super::server::{ListenerLimit, Server};
 use super::{page, snapshots};
 use crate::base::http::{accept_websocket, host, wants_websocket};
 use crate::base::log;
 use crate::object::tree::handshake::{self, Hello};
-use crate::object::tree::listener_link::ListenerLink;
+use crate::object::tree::listener_link::{CONNECTION_BYTES, ListenerLink};
 use crate::object::tree::pieces::MESSAGE_MAX;
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::pump::{Link, Pump, own_waker};
@@ -85,6 +86,13 @@ pub(super) async fn accept(server: Arc<Server>, mut stop: Stop) {
             Err(error) => {
                 if !std::mem::replace(&mut is_failing, true) {
                     log!(WARN, cause = error; "the listener cannot accept a connection");
+                }
+                // These two mean that the peer has given up.
+                if !matches!(
+                    error.kind(),
+                    ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset
+                ) {
+                    (server.on_limit)(ListenerLimit::System(error));
                 }
                 sleep(ACCEPT_PAUSE).await;
             }
@@ -204,7 +212,17 @@ impl Connection {
     /// Also returns whether the client wants a snapshot.
     async fn admit(&self, socket: &mut Socket) -> Result<(Admission<'_>, bool), End> {
         let hello = Hello::read(&socket::receive(socket).await?)?;
-        Ok((self.server.clients.admit(&hello, self.address)?, hello.wants_snapshot))
+        let Server { clients, on_limit, .. } = &*self.server;
+        let admission = clients.admit(&hello, self.address).inspect_err(|reason| {
+            if *reason == CloseReason::Busy {
+                on_limit(ListenerLimit::Clients);
+            }
+        })?;
+        // An operator needs a snapshot most when the memory is used up.
+        if !hello.wants_snapshot && !clients.budget.admits(CONNECTION_BYTES) {
+            return Err(CloseReason::OutOfMemory.into());
+        }
+        Ok((admission, hello.wants_snapshot))
     }
 
     async fn run(&self, socket: &mut Socket, client: &Client, wants_snapshot: bool) -> End {
@@ -245,9 +263,17 @@ impl Connection {
         client: &Client,
         stop: impl Future<Output = CloseReason>,
     ) -> Result<End, End> {
-        let Server { exchange, contracts_max, idle_timeout, .. } = &*self.server;
+        let Server { exchange, clients, contracts_max, idle_timeout, .. } = &*self.server;
         let (rights, waker) = (client.pass.rights.clone(), own_waker().await);
-        let mut link = ListenerLink::new(exchange, &client.name, rights, *contracts_max, &waker);
+        let budget = clients.budget.clone();
+        let mut link = ListenerLink::with_budget(
+            exchange,
+            &client.name,
+            rights,
+            *contracts_max,
+            budget,
+            &waker,
+        );
         self.send(socket, link.welcome(*idle_timeout)?).await?;
         Ok(Pump::new(socket, Counted { link, client }, *idle_timeout).run(stop).await)
     }
@@ -299,5 +325,9 @@ impl Link for Counted<'_> {
         let message = self.link.transmit();
         self.client.set_contracts(self.link.contracts());
         message
+    }
+
+    fn check(&mut self) -> Result<(), CloseReason> {
+        self.link.check_memory()
     }
 }

@@ -1,5 +1,6 @@
 //! `Server`: what a listener and all its connections share.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,20 @@ use crate::object::tree::websocket::token::Tokens;
 /// Returns a whole text in the OpenMetrics format.
 pub(super) type Metrics = Arc<dyn Fn() -> String + Send + Sync>;
 
+pub(super) type OnLimit = Arc<dyn Fn(ListenerLimit) + Send + Sync>;
+
+/// A limit that has turned a client away. [`ListenerBuilder::on_limit`](super::ListenerBuilder::on_limit) reports it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ListenerLimit {
+    /// The listener has its [most clients](super::ListenerBuilder::clients_max).
+    Clients,
+    /// The clients have reached their [limit of memory](super::ListenerBuilder::memory_max).
+    Memory,
+    /// The system does not let the listener accept a connection, such as for the lack of file descriptors.
+    System(io::Error),
+}
+
 pub(super) struct Server {
     pub(super) exchange: Exchange,
     /// None once the listener is dropped.
@@ -31,6 +46,7 @@ pub(super) struct Server {
     pub(super) idle_timeout: Duration,
     pub(super) has_page: bool,
     pub(super) metrics: Option<Metrics>,
+    pub(super) on_limit: OnLimit,
 }
 
 impl Server {
