@@ -75,13 +75,15 @@ fn pings_find_a_dead_peer_on_both_sides_and_keep_an_idle_one() {
     below.expect(1, Some(HomeLost));
 }
 
-#[test]
-fn a_steady_reader_stays_connected_while_its_proxy_takes_nothing() {
-    let root = Exchange::new();
+/// Returns a listener, and a client that `connect` starts at a slow proxy. The proxy serves no second connection.
+fn behind_slow_proxy<C>(
+    root: &Exchange,
+    connect: impl FnOnce(&str) -> C,
+) -> (WebsocketListener, C) {
     let builder = WebsocketListener::builder().idle_timeout(Duration::from_secs(3));
     let listener = builder.bind(root.clone(), FREE_PORT).unwrap();
     let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (exchange, _connector) = client(&format!("ws://{}", proxy.local_addr().unwrap()), "slow");
+    let client = connect(&format!("ws://{}", proxy.local_addr().unwrap()));
     let mut near = proxy.accept().unwrap().0;
     let mut far = TcpStream::connect(listener.address()).unwrap();
     let (mut from, mut to) = (near.try_clone().unwrap(), far.try_clone().unwrap());
@@ -97,11 +99,22 @@ fn a_steady_reader_stays_connected_while_its_proxy_takes_nothing() {
         }
         std::io::copy(&mut far, &mut near)
     });
+    (listener, client)
+}
+
+#[test]
+fn a_steady_reader_stays_connected_while_its_proxy_takes_nothing() {
+    let root = Exchange::new();
+    let _objects: Vec<_> =
+        (0..250).map(|it| root.object_expose_contract((format!("{it:4000}"),)).build()).collect();
+    let (_one, snapshot) =
+        behind_slow_proxy(&root, |url| WebsocketConnector::builder().snapshot(url).unwrap());
+    let (_other, (exchange, _connector)) = behind_slow_proxy(&root, |url| client(url, "slow"));
 
     let mut observed = Observer::new(&exchange);
     let (_contract, sink) = expose(&root);
     sink.publish(ObjectState::new(vec![7; 8 << 20].into())).unwrap();
-    // The proxy serves no second connection.
+    assert!(snapshot.wait().unwrap().objects.len() >= 250);
     assert_eq!(observed.states.recv_timeout(LONG).unwrap().data.len(), 8 << 20);
 }
 

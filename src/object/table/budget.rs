@@ -139,8 +139,8 @@ pub(in crate::object) struct Charge {
 
 impl Charge {
     /// Returns the first charge of a client.
-    pub(in crate::object) fn new(budget: Arc<Budget>) -> Self {
-        Self { budget, has_grown: Arc::default(), bytes: 0 }
+    pub(in crate::object) fn new(budget: Arc<Budget>, bytes: usize) -> Self {
+        Self { budget, has_grown: Arc::default(), bytes: 0 }.another(bytes)
     }
 
     /// Returns a further charge of the same client.

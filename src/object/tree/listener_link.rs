@@ -81,8 +81,7 @@ impl ListenerLink {
         budget: Arc<Budget>,
         waker: &Waker,
     ) -> Self {
-        let mut charge = Charge::new(budget);
-        charge.set(CONNECTION_BYTES);
+        let charge = Charge::new(budget, CONNECTION_BYTES);
         let shared = exchange.shared.clone();
         let moves = Agenda::new(waker);
         let on_move = moves.watch(());

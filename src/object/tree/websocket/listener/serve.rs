@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -29,13 +30,13 @@ use tungstenite::protocol::Role;
 
 use super::clients::{Admission, Client};
 use super::http::{self, Answer, headers};
+use super::page;
 use super::server::{ListenerLimit, Server};
-use super::{page, snapshots};
+use super::snapshots::Download;
 use crate::base::http::{accept_websocket, host, wants_websocket};
 use crate::base::log;
 use crate::object::tree::handshake::{self, Hello};
 use crate::object::tree::listener_link::{CONNECTION_BYTES, ListenerLink};
-use crate::object::tree::pieces::MESSAGE_MAX;
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::pump::{Link, Pump, own_waker};
 use crate::object::tree::websocket::socket::{
@@ -46,9 +47,6 @@ use crate::object::tree::websocket::worker::Stop;
 const STRANGERS_MAX: usize = 1024;
 /// After the system has refused a connection, such as for the lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// For the client to read a whole snapshot.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn accept(server: Arc<Server>, mut stop: Stop) {
     let mut connections = JoinSet::new();
@@ -218,8 +216,7 @@ impl Connection {
                 on_limit(ListenerLimit::Clients);
             }
         })?;
-        // An operator needs a snapshot most when the memory is used up.
-        if !hello.wants_snapshot && !clients.budget.admits(CONNECTION_BYTES) {
+        if !clients.budget.admits(CONNECTION_BYTES) {
             return Err(CloseReason::OutOfMemory.into());
         }
         Ok((admission, hello.wants_snapshot))
@@ -234,11 +231,9 @@ impl Connection {
             }
         };
         if wants_snapshot {
-            let sending = Box::pin(self.send_snapshot(socket, client));
-            return tokio::select! {
-                sent = sending => sent.err().unwrap_or(End::Here(CloseReason::GoingAway)),
-                reason = stop => reason.into(),
-            };
+            return Box::pin(self.send_snapshot(socket, client, stop))
+                .await
+                .unwrap_or_else(|end| end);
         }
 
         let (address, name) = (self.address, client.name.escape_debug());
@@ -278,22 +273,23 @@ impl Connection {
         Ok(Pump::new(socket, Counted { link, client }, *idle_timeout).run(stop).await)
     }
 
-    async fn send_snapshot(&self, socket: &mut Socket, client: &Client) -> Result<(), End> {
-        let _copy = self.server.snapshots.copies.acquire().await;
-        let snapshot = self.server.snapshots.fresh(&self.server.exchange).await;
-        let snapshot = snapshot.ok_or(CloseReason::GoingAway)?;
-        let bytes = postcard::to_stdvec(&snapshots::visible(&snapshot, &client.pass));
-        let bytes = bytes.expect("a snapshot can be serialized");
+    async fn send_snapshot(
+        &self,
+        socket: &mut Socket,
+        client: &Client,
+        stop: impl Future<Output = CloseReason>,
+    ) -> Result<End, End> {
+        let Server { exchange, clients, snapshots, idle_timeout, .. } = &*self.server;
+        let mut stop = pin!(stop);
+        let snapshot = tokio::select! {
+            snapshot = snapshots.fresh(exchange) => snapshot.ok_or(CloseReason::GoingAway)?,
+            reason = &mut stop => return Err(reason.into()),
+        };
+        let download = Download::new(&snapshot, &client.pass, &clients.budget)?;
         drop(snapshot);
 
-        let sending = async {
-            self.send(socket, handshake::write(&bytes.len())).await?;
-            for piece in bytes.chunks(MESSAGE_MAX) {
-                self.send(socket, piece.to_vec()).await?;
-            }
-            Ok(())
-        };
-        timeout(SNAPSHOT_TIMEOUT, sending).await.map_err(|_| CloseReason::Unread)?
+        self.send(socket, handshake::write(&download.len())).await?;
+        Ok(Pump::new(socket, download, *idle_timeout).run(stop).await)
     }
 
     async fn send(&self, socket: &mut Socket, message: Vec<u8>) -> Result<(), End> {

@@ -6,13 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep_until;
 
 use crate::object::exchange::Exchange;
-use crate::object::table::ExchangeSnapshot;
+use crate::object::table::{Budget, Charge, ExchangeSnapshot};
 use crate::object::time::{self, Instant};
+use crate::object::tree::listener_link::CONNECTION_BYTES;
+use crate::object::tree::pieces::Outbound;
+use crate::object::tree::reason::CloseReason;
+use crate::object::tree::websocket::pump::Link;
 use crate::object::tree::websocket::token::Pass;
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -20,12 +24,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The pause is so many times as long as the snapshot took.
 const PAUSE_FACTOR: u32 = 4;
 
-/// So many clients get their copies at a time.
-const COPIES_MAX: usize = 4;
-
 pub(super) struct Snapshots {
     last: Mutex<Option<Taken>>,
-    pub(super) copies: Semaphore,
 }
 
 struct Taken {
@@ -36,7 +36,7 @@ struct Taken {
 
 impl Snapshots {
     pub(super) fn new() -> Self {
-        Self { last: Mutex::new(None), copies: Semaphore::new(COPIES_MAX) }
+        Self { last: Mutex::new(None) }
     }
 
     /// Returns a snapshot that has begun after this call. None if the runtime ends.
@@ -67,8 +67,53 @@ fn take(exchange: &Exchange) -> ExchangeSnapshot {
     exchange.snapshot()
 }
 
+/// One snapshot on its way to a client. The client closes the connection when it has all of it.
+pub(super) struct Download {
+    out: Outbound,
+    _charge: Charge,
+}
+
+impl Download {
+    pub(super) fn new(
+        snapshot: &ExchangeSnapshot,
+        pass: &Pass,
+        budget: &Arc<Budget>,
+    ) -> Result<Self, CloseReason> {
+        let mut out = Outbound::default();
+        out.frames =
+            postcard::to_stdvec(&visible(snapshot, pass)).expect("a snapshot can be serialized");
+        let bytes = CONNECTION_BYTES + out.len();
+        if !budget.admits(bytes) {
+            return Err(CloseReason::OutOfMemory);
+        }
+        Ok(Self { out, _charge: Charge::new(budget.clone(), bytes) })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.out.len()
+    }
+}
+
+impl Link for Download {
+    fn wants_input(&self) -> bool {
+        true
+    }
+
+    fn frame_len(&self, _: &[u8]) -> Option<usize> {
+        None
+    }
+
+    fn handle(&mut self, _: &[u8]) -> Result<(), CloseReason> {
+        Err(CloseReason::Malformed)
+    }
+
+    fn transmit(&mut self) -> Result<Option<Vec<u8>>, CloseReason> {
+        Ok(self.out.take_message())
+    }
+}
+
 /// Returns what a client with this pass could observe.
-pub(super) fn visible(snapshot: &ExchangeSnapshot, pass: &Pass) -> ExchangeSnapshot {
+fn visible(snapshot: &ExchangeSnapshot, pass: &Pass) -> ExchangeSnapshot {
     let rights = &pass.rights;
     let objects = snapshot.objects.iter().filter(|it| rights.observe.reaches(&it.descriptor));
     let tags = snapshot.tags.iter().filter(|it| rights.observe.has(&it.descriptor));
