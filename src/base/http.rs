@@ -18,7 +18,7 @@ const HEADERS_MAX: usize = 128;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Refusal {
     pub(crate) status: StatusCode,
-    #[cfg_attr(not(feature = "websocket"), expect(dead_code, reason = "a socket sends no body"))]
+    #[allow(dead_code, reason = "only the listener of a tree sends a body")]
     pub(crate) reason: &'static str,
 }
 

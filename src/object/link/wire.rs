@@ -238,7 +238,7 @@ impl Frame {
     pub(in crate::object) fn write_denial(id: ContractId, denial: Denial, out: &mut Vec<u8>) {
         match denial {
             Denial::OutOfMemory => {
-                Self::Deny(id, Denial::TooManyContracts).write_with(&OUT_OF_MEMORY, out)
+                Self::Deny(id, Denial::TooManyContracts).write_with(&OUT_OF_MEMORY, out);
             }
             _ => Self::Deny(id, denial).write(out),
         }

@@ -5,6 +5,12 @@
 #[path = "../../sp/decoding.rs"]
 mod decoding;
 
+// What the wire imports.
+#[path = "../../../src/base"]
+mod base {
+    pub mod http;
+}
+
 /// The parts without I/O. The feature `net` would add QUIC and TLS to the build of every fuzzer.
 #[path = "../../../src/sp"]
 #[allow(dead_code, unused_imports, reason = "the fuzzer only reads")]

@@ -55,10 +55,10 @@ impl Origin {
 
 impl Sites {
     /// Checks the host of a request, and its headers `Origin`, which only browsers send. Returns what is refused.
-    pub(super) fn check<'a>(
+    pub(super) fn check(
         &self,
         authority: Option<&Authority>,
-        origins: impl IntoIterator<Item = &'a str>,
+        origins: &[&str],
     ) -> Result<(), String> {
         let host = authority.map(host_of).unwrap_or_default();
         if self.is_loopback && !self.allows_host(&host) {
@@ -70,7 +70,7 @@ impl Sites {
                 || self.is_loopback && is_loopback(&origin.host)
                 || authority.is_some_and(|own| Origin::of(&origin.scheme, own) == origin)
         };
-        match origins.into_iter().find(|text| !Origin::parse(text).is_some_and(is_allowed)) {
+        match origins.iter().find(|text| !Origin::parse(text).is_some_and(is_allowed)) {
             None => Ok(()),
             Some(text) => Err(format!("the origin {text:?} is not allowed")),
         }
@@ -135,7 +135,7 @@ mod tests {
         let origins = [Origin::parse("https://App.example:443/").unwrap()].into();
         let sites = Sites { origins, ..Sites::default() };
         let own = "router.example:3001".parse().unwrap();
-        let allows = |origin: Option<&str>| sites.check(Some(&own), origin).is_ok();
+        let allows = |origin: Option<&str>| sites.check(Some(&own), origin.as_slice()).is_ok();
 
         assert!(allows(None) && allows(Some("http://router.example:3001")));
         assert!(allows(Some("https://app.example")));

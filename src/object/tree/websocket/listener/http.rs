@@ -1,12 +1,11 @@
 //! Reads the HTTP request that begins a connection, and sends the answer. `base::http` has the rules.
 
-use std::time::SystemTime;
-
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tungstenite::handshake::server::{Request, Response};
 use tungstenite::http::{StatusCode, header};
 
 use crate::base::http::{Refusal, head_bytes, last_response, parse_request};
+use crate::object::time;
 use crate::object::tree::websocket::socket::Stream;
 
 /// The most bytes of a request. Cookies of other programs on the same host count.
@@ -34,7 +33,7 @@ impl Answer {
 
     /// Returns none if the connection has broken.
     pub(super) async fn send(&self, stream: &mut Box<dyn Stream>, with_body: bool) -> Option<()> {
-        let date = httpdate::fmt_http_date(SystemTime::now());
+        let date = httpdate::fmt_http_date(time::date());
         let of_all = [
             (header::DATE, &*date),
             (header::CONTENT_TYPE, self.content_type),

@@ -182,7 +182,8 @@ impl Connection {
         if host.is_none() && request.uri().path() == page::HEALTH {
             return Err(page::answer(&self.server, request).await);
         }
-        let allowed = self.server.sites.check(host.as_ref(), headers(request, "Origin"));
+        let origins: Vec<_> = headers(request, "Origin").collect();
+        let allowed = self.server.sites.check(host.as_ref(), &origins);
         allowed.map_err(|reason| Answer::refusal(StatusCode::FORBIDDEN, reason))?;
         match wants_websocket(request) {
             true => Ok(accept_websocket(request)?),
