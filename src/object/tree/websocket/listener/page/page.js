@@ -46,7 +46,8 @@ function printable(text) {
 /** @param {State} state */
 function summary({ is_binary: isBinary, format, bytes }) {
   const size = bytes === 1 ? "1 byte" : `${bytes.toLocaleString("en")} bytes`;
-  return `${size}, ${isBinary ? "binary" : "at another node"}${format.length > 0 ? ` (${format.join(", ")})` : ""}`;
+  const encodings = format.length > 0 ? ` (format: ${format.join(", ")})` : "";
+  return `${size}, ${isBinary ? "binary" : "at another node"}${encodings}`;
 }
 
 /** @type {(text: string | null, classes?: string) => Cell} */
