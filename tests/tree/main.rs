@@ -4,7 +4,9 @@
 
 mod connections;
 mod decoding;
+mod http;
 mod levels;
+mod memory;
 mod page;
 mod rights;
 mod strangers;

@@ -109,6 +109,10 @@ fn a_frame_that_no_client_sends_ends_its_connection() {
         assert_closed(socket, reason);
     }
 
+    let mut socket = scene.admitted();
+    socket.get_mut().write_all(b"\x81\x81\0\0\0\0\xff").unwrap();
+    assert_closed(socket, CloseReason::NotUtf8);
+
     // The header of a WebSocket frame of 2^62 bytes.
     let mut socket = scene.admitted();
     socket.get_mut().write_all(&[0x82, 0xff, 0x40, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4]).unwrap();
@@ -174,7 +178,8 @@ fn a_client_that_never_reads_is_closed_and_delays_no_other() {
 
     let mut rng = fastrand::Rng::with_seed(1);
     while scene.listener.clients().len() == 2 {
-        // The stranger is not silent.
+        // The stranger is not silent, and its pongs answer no ping.
+        socket.send(Message::Pong(rng.u64(1 << 60..).to_le_bytes().to_vec().into())).ok();
         socket.send(Message::binary(Vec::new())).ok();
         let data = DataBytes::new((0..10_000).map(|_| rng.u8(..)).collect());
         sink.publish(ObjectState::new(data.clone())).unwrap();

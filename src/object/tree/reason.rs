@@ -36,10 +36,14 @@ pub enum CloseReason {
     Replaced = 4007,
     /// The rights of the client have changed. They hold from its next connection on.
     NewRights = 4008,
+    /// A text or the reason of a close is no UTF-8.
+    NotUtf8 = 1007,
+    /// The clients of the listener have reached their limit of memory, and this one needs more.
+    OutOfMemory = 4009,
 }
 
 impl CloseReason {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 15] = [
         Self::GoingAway,
         Self::Malformed,
         Self::TooLarge,
@@ -53,6 +57,8 @@ impl CloseReason {
         Self::Unread,
         Self::Replaced,
         Self::NewRights,
+        Self::NotUtf8,
+        Self::OutOfMemory,
     ];
 
     /// Returns the code of the close frame.
@@ -85,8 +91,10 @@ impl fmt::Display for CloseReason {
         f.write_str(match self {
             Self::GoingAway => "the other side is going away",
             Self::Malformed => "a message is not of mainspring's protocol",
+            Self::NotUtf8 => "a text is no UTF-8",
             Self::TooLarge => "a message or a state is beyond its limit",
             Self::Busy => "the listener takes no more clients",
+            Self::OutOfMemory => "the listener has reached its limit of memory for clients",
             Self::Version => "there is no common version of the protocol",
             Self::NoToken => "the listener needs a token",
             Self::WrongToken => "the listener does not know the token",

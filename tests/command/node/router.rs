@@ -139,11 +139,39 @@ fn an_exposer_that_exits_knows_whether_its_state_has_arrived_through_two_routers
 }
 
 #[test]
+fn an_exposer_takes_the_limit_of_a_root_that_starts_before_it_or_after_it() {
+    let user = User::new();
+    let root = format!("ws://127.0.0.1:{}", free_port());
+    let (_branch, url) = router(&user, &format!("--state-max 10 --upstream {root}"));
+    let expose = |name| {
+        let args = format!("expose {name} --state-max 10 -u {url}");
+        Process::start(&user, &args, "more than ten bytes\n")
+    };
+    let mut early = expose(1);
+    early.says("note: waiting for the root");
+    let _root = router(&user, &format!("--bind {root} --state-max 100"));
+    Process::start(&user, &format!("observe 1 -u {url}"), "").says("more than ten bytes");
+    let _late = expose(2);
+    Process::start(&user, &format!("observe 2 -u {url}"), "").says("more than ten bytes");
+}
+
+#[test]
 fn a_router_without_its_root_says_so_to_its_clients_and_in_its_metrics() {
     let user = User::new();
     let (_router, url) = router(&user, &format!("--upstream ws://127.0.0.1:{}", free_port()));
     Process::start(&user, &format!("observe 1 -u {url}"), "").says("note: waiting for the root");
     assert!(get(&url, "/metrics").contains("\nmainspring_listener_has_home 0\n"));
+}
+
+#[test]
+fn an_open_router_lists_its_clients_only_if_it_is_told_to() {
+    let user = User::new();
+    for (args, is_hidden) in
+        [("--open observe", true), ("--open --show-clients", false), ("", false)]
+    {
+        let (_router, url) = router(&user, args);
+        assert_eq!(get(&url, "/objects").contains(r#""clients":null"#), is_hidden, "{args}");
+    }
 }
 
 #[test]
@@ -201,6 +229,86 @@ fn tokens_decide_and_stand_in_no_log() {
     }
 }
 
+/// Writes a new self-signed certificate to the files `cert` and `key`.
+fn renew_certificate(user: &User) {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    fs::write(user.path("cert"), made.cert.pem()).unwrap();
+    fs::write(user.path("key"), made.signing_key.serialize_pem()).unwrap();
+}
+
+#[test]
+fn sighup_reloads_the_token_and_the_trust_of_each_client() {
+    let user = User::new();
+    let renew = |token: &str| {
+        let entry = format!(r#"{{"token": "{token}", "observe": true, "expose": true}}"#);
+        fs::write(user.path("tokens"), entry).unwrap();
+        fs::write(user.path("own"), token).unwrap();
+        renew_certificate(&user);
+    };
+    renew("old-token-0123456789");
+    let (root, url) =
+        router(&user, "--bind wss://127.0.0.1:0 --tokens tokens --tls-cert cert --tls-key key");
+    let mut clients = ["router --bind ws://127.0.0.1:0", "observe 1", "expose 1"].map(|command| {
+        let args = format!("{command} -v -u {url} --token-file own --trust cert");
+        let mut client = Process::start(&user, &args, "7\n");
+        client.says("connected");
+        client
+    });
+
+    fs::write(user.path("own"), "short").unwrap();
+    send_signal(&clients[0].running.0, "HUP");
+    clients[0].says("warning: the token for the upstream stays as it was: own: a token has");
+    clients[0].says("note: the trusted certificates are reloaded");
+
+    renew("new-token-0123456789");
+    send_signal(&root.running.0, "HUP");
+    for client in &mut clients {
+        client.says("no trusted authority");
+        send_signal(&client.running.0, "HUP");
+        client.says("note: the token for the upstream is reloaded");
+        client.says("note: connected to");
+    }
+}
+
+#[test]
+fn sighup_reloads_the_certificate_of_cat() {
+    let user = User::new();
+    renew_certificate(&user);
+    let args = "cat -v --rep --bind tls+tcp://127.0.0.1:0 --cert cert --key key --data pong";
+    let mut server = Process::start(&user, args, "");
+    let url = server.says("listening at ").replace("listening at ", "");
+
+    renew_certificate(&user);
+    send_signal(&server.running.0, "HUP");
+    server.says("note: the certificates are reloaded");
+    fs::remove_file(user.path("key")).unwrap();
+    send_signal(&server.running.0, "HUP");
+    server.says("warning: the certificates stay as they were: key: ");
+    let args = format!("cat --req --connect {url} --cacert cert --data ping --ascii");
+    Process::start(&user, &args, "").says("pong");
+}
+
+#[test]
+fn a_limit_that_turns_clients_away_is_named_without_the_log() {
+    let user = User::new();
+    let mut shell = Command::new("sh");
+    let line = "ulimit -n 40 && exec \"$0\" router --bind ws://127.0.0.1:0";
+    shell.args(["-c", line, env!("CARGO_BIN_EXE_mainspring")]).env_remove("RUST_LOG");
+    let mut limited = Process::of(shell, "");
+    let line = limited.says("listening at ");
+    let _clients = [(); 40].map(|()| TcpStream::connect(line.rsplit('/').next().unwrap()).unwrap());
+    limited.says("warning: clients are turned away: the system's limit is 40 open files");
+
+    let (mut small, url) = router(&user, "--memory-max 1MiB --clients-max 2");
+    let observe = || Process::start(&user, &format!("observe 1 -u {url}"), "");
+    let _observer = observe();
+    let mut exposer = Process::start(&user, &format!("expose 1 -u {url}"), &"x".repeat(2 << 20));
+    exposer.says("the listener has reached its limit of memory");
+    small.says("--memory-max");
+    let _others = [observe(), observe()];
+    small.says("--clients-max");
+}
+
 #[test]
 fn wrong_settings_end_a_router_with_their_cause() {
     let user = User::new();
@@ -211,6 +319,8 @@ fn wrong_settings_end_a_router_with_their_cause() {
         ("--bind 127.0.0.1:3001", 2, "must have the form ws://host:port"),
         ("--bind wss://127.0.0.1:0", 2, "a certificate and its key"),
         ("--bind ws://127.0.0.1:0 --allow-origin example.org", 2, "is no origin"),
+        ("--bind ws://127.0.0.1:0 --allow-host a.example:1", 2, "without a scheme, a port"),
+        ("--bind ws://127.0.0.1:0 --upstream ws://127.0.0.1:0", 2, "a port above 0"),
         ("--tokens absent", 1, "absent: No such file"),
         ("--upstream ws://127.0.0.1:1 --join 127.0.0.1:1", 2, "cannot be used with"),
         (&format!("--bind {taken}"), 1, "cannot listen at 127.0.0.1:"),

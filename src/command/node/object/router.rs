@@ -1,29 +1,36 @@
 //! `mainspring router`: an exchange with a listener, its page and its metrics.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use mainspring::object::{
-    HomeOffer, ListenerBuilder, Rights, Tokens, WebsocketError, WebsocketListener,
+    HomeOffer, ListenerBuilder, ListenerLimit, Rights, Tokens, WebsocketError, WebsocketListener,
 };
+use parking_lot::Mutex;
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::reload::{Noun, Reloads, regular_file};
 use super::{ExchangeArgs, Place};
 use crate::command::node::connection::runtime;
 use crate::command::node::early_end::{FAREWELL, OnEarlyEnd, Reload};
 use crate::command::node::error::Error;
 use crate::command::node::keys::read_text;
 use crate::command::terminal::say;
-use crate::command::values::{number, time_within};
+use crate::command::values::{number, size_within, time_within};
 
 /// For connections in their handshake, and for all else.
 const SPARE_FILES: u64 = 2048;
+/// The warning about one limit is not repeated for so long.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// Let programs, browsers and other routers share objects over WebSocket.
 ///
 /// A router stands alone, below another one (--upstream), or in a cluster (--join, --listen or --node). It serves a
-/// live page at / and metrics at /metrics. It runs until Ctrl-C.
+/// live page at /, metrics at /metrics, and /health, which fails while the root is unreachable. It
+/// runs until Ctrl-C.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = AFTER_HELP, after_help = "`--help` shows examples, the file of tokens, and exit codes.")]
 pub(crate) struct Args {
@@ -39,11 +46,15 @@ pub(crate) struct Args {
     #[arg(long, value_name = "RIGHTS", num_args = 0..=1, default_missing_value = "all")]
     open: Option<Open>,
 
+    /// Show the addresses of clients, and the names of their tokens, also to visitors without a token
+    #[arg(long, requires = "open")]
+    show_clients: bool,
+
     /// Origin of web pages that may connect, such as https://example.org; can be given several times
     #[arg(long, value_name = "ORIGIN")]
     allow_origin: Vec<String>,
 
-    /// Host name that a proxy passes to a router on a loopback address; can be given several times
+    /// Host name, without a port, that a proxy passes to a router on a loopback address; can be given several times
     #[arg(long, value_name = "HOST")]
     allow_host: Vec<String>,
 
@@ -62,6 +73,10 @@ pub(crate) struct Args {
     /// Most contracts of one client, with those of its own clients [default: 100000, and 10000 with --upstream]
     #[arg(long, value_name = "N", value_parser = number(1_usize..))]
     client_contracts_max: Option<usize>,
+
+    /// Most memory of all clients, with their contracts and states [default: 2GiB, or 8 of the largest states]
+    #[arg(long, value_name = "SIZE", value_parser = size_within(1 << 20, 1 << 40))]
+    memory_max: Option<u64>,
 
     /// How long the connection of a client may be silent or unread
     #[arg(long, value_name = "TIME", default_value = "15s")]
@@ -105,7 +120,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let mut builder = args.builder()?;
     raise_file_limit(args.clients_max as u64);
 
-    let started = Arc::new(OnceLock::new());
+    let started = Reloads::new();
     let reloads = args.reloads(&started);
     let is_node = args.node || args.exchange.names_cluster();
     let offer = is_node.then_some(HomeOffer::Always);
@@ -117,7 +132,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 
     let served = builder.bind(exchange, &args.bind).map_err(explain).and_then(|listener| {
         let listener = Arc::new(listener);
-        started.get_or_init(|| Arc::downgrade(&listener));
+        started.set_target(&listener);
         announce(args, &listener);
         runtime().map(|runtime| runtime.block_on(place.early_end().wait()))
     });
@@ -125,20 +140,16 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     served.and(ended)
 }
 
-/// The listener, once it has started.
-type Started = Arc<OnceLock<Weak<WebsocketListener>>>;
-
 impl Args {
-    /// A pipe cannot be read again.
-    fn reloads(&self, listener: &Started) -> Vec<Reload> {
-        let file = |path: &Option<PathBuf>| path.clone().filter(|path| path.is_file());
-        let tokens = file(&self.tokens).map(|path| {
-            reload("tokens", listener, move |listener| {
+    fn reloads(&self, started: &Reloads<WebsocketListener>) -> Vec<Reload> {
+        let tokens = regular_file(&self.tokens).map(|path| {
+            started.of(Noun::Plural("tokens"), move |listener| {
                 read_tokens(&path).map(|it| listener.set_tokens(it))
             })
         });
-        let identity = file(&self.tls_cert).zip(file(&self.tls_key)).map(|(chain, key)| {
-            reload("certificates of wss://", listener, move |listener| {
+        let identity = regular_file(&self.tls_cert).zip(regular_file(&self.tls_key));
+        let identity = identity.map(|(chain, key)| {
+            started.of(Noun::Plural("certificates of wss://"), move |listener| {
                 let (chain, key) = (read_text(&chain)?, read_text(&key)?);
                 listener.set_identity(chain.as_bytes(), key.as_bytes()).map_err(Error::Websocket)
             })
@@ -149,6 +160,7 @@ impl Args {
     fn builder(&self) -> Result<ListenerBuilder, Error> {
         let mut builder = WebsocketListener::builder()
             .page()
+            .on_limit(limit_warnings())
             .clients_max(self.clients_max)
             .idle_timeout(self.client_timeout);
         builder =
@@ -160,6 +172,12 @@ impl Args {
         }
         if let (Some(chain), Some(key)) = (&self.tls_cert, &self.tls_key) {
             builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
+        }
+        if let Some(bytes) = self.memory_max {
+            builder = builder.memory_max(bytes.try_into().unwrap_or(usize::MAX));
+        }
+        if self.show_clients {
+            builder = builder.show_clients();
         }
         Ok(match self.open {
             Some(Open::Observe) => builder.open(Rights::none().observe_all()),
@@ -188,6 +206,32 @@ fn announce(args: &Args, listener: &WebsocketListener) {
     }
 }
 
+/// Returns a function that names a limit and its remedy, also without `-v`.
+fn limit_warnings() -> impl Fn(ListenerLimit) + Send + Sync {
+    let warned = Mutex::new(HashMap::new());
+    move |limit| {
+        let mut warned = warned.lock();
+        let kind = std::mem::discriminant(&limit);
+        if warned.get(&kind).is_none_or(|at: &Instant| at.elapsed() >= WARNING_PAUSE) {
+            warned.insert(kind, Instant::now());
+            say(format_args!("warning: clients are turned away: {}", describe(&limit)));
+        }
+    }
+}
+
+fn describe(limit: &ListenerLimit) -> String {
+    match limit {
+        ListenerLimit::Clients => "there are as many as --clients-max allows".to_owned(),
+        ListenerLimit::Memory => "they need more memory than --memory-max allows".to_owned(),
+        ListenerLimit::System(error) if Errno::from_io_error(error) == Some(Errno::MFILE) => {
+            let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+            format!("the system's limit is {files} open files: raise `ulimit -n`, or LimitNOFILE")
+        }
+        ListenerLimit::System(error) => format!("the system: {error}"),
+        other => format!("{other:?}"),
+    }
+}
+
 /// Names the options that mend an error.
 fn explain(error: WebsocketError) -> Error {
     match error {
@@ -196,19 +240,6 @@ fn explain(error: WebsocketError) -> Error {
         )),
         error => Error::Websocket(error),
     }
-}
-
-fn reload(
-    what: &'static str,
-    listener: &Started,
-    load: impl Fn(&WebsocketListener) -> Result<(), Error> + Send + 'static,
-) -> Reload {
-    let listener = listener.clone();
-    Box::new(move || match listener.wait().upgrade().map(|listener| load(&listener)) {
-        Some(Ok(())) => say(format_args!("note: the {what} are reloaded")),
-        Some(Err(error)) => say(format_args!("warning: the {what} stay as they were: {error}")),
-        None => {}
-    })
 }
 
 /// Each client takes a descriptor, and a process begins with about a thousand.

@@ -7,7 +7,7 @@
 //! | `snapshots` | the objects, for the page and for `mainspring objects` |
 //! | `server` | what all connections share |
 //! | `http` | the request that begins a connection |
-//! | `page` | the live page and the metrics |
+//! | `page` | the live page, the metrics and the health |
 //! | `serve` | accepts connections, and runs each |
 //! | `builder` | the settings |
 
@@ -22,6 +22,7 @@ mod snapshots;
 
 pub use builder::ListenerBuilder;
 pub use clients::ClientSnapshot;
+pub use server::ListenerLimit;
 
 use std::fmt;
 use std::net::SocketAddr;

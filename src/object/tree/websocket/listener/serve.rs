@@ -10,7 +10,9 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -21,19 +23,20 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::handshake::server::create_response;
-use tokio_tungstenite::tungstenite::http::{Method, StatusCode};
-use tokio_tungstenite::tungstenite::protocol::Role;
+use tungstenite::Message;
+use tungstenite::handshake::server::{Request, Response};
+use tungstenite::http::StatusCode;
+use tungstenite::protocol::Role;
 
 use super::clients::{Admission, Client};
-use super::http::{self, Answer, header};
-use super::server::Server;
-use super::{page, snapshots};
+use super::http::{self, Answer, headers};
+use super::page;
+use super::server::{ListenerLimit, Server};
+use super::snapshots::Download;
+use crate::base::http::{accept_websocket, host, wants_websocket};
 use crate::base::log;
 use crate::object::tree::handshake::{self, Hello};
-use crate::object::tree::listener_link::ListenerLink;
-use crate::object::tree::pieces::MESSAGE_MAX;
+use crate::object::tree::listener_link::{CONNECTION_BYTES, ListenerLink};
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::pump::{Link, Pump, own_waker};
 use crate::object::tree::websocket::socket::{
@@ -44,9 +47,6 @@ use crate::object::tree::websocket::worker::Stop;
 const STRANGERS_MAX: usize = 1024;
 /// After the system has refused a connection, such as for the lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// For the client to read a whole snapshot.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn accept(server: Arc<Server>, mut stop: Stop) {
     let mut connections = JoinSet::new();
@@ -84,6 +84,13 @@ pub(super) async fn accept(server: Arc<Server>, mut stop: Stop) {
             Err(error) => {
                 if !std::mem::replace(&mut is_failing, true) {
                     log!(WARN, cause = error; "the listener cannot accept a connection");
+                }
+                // These two mean that the peer has given up.
+                if !matches!(
+                    error.kind(),
+                    ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset
+                ) {
+                    (server.on_limit)(ListenerLimit::System(error));
                 }
                 sleep(ACCEPT_PAUSE).await;
             }
@@ -149,37 +156,39 @@ impl Connection {
             None => Box::new(tcp),
         };
 
-        let (request, rest) = match http::read_request(&mut stream).await? {
-            Ok(read) => read,
-            Err(refusal) => return self.answer(stream, &refusal, true).await,
+        let mut bytes = Vec::new();
+        let upgraded = match http::read_request(&mut stream, &mut bytes).await? {
+            Ok((len, request)) => self.upgrade(&request).await.map(|response| (len, response)),
+            Err(refusal) => Err(refusal.into()),
         };
-        let answer =
-            match self.server.sites.check(header(&request, "Host"), header(&request, "Origin")) {
-                Err(reason) => Answer::refusal(StatusCode::FORBIDDEN, reason),
-                Ok(())
-                    if header(&request, "Upgrade")
-                        .is_some_and(|it| it.eq_ignore_ascii_case("websocket")) =>
-                {
-                    match create_response(&request) {
-                        Ok(response) => {
-                            http::send_head(&mut stream, &response).await.ok()?;
-                            let config = Some(socket::config());
-                            return Some(
-                                WebSocketStream::from_partially_read(
-                                    stream,
-                                    rest,
-                                    Role::Server,
-                                    config,
-                                )
-                                .await,
-                            );
-                        }
-                        Err(error) => Answer::refusal(StatusCode::BAD_REQUEST, error),
-                    }
-                }
-                Ok(()) => page::answer(&self.server, &request).await,
-            };
-        self.answer(stream, &answer, request.method() != Method::HEAD).await
+        match upgraded {
+            Ok((len, response)) => {
+                http::send_head(&mut stream, &response).await?;
+                let (rest, config) = (bytes.split_off(len), Some(socket::config()));
+                Some(WebSocketStream::from_partially_read(stream, rest, Role::Server, config).await)
+            }
+            Err(answer) => {
+                // By the bytes, because this also holds for a request that cannot be parsed.
+                let with_body = !bytes.trim_ascii_start().starts_with(b"HEAD ");
+                self.answer(stream, &answer, with_body).await
+            }
+        }
+    }
+
+    /// Returns the response that opens a WebSocket, or else a page or a refusal.
+    async fn upgrade(&self, request: &Request) -> Result<Response, Answer> {
+        let host = host(request)?;
+        // The probe of a load balancer may name no host. A browser always does.
+        if host.is_none() && request.uri().path() == page::HEALTH {
+            return Err(page::answer(&self.server, request).await);
+        }
+        let origins: Vec<_> = headers(request, "Origin").collect();
+        let allowed = self.server.sites.check(host.as_ref(), &origins);
+        allowed.map_err(|reason| Answer::refusal(StatusCode::FORBIDDEN, reason))?;
+        match wants_websocket(request) {
+            true => Ok(accept_websocket(request)?),
+            false => Err(page::answer(&self.server, request).await),
+        }
     }
 
     async fn answer(
@@ -194,7 +203,7 @@ impl Connection {
         if answer.status.is_client_error() && answer.status != StatusCode::NOT_FOUND {
             self.server.clients.count_refused_request();
         }
-        answer.send(&mut stream, with_body).await.ok()?;
+        answer.send(&mut stream, with_body).await?;
         timeout(CLOSE_TIMEOUT, socket::finish(&mut stream)).await.ok();
         None
     }
@@ -202,7 +211,16 @@ impl Connection {
     /// Also returns whether the client wants a snapshot.
     async fn admit(&self, socket: &mut Socket) -> Result<(Admission<'_>, bool), End> {
         let hello = Hello::read(&socket::receive(socket).await?)?;
-        Ok((self.server.clients.admit(&hello, self.address)?, hello.wants_snapshot))
+        let Server { clients, on_limit, .. } = &*self.server;
+        let admission = clients.admit(&hello, self.address).inspect_err(|reason| {
+            if *reason == CloseReason::Busy {
+                on_limit(ListenerLimit::Clients);
+            }
+        })?;
+        if !clients.budget.admits(CONNECTION_BYTES) {
+            return Err(CloseReason::OutOfMemory.into());
+        }
+        Ok((admission, hello.wants_snapshot))
     }
 
     async fn run(&self, socket: &mut Socket, client: &Client, wants_snapshot: bool) -> End {
@@ -214,11 +232,9 @@ impl Connection {
             }
         };
         if wants_snapshot {
-            let sending = Box::pin(self.send_snapshot(socket, client));
-            return tokio::select! {
-                sent = sending => sent.err().unwrap_or(End::Here(CloseReason::GoingAway)),
-                reason = stop => reason.into(),
-            };
+            return Box::pin(self.send_snapshot(socket, client, stop))
+                .await
+                .unwrap_or_else(|end| end);
         }
 
         let (address, name) = (self.address, client.name.escape_debug());
@@ -243,29 +259,38 @@ impl Connection {
         client: &Client,
         stop: impl Future<Output = CloseReason>,
     ) -> Result<End, End> {
-        let Server { exchange, contracts_max, idle_timeout, .. } = &*self.server;
+        let Server { exchange, clients, contracts_max, idle_timeout, .. } = &*self.server;
         let (rights, waker) = (client.pass.rights.clone(), own_waker().await);
-        let mut link = ListenerLink::new(exchange, &client.name, rights, *contracts_max, &waker);
+        let budget = clients.budget.clone();
+        let mut link = ListenerLink::with_budget(
+            exchange,
+            &client.name,
+            rights,
+            *contracts_max,
+            budget,
+            &waker,
+        );
         self.send(socket, link.welcome(*idle_timeout)?).await?;
         Ok(Pump::new(socket, Counted { link, client }, *idle_timeout).run(stop).await)
     }
 
-    async fn send_snapshot(&self, socket: &mut Socket, client: &Client) -> Result<(), End> {
-        let _copy = self.server.snapshots.copies.acquire().await;
-        let snapshot = self.server.snapshots.fresh(&self.server.exchange).await;
-        let snapshot = snapshot.ok_or(CloseReason::GoingAway)?;
-        let bytes = postcard::to_stdvec(&snapshots::visible(&snapshot, &client.pass.rights));
-        let bytes = bytes.expect("a snapshot can be serialized");
+    async fn send_snapshot(
+        &self,
+        socket: &mut Socket,
+        client: &Client,
+        stop: impl Future<Output = CloseReason>,
+    ) -> Result<End, End> {
+        let Server { exchange, clients, snapshots, idle_timeout, .. } = &*self.server;
+        let mut stop = pin!(stop);
+        let snapshot = tokio::select! {
+            snapshot = snapshots.fresh(exchange) => snapshot.ok_or(CloseReason::GoingAway)?,
+            reason = &mut stop => return Err(reason.into()),
+        };
+        let download = Download::new(&snapshot, &client.pass, &clients.budget)?;
         drop(snapshot);
 
-        let sending = async {
-            self.send(socket, handshake::write(&bytes.len())).await?;
-            for piece in bytes.chunks(MESSAGE_MAX) {
-                self.send(socket, piece.to_vec()).await?;
-            }
-            Ok(())
-        };
-        timeout(SNAPSHOT_TIMEOUT, sending).await.map_err(|_| CloseReason::Unread)?
+        self.send(socket, handshake::write(&download.len())).await?;
+        Ok(Pump::new(socket, download, *idle_timeout).run(stop).await)
     }
 
     async fn send(&self, socket: &mut Socket, message: Vec<u8>) -> Result<(), End> {
@@ -297,5 +322,9 @@ impl Link for Counted<'_> {
         let message = self.link.transmit();
         self.client.set_contracts(self.link.contracts());
         message
+    }
+
+    fn check(&mut self) -> Result<(), CloseReason> {
+        self.link.check_memory()
     }
 }
