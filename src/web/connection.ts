@@ -5,7 +5,7 @@ import { type Client, close_text, is_refusal } from "./engine.js";
 const HANDSHAKE_MS = 10_000;
 /** Each side sends so many pings in the idle timeout. */
 const BEATS = 4;
-/** While the socket has more, newer states replace older ones. A socket tells of no drain, so a timer looks again. */
+/** While the socket has more, newer states replace older ones. */
 const BUFFERED_MAX = 128 * 1024;
 const DRAIN_MS = 4;
 
@@ -38,6 +38,8 @@ export class Connection {
   readonly #socket: WebSocket;
   #finish: ((code: number) => void) | undefined;
   #timer: number;
+  /** Ends the wait for a full socket. */
+  #resume = (): void => undefined;
   /** The beats since a message has arrived. Null before the first message. */
   #silent: number | null = null;
 
@@ -67,6 +69,7 @@ export class Connection {
     if (!(data instanceof ArrayBuffer)) return this.close(MALFORMED);
     const isFirst = this.#silent === null;
     this.#silent = 0;
+    this.#resume();
     if (!isFirst) return this.#client.handle(new Uint8Array(data));
 
     const idleMs = this.#client.connect(new Uint8Array(data));
@@ -85,13 +88,24 @@ export class Connection {
   async #transmit(): Promise<void> {
     while (this.#finish) {
       if (this.#socket.bufferedAmount > BUFFERED_MAX) {
-        await new Promise((resolve) => setTimeout(resolve, DRAIN_MS));
+        await this.#drain();
         continue;
       }
       const message = this.#guard(() => this.#client.transmit());
       if (message) this.#send(message);
       else if (this.#finish !== undefined) await this.#client.due();
     }
+  }
+
+  /**
+   * Waits until the socket may have drained. A socket has no event for that, and the timers of a hidden tab can be a
+   * minute late. So the listener is asked for an answer. The timer only saves a visible tab that round trip.
+   */
+  async #drain(): Promise<void> {
+    for (let message; (message = this.#client.probe()); ) this.#send(message);
+    const timer = setTimeout(() => this.#resume(), DRAIN_MS);
+    await new Promise<void>((resolve) => (this.#resume = resolve));
+    clearTimeout(timer);
   }
 
   #send(message: Uint8Array): void {

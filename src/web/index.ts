@@ -15,6 +15,11 @@ export interface ConnectOptions {
   readonly name?: string;
   /** How many milliseconds the first connection may take: 10,000 by default. With `Infinity` there is no limit. */
   readonly timeout?: number;
+  /**
+   * The address of the package's `engine_bg.wasm`, or its bytes. By default the file lies beside the script. A page
+   * loads it once, and ignores this option from then on.
+   */
+  readonly wasm?: string | URL | BufferSource;
 }
 
 /** A timer with a longer time would fire at once. */
@@ -33,9 +38,10 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
   }
   if (new TextEncoder().encode(options.name).length > 255) throw new RangeError("the name has more than 255 bytes");
   if (typeof WebSocket === "undefined") throw new Error("this package needs a browser");
-  await (loaded ??= init().catch((error: unknown) => {
+  const { wasm } = options;
+  await (loaded ??= init(wasm === undefined ? undefined : { module_or_path: wasm }).catch((cause: unknown) => {
     loaded = undefined;
-    throw error;
+    throw new Error(`cannot load engine_bg.wasm (the option "wasm" gives its address): ${String(cause)}`, { cause });
   }));
   return Exchange.open(String(url), options);
 }
@@ -122,7 +128,8 @@ class Exchange extends EventTarget {
    */
   async close(timeout = 1000): Promise<boolean> {
     this.#client.leave();
-    const timer = setTimeout(() => this.#end(), this.#client.has_left() ? 0 : Math.min(timeout, TIMER_MAX_MS));
+    if (this.#client.has_left()) this.#end();
+    const timer = setTimeout(() => this.#end(), Math.min(timeout, TIMER_MAX_MS));
     await this.#running;
     clearTimeout(timer);
     return this.#end();

@@ -10,6 +10,7 @@
 //! | `handles.rs` | contracts, streams and sinks |
 //! | `connection.ts` | one WebSocket after the other |
 //! | `contracts.ts`, `index.ts` | what users call |
+//! | `development.ts` | the entry for a bundler's development server |
 //! | `build`, `bindgen/` | make the npm package |
 
 mod handles;
@@ -84,6 +85,11 @@ impl Client {
     /// Returns the next message.
     pub fn transmit(&mut self) -> Result<Option<Vec<u8>>, u16> {
         self.link.transmit().map_err(CloseReason::code)
+    }
+
+    /// Returns the next of the messages that make the listener answer when it has read everything.
+    pub fn probe(&mut self) -> Option<Vec<u8>> {
+        self.link.probe()
     }
 
     /// Resolves when there may be a next message, or the connection has ended.

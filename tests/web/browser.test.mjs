@@ -1,8 +1,10 @@
 // The packed package and the router's page, in a real browser.
 
 import assert from "node:assert/strict";
-import { readFile, writeFile } from "node:fs/promises";
+import { readdir, readFile, writeFile } from "node:fs/promises";
 import { test } from "node:test";
+
+import * as vite from "vite";
 
 import { freeUrl, open, siteAt, start, startRouter } from "./support.mjs";
 
@@ -89,6 +91,73 @@ test("two exchanges have all four contracts, large states and an orderly end", L
     end: [true, true, false, true, false],
     last: [{ last: true }, "exposer_lost", true],
   });
+});
+
+for (const mode of ["development", "production"]) {
+  test(`a Vite project without settings works in ${mode}`, LIMIT, async (t) => {
+    const router = await startRouter(t);
+    start(t, ["expose", ...TEMPERATURE, "-u", router.url], "21.5\n");
+    await writeFile("index.html", '<!doctype html><script type="module" src="/main.js"></script>');
+    await writeFile("main.js", `
+      import { connect } from "mainspring";
+      import address from "mainspring/engine_bg.wasm?url";
+
+      window.shown = connect("${router.url}", location.search ? { wasm: address } : {})
+        .then((exchange) => exchange.observe({ tags: ["room"], name: "temperature" }).next())
+        .then((next) => next.value.data, String);
+    `);
+
+    // Vite's command sets this, once for its process.
+    process.env.NODE_ENV = mode;
+    const address = { host: "127.0.0.1", port: Number(new URL(await freeUrl()).port) };
+    const config = { logLevel: "warn", server: address, preview: address };
+    if (mode === "production") {
+      await vite.build(config);
+      const script = (await readdir("dist/assets")).find((name) => name.endsWith(".js"));
+      assert.ok((await readFile(`dist/assets/${script}`)).length < 100_000, "the script has the wasm module inside");
+    }
+    const server = await (mode === "production" ? vite.preview(config) : (await vite.createServer(config)).listen());
+    t.after(() => server.close());
+
+    for (const query of ["", "?address"]) {
+      const page = await open(t, server.resolvedUrls.local[0] + query);
+      assert.equal(await page.evaluate(() => window.shown), 21.5);
+    }
+  });
+}
+
+test("the address of the wasm file can be given, also after a failure", LIMIT, async (t) => {
+  const [page, router] = [await open(t), await startRouter(t)];
+  await page.route("**/engine_bg.wasm", (route) => route.fulfill({ status: 404 }));
+  await page.route("**/moved.wasm", (route) => route.fulfill({ path: "node_modules/mainspring/dist/engine_bg.wasm" }));
+  const attempt = (options) => page.evaluate(
+    async (args) => (await import("mainspring")).connect(...args).then(() => "connected", String),
+    [router.url, options],
+  );
+  assert.match(await attempt({}), /cannot load engine_bg.wasm \(the option "wasm"/);
+  assert.equal(await attempt({ wasm: "/moved.wasm" }), "connected");
+});
+
+test("an exposer whose timers never fire, as in a hidden tab, sends large and many states", LIMIT, async (t) => {
+  // No ping of the router comes in time to wake the page.
+  const [page, router] = [await open(t), await startRouter(t, ["--state-max", "4MiB", "--client-timeout", "10m"])];
+  const seen = await page.evaluate(async (url) => {
+    window.setTimeout = window.setInterval = () => 0;
+    const { connect } = await import("mainspring");
+    const [near, far] = await Promise.all([connect(url), connect(url)]);
+    const sinks = near.exposeTag("blobs");
+    const arrives = async (sizes) => {
+      const streams = sizes.map((name) => far.observe({ tags: ["blobs"], name }));
+      for (const { value: sink } of await Promise.all(sizes.map(() => sinks.next()))) {
+        sink.publishBytes(new Uint8Array(sink.descriptor.name));
+      }
+      const states = await Promise.all(streams.map((stream) => stream.next()));
+      return states.every(({ value }, at) => value.bytes.length === sizes[at]);
+    };
+    const many = Array.from({ length: 100 }, (_, at) => 10_000 + at);
+    return [await arrives([3 << 20]), await arrives(many), await near.close()];
+  }, router.url);
+  assert.deepEqual(seen, [true, true, true]);
 });
 
 test("a loop that ends withdraws its contract", LIMIT, async (t) => {

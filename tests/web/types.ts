@@ -3,7 +3,7 @@
 import { connect, ConnectionError, type Exchange, type StaleReason } from "mainspring";
 
 export async function use(): Promise<[number, StaleReason | null] | ConnectionError | null> {
-  const exchange: Exchange = await connect("ws://127.0.0.1:3001", { name: "types" });
+  const exchange: Exchange = await connect("ws://127.0.0.1:3001", { name: "types", wasm: "/engine_bg.wasm" });
   for await (const sink of exchange.exposeTag<number>("square", { limit: 10 })) {
     sink.publish(sink.descriptor.name ** 2);
     // @ts-expect-error: this sink takes numbers

@@ -16,13 +16,15 @@ use crate::object::exchange::Exchange;
 use crate::object::handle::question::Question;
 use crate::object::link::hold::Hold;
 use crate::object::link::uplink::Uplink;
-use crate::object::link::wire::{Frame, Position};
+use crate::object::link::wire::{Channel, Frame, Position};
 use crate::object::shared::{STATE_MAX_MAX, Shared};
 use crate::object::table::Table;
 
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_LONGEST: Duration = Duration::from_secs(3);
 const LEVELS_MAX: usize = 16;
+/// A listener counts its channels from 1, and confirms this one like any other.
+const PROBE: Channel = 0;
 
 /// A client's end of its connections. While it exists, its exchange elects no exposer.
 pub struct ClientLink {
@@ -44,6 +46,8 @@ struct Connection {
     shared: Arc<Shared>,
     uplink: Uplink,
     out: Outbound,
+    /// The listener has yet to answer a probe.
+    is_probing: bool,
     term_base: u64,
     next_term: u64,
 }
@@ -82,6 +86,7 @@ impl ClientLink {
             shared: self.shared.clone(),
             uplink,
             out,
+            is_probing: false,
             term_base: self.next_term,
             next_term: self.next_term,
         };
@@ -123,6 +128,17 @@ impl ClientLink {
         let message = out.take_message();
         self.is_done = self.is_leaving && message.is_none() && uplink.is_idle();
         if self.is_done { Err(CloseReason::GoingAway) } else { Ok(message) }
+    }
+
+    /// Makes the listener answer when it has read all messages so far, for a socket that does not report its drain.
+    ///
+    /// Returns the next message for that, and takes no new state. Call it until there is none.
+    pub fn probe(&mut self) -> Option<Vec<u8>> {
+        let (_, Connection { out, is_probing, .. }) = self.connection.as_mut()?;
+        if !std::mem::replace(is_probing, true) {
+            Frame::Sync(PROBE).write(&mut out.frames);
+        }
+        out.take_message()
     }
 
     /// The connection has ended, if there was one. All states are stale.
@@ -186,6 +202,7 @@ impl Connection {
             self.next_term = self.next_term.max(term.saturating_add(1));
         }
         match frame {
+            Frame::Confirm(PROBE) => self.is_probing = false,
             Frame::Position(position) => adopt(&self.shared, position)?,
             Frame::Deny(contract, denial) => self.shared.with(|table| table.deny(contract, denial)),
             Frame::Gap(contract) => self.shared.with(|table| table.note_gap_of(contract)),
