@@ -40,6 +40,7 @@ const UNSAFE: &[&str] = &[
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
     "src/sync/prefetch.rs",
+    "src/sync/signals.rs",
     "benches/slots.rs",
     "perf/c/src/shell.rs",
     "perf/src/scenario/suspended.rs",

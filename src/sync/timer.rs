@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 // The thread sanitizer does not see the standard library's lock when a thread waits for it.
 use parking_lot::{Condvar, Mutex};
 
-use super::wake_task;
+use super::{wake_task, without_signals};
 use crate::base::Deadlines;
 
 /// The thread ends after this time without a timer. Without the delay, each short timer would start a thread.
@@ -69,7 +69,7 @@ impl TimerThread {
         if !state.has_thread {
             let queue = self.queue.clone();
             let builder = thread::Builder::new().name(self.name.to_owned());
-            state.has_thread = builder.spawn(move || queue.run()).is_ok();
+            state.has_thread = without_signals(|| builder.spawn(move || queue.run())).is_ok();
         }
         let has_thread = state.has_thread;
         drop(state);

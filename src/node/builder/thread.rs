@@ -6,6 +6,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::error::StartError;
+use crate::sync::without_signals;
 
 /// A thread with a runtime of its own.
 pub(in crate::node) struct NodeThread {
@@ -20,7 +21,8 @@ impl NodeThread {
         let runtime = runtime.map_err(StartError::Thread)?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel::<()>());
         let work = move || drop(runtime.block_on(stopped));
-        let thread = std::thread::Builder::new().name("mainspring-node".to_owned()).spawn(work);
+        let builder = std::thread::Builder::new().name("mainspring-node".to_owned());
+        let thread = without_signals(|| builder.spawn(work));
         Ok((handle, Self { thread: thread.map_err(StartError::Thread)?, stop }))
     }
 

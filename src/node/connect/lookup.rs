@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::node::core::canonical;
-use crate::sync::Waiting;
+use crate::sync::{Waiting, without_signals};
 
 /// The pauses between two lookups of one name.
 pub(super) const LOOKUP_PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -93,7 +93,8 @@ impl Host {
         let Self { text, is_usable, resolver, .. } = self.clone();
         let (answer, answered) = oneshot::channel();
         let work = move || drop(answer.send(resolver.0(&text)));
-        let spawned = std::thread::Builder::new().name("mainspring-lookup".to_owned()).spawn(work);
+        let builder = std::thread::Builder::new().name("mainspring-lookup".to_owned());
+        let spawned = without_signals(|| builder.spawn(work));
         Waiting::new(async move {
             spawned?;
             let found =

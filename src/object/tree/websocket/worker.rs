@@ -6,6 +6,8 @@ use std::thread::{self, JoinHandle};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 
+use crate::sync::without_signals;
+
 /// Dropping it tells the work to stop, and waits for a thread of its own.
 pub(super) struct Worker {
     pub(super) runtime: Handle,
@@ -54,7 +56,8 @@ impl Worker {
         let mut thread = None;
         if own.0.is_some() {
             let run = move || drop(own.0.as_ref().map(|runtime| runtime.block_on(task)));
-            thread = Some(thread::Builder::new().name("mainspring-ws".to_owned()).spawn(run)?);
+            let builder = thread::Builder::new().name("mainspring-ws".to_owned());
+            thread = Some(without_signals(|| builder.spawn(run))?);
         }
         Ok(Self { runtime, stop, thread })
     }
