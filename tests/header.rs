@@ -16,6 +16,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const ENUM_BASE: &str = " MAINSPRING_ENUM_BASE";
+
 fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
 }
@@ -25,7 +27,13 @@ fn generated() -> String {
     let bindings = cbindgen::Builder::new().with_config(config).with_src(path("src/ffi/mod.rs"));
     let mut header = Vec::new();
     bindings.generate().unwrap().write(&mut header);
-    String::from_utf8(header).unwrap()
+
+    // cbindgen's own form of a fixed type would change the released types in C.
+    let with_base = |line: &str| match line.starts_with("typedef enum") {
+        true => line.replace(" {", &format!("{ENUM_BASE} {{")),
+        false => line.to_owned(),
+    };
+    String::from_utf8(header).unwrap().split_inclusive('\n').map(with_base).collect()
 }
 
 /// The name and the comment of each function.
@@ -54,6 +62,7 @@ fn the_header_is_that_of_the_source() {
 /// Splits a header into the parts on which a compiled program relies: constants, members of enums, whole structs,
 /// other types, and functions. Comments and spacing do not count.
 fn declarations(header: &str) -> BTreeSet<String> {
+    let header = header.replace(ENUM_BASE, "");
     let code: String =
         header.split("/*").map(|it| it.split_once("*/").map_or(it, |it| it.1)).collect();
     let mut declarations = BTreeSet::new();
@@ -129,8 +138,40 @@ fn each_function_says_who_owns_what_blocks_and_which_threads_may_call() {
 }
 
 #[test]
-fn the_test_in_c_calls_each_function() {
-    let test = fs::read_to_string(path("tests/c/each_function.c")).unwrap();
+fn each_handle_says_whether_it_is_for_two_threads() {
+    let header = generated();
+    let listed = header.split_once("not for two threads").unwrap().1.split('.').next().unwrap();
+    let handles: Vec<_> = (header.split("/**"))
+        .filter_map(|item| item.split_once("*/\ntypedef struct mainspring_"))
+        .filter(|(_, declaration)| !declaration.contains('{'))
+        .collect();
+    assert_eq!(handles.len(), header.matches("_free(").count());
+
+    for (comment, declaration) in handles {
+        let name = declaration.split(' ').next().unwrap();
+        let is_listed = listed.split([' ', ',']).any(|word| word == name);
+        let rule = if is_listed { "One thread at a time" } else { "Any threads" };
+        assert!(comment.contains(rule), "{name} does not say: {rule}");
+    }
+}
+
+#[test]
+fn the_header_has_the_version_of_the_crate() {
+    let declarations = declarations(&generated());
+    for line in [
+        concat!("#define MAINSPRING_VERSION \"", env!("CARGO_PKG_VERSION"), "\""),
+        concat!("#define MAINSPRING_VERSION_MAJOR ", env!("CARGO_PKG_VERSION_MAJOR")),
+        concat!("#define MAINSPRING_VERSION_MINOR ", env!("CARGO_PKG_VERSION_MINOR")),
+        concat!("#define MAINSPRING_VERSION_PATCH ", env!("CARGO_PKG_VERSION_PATCH")),
+    ] {
+        assert!(declarations.contains(line), "src/ffi/cbindgen.toml lacks {line}");
+    }
+}
+
+#[test]
+fn the_tests_in_c_call_each_function() {
+    let read = |name| fs::read_to_string(path("tests/c").join(name)).unwrap();
+    let test = ["check.h", "released.c", "embedding.c", "services.c"].map(read).concat();
     let is_missing = |name: &String| !test.contains(&format!("{name}("));
     assert_eq!(
         functions().into_iter().map(|it| it.0).filter(is_missing).collect::<Vec<_>>(),
@@ -142,6 +183,8 @@ fn the_test_in_c_calls_each_function() {
 fn the_guide_has_its_program_and_names_only_what_there_is() {
     let (guide, header) = (fs::read_to_string(path("docs/c.md")).unwrap(), generated());
     assert!(guide.contains(&fs::read_to_string(path("tests/c/clock.c")).unwrap()));
+    let server = fs::read_to_string(path("tests/c/serve.c")).unwrap();
+    assert!(guide.contains(&server[server.find("static sigset_t").unwrap()..]));
     for word in guide.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
         assert!(!word.to_lowercase().starts_with("mainspring_") || header.contains(word), "{word}");
     }

@@ -35,7 +35,7 @@ const UNSAFE: &[&str] = &[
     "src/ffi/arguments.rs",
     "src/ffi/payload.rs",
     "src/ffi/sender.rs",
-    "src/ffi/waiter.rs",
+    "src/ffi/waiter/mod.rs",
     "src/object/registry.rs",
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
@@ -248,7 +248,7 @@ fn time_is_read_in_one_place() {
             let reads = [
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
-                "src/ffi/waiter.rs",
+                "src/ffi/waiter/mod.rs",
                 "src/node/time.rs",
                 "src/object/time.rs",
                 "src/supervise/spawner.rs",

@@ -19,7 +19,7 @@ pub(super) struct mainspring_text(*const c_char);
 #[derive(Clone, Copy)]
 pub(super) struct mainspring_texts(*const *const c_char);
 
-/// Bytes of the caller. `data` may be NULL if `len` is 0.
+/// Bytes and their length. `data` may be NULL if `len` is 0.
 #[repr(C)]
 pub(super) struct mainspring_bytes {
     pub(super) data: *const c_void,

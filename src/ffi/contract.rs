@@ -18,12 +18,12 @@ use crate::object::{
     ObjectStateStream, SinkReason, TagExposeContract, TagObserveContract,
 };
 
-/// A contract that observes one object, or all objects with a tag.
+/// A contract that observes one object, or all objects with a tag. One thread at a time.
 pub(super) struct mainspring_observer(
     pub(super) RefCell<Contract<ObjectObserveContract, TagObserveContract>>,
 );
 
-/// A contract that offers to expose one object, or all objects with a tag.
+/// A contract that offers to expose one object, or all objects with a tag. One thread at a time.
 pub(super) struct mainspring_exposer(
     pub(super) RefCell<Contract<ObjectExposeContract, TagExposeContract>>,
 );
@@ -33,10 +33,10 @@ pub(super) enum Contract<O, T> {
     Tag(T),
 }
 
-/// Yields the newest state of one object.
+/// Yields the newest state of one object. One thread at a time.
 pub(super) struct mainspring_stream(RefCell<ObjectStateStream>);
 
-/// Takes the states of one object from its elected exposer.
+/// Takes the states of one object from its elected exposer. One thread at a time.
 pub(super) struct mainspring_sink(RefCell<ObjectStateSink>);
 
 fn next<S: Stream + Unpin>(stream: &mut S, wait: Wait<'_>) -> Outcome<Option<S::Item>> {

@@ -8,7 +8,7 @@ use super::status::mainspring_status::MAINSPRING_INVALID_JSON;
 use super::status::{Failure, call, free, mainspring_status};
 use crate::object::{DescriptorError, ObjectDescriptor};
 
-/// Names an object: a JSON value, and a set of tags.
+/// Names an object: a JSON value, and a set of tags. Any threads.
 pub(super) struct mainspring_descriptor(pub(super) ObjectDescriptor);
 
 impl From<DescriptorError> for Failure {

@@ -10,13 +10,20 @@ use super::pending::mainspring_pending;
 use super::receiver::mainspring_receiver;
 use super::sender::mainspring_sender;
 use super::status::mainspring_status::*;
-use super::status::{call, free, mainspring_status};
+use super::status::{Outcome, call, free, mainspring_status};
 use crate::{Clock, Engine, Seq};
 
 /// A lane gets its memory at the first send, where a failed allocation would abort the process.
 const CAPACITY_MAX: usize = 1 << 20;
 
-/// Gives the messages of all its channels and topics one order, and has the clock.
+pub(super) fn checked_capacity(capacity: usize) -> Outcome<usize> {
+    if capacity > CAPACITY_MAX {
+        return Err(invalid(format_args!("a lane holds up to {CAPACITY_MAX} messages")));
+    }
+    Ok(capacity)
+}
+
+/// Gives the messages of all its channels and topics one order, and has the clock. Any threads.
 pub(super) struct mainspring_engine {
     pub(super) engine: Engine,
     clock: Clock,
@@ -49,9 +56,7 @@ extern "C" fn mainspring_engine_channel(
             receiver.map(|it| it.write(ptr::null_mut())),
         );
         let (sender, receiver) = (required(sender)?, required(receiver)?);
-        if capacity > CAPACITY_MAX {
-            return Err(invalid(format_args!("a lane holds up to {CAPACITY_MAX} messages")));
-        }
+        let capacity = checked_capacity(capacity)?;
         let options = required(engine)?.engine.options::<Payload>();
         let options = if capacity == 0 { options } else { options.capacity(capacity) };
         let ends = options.channel().map_err(invalid)?;

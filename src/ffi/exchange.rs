@@ -14,6 +14,7 @@ use super::status::{Failure, Outcome, free, mainspring_status};
 use crate::object::{ContractError, Exchange, ExchangeBuilder, HomeOffer, TagDescriptor};
 
 /// Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
+/// Any threads.
 pub(super) struct mainspring_exchange(pub(super) Exchange);
 
 impl From<ContractError> for Failure {

@@ -5,6 +5,8 @@
  * - A handle that a function returns through `out` belongs to the caller, who passes it to its _free function once.
  *   After a failure, `out` is NULL. Handles may be freed in any order, but not while a call uses them.
  * - "Any threads" may use a handle at the same time. "One thread" may be another one in each call.
+ * - These handles are not for two threads at the same time, and the library does not check that: sender, receiver,
+ *   pending, ask, server, request, observer, exposer, stream, sink.
  * - A function with `timeout_ms` and `waiter` waits: 0 does not, and MAINSPRING_FOREVER has no limit.
  *   The waiter may be NULL. With one, another thread can end the wait, and an event loop can take it over.
  */
@@ -14,6 +16,19 @@
 
 #include <stddef.h>
 #include <stdint.h>
+
+/* The version of this header. mainspring_version() returns that of the library. */
+#define MAINSPRING_VERSION "0.1.0"
+#define MAINSPRING_VERSION_MAJOR 0
+#define MAINSPRING_VERSION_MINOR 1
+#define MAINSPRING_VERSION_PATCH 0
+
+/* A later library may return further values of an enum. C++ allows that only if the enum has a fixed type. */
+#if defined(__cplusplus) && (__cplusplus >= 201103L || defined(_MSC_VER))
+#define MAINSPRING_ENUM_BASE : int
+#else
+#define MAINSPRING_ENUM_BASE
+#endif
 
 /**
  * The count of a gap whose size is unknown.
@@ -28,7 +43,7 @@
 /**
  * The outcome of a call. Later versions may add further ones.
  */
-typedef enum mainspring_status {
+typedef enum mainspring_status MAINSPRING_ENUM_BASE {
   /**
    * The call has succeeded.
    */
@@ -66,15 +81,15 @@ typedef enum mainspring_status {
    */
   MAINSPRING_SHORT_BUFFER = 8,
   /**
-   * A state, or the number of contracts, is beyond its limit.
+   * A state, or the number of contracts or of waiting requests, is beyond its limit.
    */
   MAINSPRING_LIMIT = 9,
   /**
-   * Messages or states have not arrived.
+   * Messages, states or an answer have not arrived.
    */
   MAINSPRING_LOST = 10,
   /**
-   * Another node or the upstream cannot be reached.
+   * Another node, a server or the upstream cannot be reached.
    */
   MAINSPRING_UNREACHED = 11,
   /**
@@ -98,7 +113,7 @@ typedef enum mainspring_status {
 /**
  * What an event is.
  */
-typedef enum mainspring_event_kind {
+typedef enum mainspring_event_kind MAINSPRING_ENUM_BASE {
   /**
    * A message.
    */
@@ -114,9 +129,47 @@ typedef enum mainspring_event_kind {
 } mainspring_event_kind;
 
 /**
+ * Why a request has ended without an answer. Later versions may add further reasons.
+ */
+typedef enum mainspring_ask_error MAINSPRING_ENUM_BASE {
+  /**
+   * The node knows no server. The status is MAINSPRING_UNREACHED.
+   */
+  MAINSPRING_ASK_NO_SERVER = 0,
+  /**
+   * Too many requests wait for a server. The status is MAINSPRING_LIMIT.
+   */
+  MAINSPRING_ASK_BUSY = 1,
+  /**
+   * The node has left. The status is MAINSPRING_CLOSED.
+   */
+  MAINSPRING_ASK_LEFT = 2,
+  /**
+   * The request is too large, or the server cannot decode it. The status is MAINSPRING_INVALID_ARGUMENT.
+   */
+  MAINSPRING_ASK_UNDELIVERABLE = 3,
+  /**
+   * `within_ms` is over. The status is MAINSPRING_LOST if the request was sent, and otherwise MAINSPRING_UNREACHED.
+   */
+  MAINSPRING_ASK_EXPIRED = 4,
+  /**
+   * The server or one of the two nodes has ended. The status is MAINSPRING_LOST.
+   */
+  MAINSPRING_ASK_SERVER_LOST = 5,
+  /**
+   * The server has freed the request without an answer. The status is MAINSPRING_LOST.
+   */
+  MAINSPRING_ASK_UNANSWERED = 6,
+  /**
+   * The answer is too large, or cannot be encoded. The status is MAINSPRING_LOST.
+   */
+  MAINSPRING_ASK_BAD_ANSWER = 7,
+} mainspring_ask_error;
+
+/**
  * Whether the exposer of a state is still there.
  */
-typedef enum mainspring_freshness {
+typedef enum mainspring_freshness MAINSPRING_ENUM_BASE {
   /**
    * The exposer is elected, and can be reached.
    */
@@ -136,82 +189,104 @@ typedef enum mainspring_freshness {
 } mainspring_freshness;
 
 /**
- * Keeps an exchange connected to its upstream. It has a thread of its own.
+ * A request that was sent, and later its answer. One thread at a time.
+ */
+typedef struct mainspring_ask mainspring_ask;
+
+/**
+ * Keeps an exchange connected to its upstream. It has a thread of its own. Any threads.
  */
 typedef struct mainspring_connector mainspring_connector;
 
 /**
- * Names an object: a JSON value, and a set of tags.
+ * Names an object: a JSON value, and a set of tags. Any threads.
  */
 typedef struct mainspring_descriptor mainspring_descriptor;
 
 /**
- * Gives the messages of all its channels and topics one order, and has the clock.
+ * Gives the messages of all its channels and topics one order, and has the clock. Any threads.
  */
 typedef struct mainspring_engine mainspring_engine;
 
 /**
  * Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
+ * Any threads.
  */
 typedef struct mainspring_exchange mainspring_exchange;
 
 /**
- * A contract that offers to expose one object, or all objects with a tag.
+ * A contract that offers to expose one object, or all objects with a tag. One thread at a time.
  */
 typedef struct mainspring_exposer mainspring_exposer;
 
 /**
- * Lets clients connect to an exchange. It has a thread of its own.
+ * Lets clients connect to an exchange. It has a thread of its own. Any threads.
  */
 typedef struct mainspring_listener mainspring_listener;
 
 /**
- * A member of a cluster. It has a thread of its own.
+ * A member of a cluster. It has a thread of its own. Any threads.
  */
 typedef struct mainspring_node mainspring_node;
 
 /**
- * A contract that observes one object, or all objects with a tag.
+ * A contract that observes one object, or all objects with a tag. One thread at a time.
  */
 typedef struct mainspring_observer mainspring_observer;
 
 /**
- * A result that takes time. What it waits for is under way, and goes on if the handle is freed.
+ * A result that takes time. What it waits for is under way, and goes on if the handle is freed. One thread at a time.
  */
 typedef struct mainspring_pending mainspring_pending;
 
 /**
- * Receives the messages of a channel or a topic, in the order of their sequence numbers.
+ * Receives the messages of a channel or a topic, in the order of their sequence numbers. One thread at a time.
  */
 typedef struct mainspring_receiver mainspring_receiver;
 
 /**
+ * A request that a server has received. One thread at a time, which need not be the server's.
+ */
+typedef struct mainspring_request mainspring_request;
+
+/**
  * Sends bytes into a channel, or to all subscribers of a topic. Each sender has a lane of its own.
+ * One thread at a time.
  */
 typedef struct mainspring_sender mainspring_sender;
 
 /**
- * Takes the states of one object from its elected exposer.
+ * Receives the requests of a service, from all nodes. One thread at a time.
+ */
+typedef struct mainspring_server mainspring_server;
+
+/**
+ * A service of bytes, as `mainspring ask` and `mainspring serve` use them. Any threads.
+ */
+typedef struct mainspring_service mainspring_service;
+
+/**
+ * Takes the states of one object from its elected exposer. One thread at a time.
  */
 typedef struct mainspring_sink mainspring_sink;
 
 /**
- * One value of an object. It stays as it is, whatever happens to its stream.
+ * One value of an object. It stays as it is, whatever happens to its stream. Any threads.
  */
 typedef struct mainspring_state mainspring_state;
 
 /**
- * Yields the newest state of one object.
+ * Yields the newest state of one object. One thread at a time.
  */
 typedef struct mainspring_stream mainspring_stream;
 
 /**
- * A topic of bytes, as `mainspring publish` and `mainspring subscribe` use them.
+ * A topic of bytes, as `mainspring publish` and `mainspring subscribe` use them. Any threads.
  */
 typedef struct mainspring_topic mainspring_topic;
 
 /**
- * Ends waits from another thread, and tells an event loop when to call again. Many waits can share one.
+ * Ends waits from another thread, and tells an event loop when to call again. Many waits can share one. Any threads.
  */
 typedef struct mainspring_waiter mainspring_waiter;
 
@@ -226,7 +301,7 @@ typedef const char *mainspring_text;
 typedef const char *const *mainspring_texts;
 
 /**
- * What a receiver has got. The receiver owns `data` and `note`, until the next call with it.
+ * What a receiver has got. The receiver owns `data` and `note`, until it next receives or is freed.
  */
 typedef struct mainspring_event {
   enum mainspring_event_kind kind;
@@ -250,7 +325,7 @@ typedef struct mainspring_event {
 } mainspring_event;
 
 /**
- * Bytes of the caller. `data` may be NULL if `len` is 0.
+ * Bytes and their length. `data` may be NULL if `len` is 0.
  */
 typedef struct mainspring_bytes {
   const void *data;
@@ -551,6 +626,19 @@ enum mainspring_status mainspring_node_topic(const struct mainspring_node *node,
                                              struct mainspring_topic **out);
 
 /**
+ * Opens a topic with settings. The caller owns it. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value", and count when the node first opens the topic. The keys are schema,
+ * message_max, capacity, capacity_bytes, and temporary (true or false). A publisher's node also takes require_pool
+ * (once for each name), linger_ms, job_timeout_ms, redeliver, slow (wait, skip or remove), patience_ms, retain and
+ * retain_bytes.
+ */
+enum mainspring_status mainspring_node_topic_with(const struct mainspring_node *node,
+                                                  mainspring_text name,
+                                                  mainspring_texts settings,
+                                                  struct mainspring_topic **out);
+
+/**
  * Begins to leave the cluster. The subscribers get `within_ms` for what was sent. The result is MAINSPRING_LOST if a
  * message of this node was ever undelivered, or a last state has not arrived. The caller owns the result. Never
  * blocks. Any threads.
@@ -575,6 +663,16 @@ enum mainspring_status mainspring_topic_publisher(const struct mainspring_topic 
  */
 enum mainspring_status mainspring_topic_subscribe(const struct mainspring_topic *topic,
                                                   struct mainspring_receiver **out);
+
+/**
+ * Makes a subscriber with settings, such as a worker of a pool. The caller owns it. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), and retained (true or
+ * false; only without a pool).
+ */
+enum mainspring_status mainspring_topic_subscribe_with(const struct mainspring_topic *topic,
+                                                       mainspring_texts settings,
+                                                       struct mainspring_receiver **out);
 
 /**
  * Makes a receiver of the messages that a subscriber on another node may not have handled, from now on. The `note` of
@@ -625,7 +723,8 @@ enum mainspring_status mainspring_pending_free(struct mainspring_pending *pendin
 /**
  * Receives the next message, which the receiver owns. Blocks until there is one. One thread.
  *
- * The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one.
+ * The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
+ * or at `mainspring_receiver_handled`.
  */
 enum mainspring_status mainspring_receiver_recv(const struct mainspring_receiver *receiver,
                                                 int64_t timeout_ms,
@@ -663,6 +762,40 @@ enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_re
 enum mainspring_status mainspring_receiver_missed(const struct mainspring_receiver *receiver, uint64_t *out);
 
 /**
+ * Declares that all messages so far are handled, and receives none. That finishes the job of a worker. The receiver
+ * keeps its last message, which stays valid. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_receiver_handled(const struct mainspring_receiver *receiver);
+
+/**
+ * Returns how often a pool has repeated the last message: 0 at its first delivery. That is unknown after a batch. The
+ * caller keeps the receiver. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_receiver_repeats(const struct mainspring_receiver *receiver, uint32_t *out);
+
+/**
+ * Gives a job back to its pool, which repeats it at once. `seq` is that of the job's event. Returns
+ * MAINSPRING_INVALID_ARGUMENT if the job is handled or given back already, or its publisher has gone. The caller keeps
+ * the receiver. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_receiver_give_back(const struct mainspring_receiver *receiver, uint64_t seq);
+
+/**
+ * Returns a result that is done when all known nodes have this subscriber or worker. It is MAINSPRING_UNREACHED if a
+ * node has not answered in `within_ms`. The caller owns it. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_receiver_attached(const struct mainspring_receiver *receiver,
+                                                    uint64_t within_ms,
+                                                    struct mainspring_pending **out);
+
+/**
+ * Begins to end a subscriber or a worker in order. Receive until MAINSPRING_CLOSED, and only then wait for the result,
+ * which is MAINSPRING_LOST if a message is unhandled. The caller owns the result. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_receiver_drain(const struct mainspring_receiver *receiver,
+                                                 struct mainspring_pending **out);
+
+/**
  * Frees a receiver, or NULL. What it has not handled of another node is undelivered there. Never blocks. One thread.
  */
 enum mainspring_status mainspring_receiver_free(struct mainspring_receiver *receiver);
@@ -676,6 +809,18 @@ enum mainspring_status mainspring_sender_send(const struct mainspring_sender *se
                                               size_t len,
                                               int64_t timeout_ms,
                                               const struct mainspring_waiter *waiter);
+
+/**
+ * Sends a copy of the bytes to all subscribers of a topic, and in each pool to the worker that the key selects. The
+ * key and the bytes stay the caller's. Blocks while the lane is full, or there is no subscriber. One thread.
+ */
+enum mainspring_status mainspring_sender_send_keyed(const struct mainspring_sender *sender,
+                                                    const void *key,
+                                                    size_t key_len,
+                                                    const void *data,
+                                                    size_t len,
+                                                    int64_t timeout_ms,
+                                                    const struct mainspring_waiter *waiter);
 
 /**
  * Sends copies of `count` messages in their order, which stay the caller's. `sent` gets how many were sent, also after
@@ -729,6 +874,143 @@ enum mainspring_status mainspring_sender_clone(const struct mainspring_sender *s
 enum mainspring_status mainspring_sender_free(struct mainspring_sender *sender);
 
 /**
+ * Opens a service. The caller owns it. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value", and count when the node first opens the service. The keys are schema,
+ * message_max, capacity, capacity_bytes, and temporary (true or false).
+ */
+enum mainspring_status mainspring_node_service(const struct mainspring_node *node,
+                                               mainspring_text name,
+                                               mainspring_texts settings,
+                                               struct mainspring_service **out);
+
+/**
+ * Returns a result that is done when the service has `count` servers. The caller owns it. Never blocks. Any threads.
+ */
+enum mainspring_status mainspring_service_servers(const struct mainspring_service *service,
+                                                  size_t count,
+                                                  struct mainspring_pending **out);
+
+/**
+ * Returns a result that is done when the service has the servers of all running nodes. It is MAINSPRING_UNREACHED if
+ * a node has not answered in `within_ms`. The caller owns it. Never blocks. Any threads.
+ */
+enum mainspring_status mainspring_service_running_servers(const struct mainspring_service *service,
+                                                          uint64_t within_ms,
+                                                          struct mainspring_pending **out);
+
+/**
+ * Sends a copy of the bytes to the server that holds the fewest requests. The request is abandoned after `within_ms`,
+ * which may be MAINSPRING_FOREVER. `mainspring_ask_wait` has the outcome, also if there is no server. The caller owns
+ * the ask. Never blocks. Any threads.
+ */
+enum mainspring_status mainspring_service_ask(const struct mainspring_service *service,
+                                              const void *data,
+                                              size_t len,
+                                              int64_t within_ms,
+                                              struct mainspring_ask **out);
+
+/**
+ * Sends a copy of the bytes to the server that the key selects. The request is abandoned after `within_ms`, which may
+ * be MAINSPRING_FOREVER. `mainspring_ask_wait` has the outcome. The caller owns the ask. Never blocks. Any threads.
+ */
+enum mainspring_status mainspring_service_ask_keyed(const struct mainspring_service *service,
+                                                    const void *key,
+                                                    size_t key_len,
+                                                    const void *data,
+                                                    size_t len,
+                                                    int64_t within_ms,
+                                                    struct mainspring_ask **out);
+
+/**
+ * Makes a server. The caller owns it. Never blocks. Any threads.
+ *
+ * The settings have the form "key=value". The keys are id and prefetch.
+ */
+enum mainspring_status mainspring_service_serve(const struct mainspring_service *service,
+                                                mainspring_texts settings,
+                                                struct mainspring_server **out);
+
+/**
+ * Frees a service, or NULL. Its asks and servers go on. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_service_free(struct mainspring_service *service);
+
+/**
+ * Returns the answer, which lives as long as the ask. Blocks until the request has ended. One thread.
+ *
+ * After MAINSPRING_TIMEOUT or MAINSPRING_CANCELLED the request is still open. Once it has ended, each call returns the
+ * same. A request that has failed with MAINSPRING_LOST may have run; with another status it has not.
+ */
+enum mainspring_status mainspring_ask_wait(const struct mainspring_ask *ask,
+                                           int64_t timeout_ms,
+                                           const struct mainspring_waiter *waiter,
+                                           struct mainspring_bytes *out);
+
+/**
+ * Returns why a request has failed, after `mainspring_ask_wait` has reported that. The caller keeps the ask. Never
+ * blocks. One thread.
+ */
+enum mainspring_status mainspring_ask_failure(const struct mainspring_ask *ask, enum mainspring_ask_error *out);
+
+/**
+ * Frees an ask, or NULL. That abandons a request that is still open. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_ask_free(struct mainspring_ask *ask);
+
+/**
+ * Returns the next request, which counts against the prefetch until it is answered or freed. The caller owns it.
+ * Blocks until there is one. One thread.
+ */
+enum mainspring_status mainspring_server_next(const struct mainspring_server *server,
+                                              int64_t timeout_ms,
+                                              const struct mainspring_waiter *waiter,
+                                              struct mainspring_request **out);
+
+/**
+ * Returns a result that is done when all known nodes have this server. It is MAINSPRING_UNREACHED if a node has not
+ * answered in `within_ms`. The caller owns it. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_server_attached(const struct mainspring_server *server,
+                                                  uint64_t within_ms,
+                                                  struct mainspring_pending **out);
+
+/**
+ * Begins to end a server in order. Answer its requests until MAINSPRING_CLOSED, and only then wait for the result,
+ * which is MAINSPRING_LOST if a request is unfinished. The caller owns the result. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_server_drain(const struct mainspring_server *server, struct mainspring_pending **out);
+
+/**
+ * Frees a server, or NULL. Its unanswered requests fail at their askers. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_server_free(struct mainspring_server *server);
+
+/**
+ * Returns the bytes of a request. The request owns them until it is freed. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_request_read(const struct mainspring_request *request, struct mainspring_bytes *out);
+
+/**
+ * Sends a copy of the bytes as the answer, once. Returns MAINSPRING_CLOSED if the request is known to be abandoned.
+ * The caller keeps the request, and still frees it. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_request_reply(const struct mainspring_request *request, const void *data, size_t len);
+
+/**
+ * Returns MAINSPRING_OK once the asker no longer waits for the answer. The caller keeps the request. Blocks until
+ * then. One thread.
+ */
+enum mainspring_status mainspring_request_wait_abandoned(const struct mainspring_request *request,
+                                                         int64_t timeout_ms,
+                                                         const struct mainspring_waiter *waiter);
+
+/**
+ * Frees a request, or NULL. Without an answer, it fails at its asker. Never blocks. One thread.
+ */
+enum mainspring_status mainspring_request_free(struct mainspring_request *request);
+
+/**
  * Returns what a state has, which lives as long as the state. Never blocks. Any threads.
  */
 enum mainspring_status mainspring_state_read(const struct mainspring_state *state, struct mainspring_state_view *out);
@@ -757,7 +1039,7 @@ const char *mainspring_version(void);
  * Makes a waiter with a descriptor. The caller owns it. Never blocks. Any threads.
  *
  * After a call with this waiter has returned MAINSPRING_TIMEOUT, the descriptor becomes readable when the same call
- * may succeed. That holds until the next call with the same handle.
+ * may succeed. That holds until the next call that sends, receives or waits with the same handle.
  */
 enum mainspring_status mainspring_waiter_new(struct mainspring_waiter **out);
 
@@ -786,6 +1068,8 @@ enum mainspring_status mainspring_waiter_clear(const struct mainspring_waiter *w
 /**
  * Ends all calls with this waiter, now and later, with MAINSPRING_CANCELLED. It wakes the event loop, too. The caller
  * keeps the waiter. Never blocks. Any threads, but no signal handler.
+ *
+ * A thread whose call has ended this way may free the waiter, even if this function has not returned yet.
  */
 enum mainspring_status mainspring_waiter_cancel(const struct mainspring_waiter *waiter);
 

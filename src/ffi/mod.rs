@@ -8,10 +8,11 @@
 //! |---|---|
 //! | `status` | what a call returns; the border that no panic crosses |
 //! | `arguments` | texts, bytes, settings and buffers of the caller |
-//! | `alarm`, `waiter` | waits: their limits, their ends, and event loops |
+//! | `waiter` | waits: their limits, their ends, and event loops |
 //! | `pending` | a result that takes time |
 //! | `payload`, `sender`, `receiver` | a message; the two ends of channels and topics |
-//! | `engine`, `node` | channels and the clock; topics |
+//! | `engine`, `node` | channels and the clock; topics and pools |
+//! | `service` | asks, servers and requests |
 //! | `descriptor`, `state` | the values of objects |
 //! | `contract`, `exchange` | contracts, streams and sinks; where they come from |
 //! | `websocket` | connectors and listeners |
@@ -21,7 +22,6 @@
 #![expect(non_camel_case_types, reason = "the types have the names that they have in C")]
 #![expect(unreachable_pub, reason = "cbindgen writes only public constants")]
 
-mod alarm;
 mod arguments;
 mod contract;
 mod descriptor;
@@ -32,6 +32,7 @@ mod payload;
 mod pending;
 mod receiver;
 mod sender;
+mod service;
 mod state;
 mod status;
 mod waiter;

@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::arguments::{Buffer, create, invalid, mainspring_text, mainspring_texts, required};
-use super::engine::mainspring_engine;
+use super::arguments::{
+    Buffer, Setting, create, invalid, mainspring_text, mainspring_texts, required,
+};
+use super::engine::{checked_capacity, mainspring_engine};
 use super::pending::mainspring_pending;
 use super::receiver::mainspring_receiver;
 use super::sender::mainspring_sender;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
-use crate::node::{Builder, Node, StartError, Topic, TopicError};
+use crate::node::{Builder, Node, Slow, StartError, Topic, TopicError, TopicOptions, Unreached};
 
-/// A member of a cluster. It has a thread of its own.
+/// A member of a cluster. It has a thread of its own. Any threads.
 pub(super) struct mainspring_node(pub(super) Node);
 
-/// A topic of bytes, as `mainspring publish` and `mainspring subscribe` use them.
+/// A topic of bytes, as `mainspring publish` and `mainspring subscribe` use them. Any threads.
 pub(super) struct mainspring_topic(Topic<Bytes>);
 
 fn builder(settings: mainspring_texts) -> Outcome<Builder> {
@@ -55,6 +57,47 @@ fn builder(settings: mainspring_texts) -> Outcome<Builder> {
             Ok(builder.join(seeds).certificates(cert, key, authority))
         }
         _ => Err(invalid("cert_file, key_file and ca_file go together")),
+    }
+}
+
+/// Applies a setting that both topics and services have.
+pub(super) fn apply_shared<'a>(
+    options: TopicOptions<'a>,
+    setting: &Setting<'_>,
+) -> Outcome<Option<TopicOptions<'a>>> {
+    Ok(Some(match setting.key {
+        "schema" => options.schema(setting.value),
+        "message_max" => options.message_max(setting.parse()?),
+        "capacity" => options.capacity(checked_capacity(setting.parse()?)?),
+        "capacity_bytes" => options.capacity_bytes(setting.parse()?),
+        "temporary" if setting.parse()? => options.temporary(),
+        "temporary" => options,
+        _ => return Ok(None),
+    }))
+}
+
+fn topic_options(node: &Node, settings: mainspring_texts) -> Outcome<TopicOptions<'_>> {
+    settings.apply(node.topic_options(), |options, setting| {
+        Ok(Some(match (setting.key, setting.value) {
+            ("require_pool", name) => options.require_pool(name),
+            ("linger_ms", _) => options.linger(setting.millis()?),
+            ("job_timeout_ms", _) => options.job_timeout(setting.millis()?),
+            ("redeliver", _) => options.redeliver(setting.parse()?),
+            ("slow", "wait") => options.slow(Slow::Wait),
+            ("slow", "skip") => options.slow(Slow::Skip),
+            ("slow", "remove") => options.slow(Slow::Remove),
+            ("slow", _) => return Err(invalid("slow: give wait, skip or remove")),
+            ("patience_ms", _) => options.patience(setting.millis()?),
+            ("retain", _) => options.retain(setting.parse()?),
+            ("retain_bytes", _) => options.retain_bytes(setting.parse()?),
+            _ => return apply_shared(options, setting),
+        }))
+    })
+}
+
+impl From<Unreached> for Failure {
+    fn from(error: Unreached) -> Self {
+        MAINSPRING_UNREACHED.because(error)
     }
 }
 
@@ -128,6 +171,24 @@ extern "C" fn mainspring_node_topic(
     create(out, || Ok(mainspring_topic(required(node)?.0.topic(name.get()?)?)))
 }
 
+/// Opens a topic with settings. The caller owns it. Never blocks. Any threads.
+///
+/// The settings have the form "key=value", and count when the node first opens the topic. The keys are schema,
+/// message_max, capacity, capacity_bytes, and temporary (true or false). A publisher's node also takes require_pool
+/// (once for each name), linger_ms, job_timeout_ms, redeliver, slow (wait, skip or remove), patience_ms, retain and
+/// retain_bytes.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_node_topic_with(
+    node: Option<&mainspring_node>,
+    name: mainspring_text,
+    settings: mainspring_texts,
+    out: Option<&mut MaybeUninit<*mut mainspring_topic>>,
+) -> mainspring_status {
+    create(out, || {
+        Ok(mainspring_topic(topic_options(&required(node)?.0, settings)?.open(name.get()?)?))
+    })
+}
+
 /// Begins to leave the cluster. The subscribers get `within_ms` for what was sent. The result is MAINSPRING_LOST if a
 /// message of this node was ever undelivered, or a last state has not arrived. The caller owns the result. Never
 /// blocks. Any threads.
@@ -155,7 +216,7 @@ extern "C" fn mainspring_topic_publisher(
     topic: Option<&mainspring_topic>,
     out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
 ) -> mainspring_status {
-    create(out, || Ok(required(topic)?.0.publisher().into()))
+    create(out, || Ok((&required(topic)?.0).into()))
 }
 
 /// Makes a receiver of all that is sent to the topic from now on. The caller owns it. Never blocks. Any threads.
@@ -164,7 +225,36 @@ extern "C" fn mainspring_topic_subscribe(
     topic: Option<&mainspring_topic>,
     out: Option<&mut MaybeUninit<*mut mainspring_receiver>>,
 ) -> mainspring_status {
-    create(out, || Ok(required(topic)?.0.subscribe()?.into()))
+    create(out, || {
+        let topic = &required(topic)?.0;
+        Ok(mainspring_receiver::new(topic.subscribe()?, Some(topic.clone())))
+    })
+}
+
+/// Makes a subscriber with settings, such as a worker of a pool. The caller owns it. Never blocks. Any threads.
+///
+/// The settings have the form "key=value". The keys are pool, id, prefetch (only with a pool), and retained (true or
+/// false; only without a pool).
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_topic_subscribe_with(
+    topic: Option<&mainspring_topic>,
+    settings: mainspring_texts,
+    out: Option<&mut MaybeUninit<*mut mainspring_receiver>>,
+) -> mainspring_status {
+    create(out, || {
+        let topic = &required(topic)?.0;
+        let options = settings.apply(topic.subscribe_options(), |options, setting| {
+            Ok(Some(match setting.key {
+                "pool" => options.pool(setting.value),
+                "id" => options.id(setting.value),
+                "prefetch" => options.prefetch(setting.parse()?),
+                "retained" if setting.parse()? => options.retained(),
+                "retained" => options,
+                _ => return Ok(None),
+            }))
+        })?;
+        Ok(mainspring_receiver::new(options.open_deliveries()?, Some(topic.clone())))
+    })
 }
 
 /// Makes a receiver of the messages that a subscriber on another node may not have handled, from now on. The `note` of
@@ -186,7 +276,7 @@ extern "C" fn mainspring_topic_subscribers(
 ) -> mainspring_status {
     create(out, || {
         let waiting = required(topic)?.0.wait_for_subscribers(count);
-        Ok(mainspring_pending::new(async { Ok(waiting.await?) }))
+        Ok(mainspring_pending::of_result(waiting))
     })
 }
 
@@ -201,9 +291,7 @@ extern "C" fn mainspring_topic_running_subscribers(
     create(out, || {
         let waiting =
             required(topic)?.0.wait_for_running_subscribers(Duration::from_millis(within_ms));
-        Ok(mainspring_pending::new(async {
-            waiting.await.map_err(|error| MAINSPRING_UNREACHED.because(error))
-        }))
+        Ok(mainspring_pending::of_result(waiting))
     })
 }
 

@@ -7,11 +7,11 @@ use futures_util::FutureExt;
 
 use super::arguments::required;
 use super::status::mainspring_status::MAINSPRING_LOST;
-use super::status::{Outcome, call, free, mainspring_status};
+use super::status::{Failure, Outcome, call, free, mainspring_status};
 use super::waiter::{Wait, exclusive, mainspring_waiter};
 use crate::node::Waiting;
 
-/// A result that takes time. What it waits for is under way, and goes on if the handle is freed.
+/// A result that takes time. What it waits for is under way, and goes on if the handle is freed. One thread at a time.
 pub(super) struct mainspring_pending(RefCell<Progress>);
 
 enum Progress {
@@ -26,6 +26,10 @@ impl mainspring_pending {
 
     pub(super) fn of_wait(waiting: Waiting<()>) -> Self {
         Self::new(waiting.map(Ok))
+    }
+
+    pub(super) fn of_result<E: Into<Failure> + 'static>(waiting: Waiting<Result<(), E>>) -> Self {
+        Self::new(waiting.map(|result| result.map_err(E::into)))
     }
 
     pub(super) fn of_leave(is_whole: Waiting<bool>) -> Self {

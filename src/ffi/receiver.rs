@@ -4,17 +4,18 @@ use std::cell::RefCell;
 use std::ffi::{CString, c_char, c_void};
 use std::mem::MaybeUninit;
 use std::ptr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crossbeam_utils::CachePadded;
 
-use super::arguments::{invalid, required};
+use super::arguments::{create, invalid, required};
 use super::payload::Payload;
-use super::status::mainspring_status::*;
-use super::status::{Failure, Outcome, c_string, call, free, mainspring_status};
-use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
-use crate::node::{self, Gap, Undelivered};
-use crate::{Event, Receiver, Seq, TryRecvError};
+use super::pending::mainspring_pending;
+use super::status::{Outcome, c_string, call, free, mainspring_status};
+use super::waiter::{Inlet, Wait, exclusive, mainspring_waiter};
+use crate::node::{self, Delivery, Gap, Topic, Undelivered};
+use crate::{Event, Receiver, Seq};
 
 /// The count of a gap whose size is unknown.
 pub const MAINSPRING_UNKNOWN: u64 = 0xffff_ffff_ffff_ffff;
@@ -31,7 +32,7 @@ pub(super) enum mainspring_event_kind {
     MAINSPRING_GAP = 2,
 }
 
-/// What a receiver has got. The receiver owns `data` and `note`, until the next call with it.
+/// What a receiver has got. The receiver owns `data` and `note`, until it next receives or is freed.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub(super) struct mainspring_event {
@@ -62,6 +63,10 @@ pub(super) trait Shown: Send + 'static {
     fn note(&self) -> Option<CString> {
         None
     }
+
+    fn repeats(&self) -> u32 {
+        0
+    }
 }
 
 impl Shown for Payload {
@@ -74,6 +79,16 @@ impl Shown for Payload {
 impl Shown for Bytes {
     fn data(&self) -> &[u8] {
         self
+    }
+}
+
+impl Shown for Delivery<Bytes> {
+    fn data(&self) -> &[u8] {
+        &self.message
+    }
+
+    fn repeats(&self) -> u32 {
+        self.repeats
     }
 }
 
@@ -99,7 +114,7 @@ impl Shown for node::Event {
 
 type Handler = extern "C" fn(*mut c_void, *const mainspring_event);
 
-/// Receives the messages of a channel or a topic, in the order of their sequence numbers.
+/// Receives the messages of a channel or a topic, in the order of their sequence numbers. One thread at a time.
 pub(super) struct mainspring_receiver(CachePadded<RefCell<Box<dyn Source>>>);
 
 trait Source {
@@ -111,12 +126,19 @@ trait Source {
         handler: (Handler, *mut c_void),
         wait: Wait<'_>,
     ) -> Outcome<usize>;
-    fn missed(&mut self) -> u64;
+    fn declare_handled(&mut self) -> Outcome;
+    fn missed(&self) -> u64;
+    fn repeats(&self) -> Option<u32>;
+    fn give_back(&self, seq: Seq) -> Outcome<bool>;
+    fn attached(&self, within: Duration) -> Outcome<mainspring_pending>;
+    fn drain(&self) -> Outcome<mainspring_pending>;
 }
 
 #[repr(align(128))]
 struct Typed<T: Shown> {
-    receiver: Waitable<Receiver<T>>,
+    inlet: Inlet<T>,
+    /// None unless the receiver is a subscriber.
+    topic: Option<Topic<Bytes>>,
     /// What the last event points to.
     message: Option<T>,
     note: Option<CString>,
@@ -124,32 +146,22 @@ struct Typed<T: Shown> {
 
 impl<T: Shown> From<Receiver<T>> for mainspring_receiver {
     fn from(receiver: Receiver<T>) -> Self {
-        let typed = Typed { receiver: Waitable::new(receiver), message: None, note: None };
+        Self::new(receiver, None)
+    }
+}
+
+impl mainspring_receiver {
+    pub(super) fn new<T: Shown>(receiver: Receiver<T>, topic: Option<Topic<Bytes>>) -> Self {
+        let typed = Typed { inlet: Inlet::new(receiver), topic, message: None, note: None };
         Self(CachePadded::new(RefCell::new(Box::new(typed))))
     }
 }
 
-/// None of these receivers gets a notice that its calls would not pass over.
-fn closed<E>(_: E) -> Failure {
-    MAINSPRING_CLOSED.into()
-}
-
-/// Returns what a call that does not wait has found. None if the caller has to wait.
-#[inline]
-fn attempt<R>(
-    wait: Wait<'_>,
-    try_recv: impl FnOnce() -> Result<R, TryRecvError>,
-) -> Outcome<Option<R>> {
-    wait.check()?;
-    match try_recv() {
-        Ok(found) => Ok(Some(found)),
-        Err(TryRecvError::Empty) if wait.is_attempt() => Err(MAINSPRING_TIMEOUT.into()),
-        Err(TryRecvError::Empty) => Ok(None),
-        Err(error) => Err(closed(error)),
-    }
-}
-
 impl<T: Shown> Typed<T> {
+    fn topic(&self) -> Outcome<&Topic<Bytes>> {
+        self.topic.as_ref().ok_or_else(|| invalid("the receiver is no subscriber of a topic"))
+    }
+
     #[inline]
     fn keep(&mut self, seq: Seq, message: T) -> mainspring_event {
         self.note = message.note();
@@ -165,24 +177,12 @@ impl<T: Shown> Typed<T> {
 
 impl<T: Shown> Source for Typed<T> {
     fn recv(&mut self, wait: Wait<'_>) -> Outcome<mainspring_event> {
-        let (seq, message) = if wait.is_plain() {
-            self.receiver.get().recv().map_err(closed)?
-        } else if let Some(found) = attempt(wait, || self.receiver.get().try_recv())? {
-            found
-        } else {
-            self.receiver.wait(wait, async |it| it.recv_async().await)?.map_err(closed)?
-        };
+        let (seq, message) = self.inlet.recv(wait)?;
         Ok(self.keep(seq, message))
     }
 
     fn recv_event(&mut self, wait: Wait<'_>) -> Outcome<mainspring_event> {
-        let event = if wait.is_plain() {
-            self.receiver.get().recv_event().map_err(closed)?
-        } else if let Some(found) = attempt(wait, || self.receiver.get().try_recv_event())? {
-            found
-        } else {
-            self.receiver.wait(wait, async |it| it.recv_event_async().await)?.map_err(closed)?
-        };
+        let event = self.inlet.recv_event(wait)?;
         let clock =
             |seq| mainspring_event::new(mainspring_event_kind::MAINSPRING_CLOCK, seq, &[], None);
         Ok(match event {
@@ -217,27 +217,39 @@ impl<T: Shown> Source for Typed<T> {
             }
             handler(context, &event);
         };
-        if wait.is_plain() {
-            self.receiver.get().recv_batch_ref(max, show).map_err(closed)
-        } else if let Some(count) =
-            attempt(wait, || self.receiver.get().try_recv_batch_ref(max, show))?
-        {
-            Ok(count)
-        } else {
-            self.receiver
-                .wait(wait, async move |it| it.recv_batch_ref_async(max, show).await)?
-                .map_err(closed)
-        }
+        self.message = None;
+        self.inlet.recv_batch(max, show, wait)
     }
 
-    fn missed(&mut self) -> u64 {
-        self.receiver.get().missed()
+    fn declare_handled(&mut self) -> Outcome {
+        self.inlet.declare_handled()
+    }
+
+    fn missed(&self) -> u64 {
+        self.inlet.get().missed()
+    }
+
+    fn repeats(&self) -> Option<u32> {
+        self.message.as_ref().map(T::repeats)
+    }
+
+    fn give_back(&self, seq: Seq) -> Outcome<bool> {
+        Ok(self.topic()?.give_back(self.inlet.get(), seq))
+    }
+
+    fn attached(&self, within: Duration) -> Outcome<mainspring_pending> {
+        Ok(mainspring_pending::of_result(self.topic()?.attached(self.inlet.get(), within)))
+    }
+
+    fn drain(&self) -> Outcome<mainspring_pending> {
+        Ok(mainspring_pending::of_leave(self.topic()?.drain(self.inlet.get())))
     }
 }
 
 /// Receives the next message, which the receiver owns. Blocks until there is one. One thread.
 ///
-/// The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one.
+/// The call passes over gaps. A message of another node counts as handled when the receiver is asked for the next one,
+/// or at `mainspring_receiver_handled`.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_receiver_recv(
     receiver: Option<&mainspring_receiver>,
@@ -305,6 +317,64 @@ extern "C" fn mainspring_receiver_missed(
         required(out)?.write(exclusive(&required(receiver)?.0)?.missed());
         Ok(())
     })
+}
+
+/// Declares that all messages so far are handled, and receives none. That finishes the job of a worker. The receiver
+/// keeps its last message, which stays valid. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_handled(
+    receiver: Option<&mainspring_receiver>,
+) -> mainspring_status {
+    call(|| exclusive(&required(receiver)?.0)?.declare_handled())
+}
+
+/// Returns how often a pool has repeated the last message: 0 at its first delivery. That is unknown after a batch. The
+/// caller keeps the receiver. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_repeats(
+    receiver: Option<&mainspring_receiver>,
+    out: Option<&mut MaybeUninit<u32>>,
+) -> mainspring_status {
+    call(|| {
+        let repeats = exclusive(&required(receiver)?.0)?.repeats();
+        required(out)?.write(repeats.ok_or_else(|| invalid("the receiver holds no message"))?);
+        Ok(())
+    })
+}
+
+/// Gives a job back to its pool, which repeats it at once. `seq` is that of the job's event. Returns
+/// MAINSPRING_INVALID_ARGUMENT if the job is handled or given back already, or its publisher has gone. The caller keeps
+/// the receiver. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_give_back(
+    receiver: Option<&mainspring_receiver>,
+    seq: u64,
+) -> mainspring_status {
+    call(|| match exclusive(&required(receiver)?.0)?.give_back(Seq::new(seq))? {
+        true => Ok(()),
+        false => Err(invalid(format_args!("the receiver has no open job with the number {seq}"))),
+    })
+}
+
+/// Returns a result that is done when all known nodes have this subscriber or worker. It is MAINSPRING_UNREACHED if a
+/// node has not answered in `within_ms`. The caller owns it. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_attached(
+    receiver: Option<&mainspring_receiver>,
+    within_ms: u64,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || exclusive(&required(receiver)?.0)?.attached(Duration::from_millis(within_ms)))
+}
+
+/// Begins to end a subscriber or a worker in order. Receive until MAINSPRING_CLOSED, and only then wait for the result,
+/// which is MAINSPRING_LOST if a message is unhandled. The caller owns the result. Never blocks. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_receiver_drain(
+    receiver: Option<&mainspring_receiver>,
+    out: Option<&mut MaybeUninit<*mut mainspring_pending>>,
+) -> mainspring_status {
+    create(out, || exclusive(&required(receiver)?.0)?.drain())
 }
 
 /// Frees a receiver, or NULL. What it has not handled of another node is undelivered there. Never blocks. One thread.

@@ -11,11 +11,12 @@ use super::arguments::{create, invalid, items, mainspring_bytes, required};
 use super::payload::Payload;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
-use super::waiter::{Wait, Waitable, exclusive, mainspring_waiter};
-use crate::node::Publisher;
+use super::waiter::{Goal, Wait, Waitable, exclusive, mainspring_waiter};
+use crate::node::{Publisher, Topic};
 use crate::{Arena, Frame, Sender, StampedError, TrySendError};
 
 /// Sends bytes into a channel, or to all subscribers of a topic. Each sender has a lane of its own.
+/// One thread at a time.
 pub(super) struct mainspring_sender(CachePadded<RefCell<Sending>>);
 
 /// A failed allocation would abort the process.
@@ -30,7 +31,8 @@ struct Sending {
 
 enum End {
     Channel(Waitable<Sender<Payload>>),
-    Topic(Waitable<Publisher<Bytes>>),
+    /// The topic makes further publishers, while a kept wait has borrowed this one.
+    Topic(Waitable<Publisher<Bytes>>, Topic<Bytes>),
 }
 
 /// A message that the caller writes in place.
@@ -53,9 +55,9 @@ impl From<Sender<Payload>> for mainspring_sender {
     }
 }
 
-impl From<Publisher<Bytes>> for mainspring_sender {
-    fn from(publisher: Publisher<Bytes>) -> Self {
-        End::Topic(Waitable::new(publisher)).into()
+impl From<&Topic<Bytes>> for mainspring_sender {
+    fn from(topic: &Topic<Bytes>) -> Self {
+        End::Topic(Waitable::new(topic.publisher()), topic.clone()).into()
     }
 }
 
@@ -78,7 +80,7 @@ macro_rules! send {
                 Err(error) => {
                     let message = error.into_inner();
                     $sender
-                        .wait($wait, async move |it| it.send_async(message).await)?
+                        .wait($wait, Goal::FreeSlot, async move |it| it.send_async(message).await)?
                         .map_err(closed)
                 }
             }
@@ -92,8 +94,24 @@ impl Sending {
         self.draft = None;
         match &mut self.end {
             End::Channel(sender) => send!(sender, Payload::new(data, &mut self.arena), wait),
-            End::Topic(publisher) => send!(publisher, Bytes::copy_from_slice(data), wait),
+            End::Topic(publisher, _) => send!(publisher, Bytes::copy_from_slice(data), wait),
         }
+    }
+
+    fn send_keyed(&mut self, key: &[u8], data: &[u8], wait: Wait<'_>) -> Outcome {
+        let End::Topic(publisher, _) = &mut self.end else {
+            return Err(invalid("only the sender of a topic takes a key"));
+        };
+        self.draft = None;
+        wait.check()?;
+        let Err(error) = publisher.get().try_send_keyed(key, Bytes::copy_from_slice(data)) else {
+            return Ok(());
+        };
+
+        // The future may be kept beyond this call, so it owns the key.
+        let (key, message) = (key.to_vec(), error.into_inner());
+        let send = async move |it: &mut Publisher<_>| it.send_keyed_async(&key[..], message).await;
+        publisher.wait(wait, Goal::FreeSlot, send)?.map_err(closed)
     }
 
     fn claim(&mut self, len: usize) -> Outcome<*mut c_void> {
@@ -152,7 +170,7 @@ impl End {
     fn send_frame(&mut self, frame: Frame, wait: Wait<'_>) -> Outcome {
         match self {
             Self::Channel(sender) => send!(sender, Payload::from(frame), wait),
-            Self::Topic(publisher) => send!(publisher, Bytes::from(frame), wait),
+            Self::Topic(publisher, _) => send!(publisher, Bytes::from(frame), wait),
         }
     }
 }
@@ -207,6 +225,24 @@ extern "C" fn mainspring_sender_send(
         exclusive(&required(sender)?.0)?
             .send(mainspring_bytes { data, len }.get()?, Wait::new(timeout_ms, waiter))
     })
+}
+
+/// Sends a copy of the bytes to all subscribers of a topic, and in each pool to the worker that the key selects. The
+/// key and the bytes stay the caller's. Blocks while the lane is full, or there is no subscriber. One thread.
+#[unsafe(no_mangle)]
+extern "C" fn mainspring_sender_send_keyed(
+    sender: Option<&mainspring_sender>,
+    key: *const c_void,
+    key_len: usize,
+    data: *const c_void,
+    len: usize,
+    timeout_ms: i64,
+    waiter: Option<&mainspring_waiter>,
+) -> mainspring_status {
+    let key = mainspring_bytes { data: key, len: key_len };
+    let message = mainspring_bytes { data, len };
+    let wait = Wait::new(timeout_ms, waiter);
+    call(|| exclusive(&required(sender)?.0)?.send_keyed(key.get()?, message.get()?, wait))
 }
 
 /// Sends copies of `count` messages in their order, which stay the caller's. `sent` gets how many were sent, also after
@@ -275,7 +311,11 @@ extern "C" fn mainspring_sender_stamped(
         let End::Channel(sender) = &mut exclusive(&required(sender)?.0)?.end else {
             return Err(invalid("the sender of a topic does not know its numbers"));
         };
-        match sender.wait(Wait::new(timeout_ms, waiter), async |it| it.stamped_async().await)? {
+        let wait = Wait::new(timeout_ms, waiter);
+        let stamped = sender.keeping_wake_up(|sender| {
+            sender.wait(wait, Goal::Number, async |it| it.stamped_async().await)
+        });
+        match stamped? {
             Ok(seq) => _ = out.write(seq.get()),
             Err(error @ StampedError::NothingSent) => return Err(invalid(error)),
             Err(error) => return Err(closed(error)),
@@ -291,8 +331,8 @@ extern "C" fn mainspring_sender_clone(
     out: Option<&mut MaybeUninit<*mut mainspring_sender>>,
 ) -> mainspring_status {
     create(out, || match &mut exclusive(&required(sender)?.0)?.end {
-        End::Channel(sender) => Ok(sender.get().clone().into()),
-        End::Topic(publisher) => Ok(publisher.get().clone().into()),
+        End::Channel(sender) => Ok(sender.keeping_wake_up(|it| it.get().clone()).into()),
+        End::Topic(_, topic) => Ok((&*topic).into()),
     })
 }
 

@@ -7,7 +7,7 @@ use super::arguments::required;
 use super::status::{c_string, call, free, mainspring_status};
 use crate::object::{ObjectState, StaleReason};
 
-/// One value of an object. It stays as it is, whatever happens to its stream.
+/// One value of an object. It stays as it is, whatever happens to its stream. Any threads.
 pub(super) struct mainspring_state {
     state: ObjectState,
     format: CString,

@@ -30,11 +30,11 @@ pub(super) enum mainspring_status {
     MAINSPRING_INVALID_ARGUMENT = 7,
     /// The buffer is too short. The call has returned the length that it needs.
     MAINSPRING_SHORT_BUFFER = 8,
-    /// A state, or the number of contracts, is beyond its limit.
+    /// A state, or the number of contracts or of waiting requests, is beyond its limit.
     MAINSPRING_LIMIT = 9,
-    /// Messages or states have not arrived.
+    /// Messages, states or an answer have not arrived.
     MAINSPRING_LOST = 10,
-    /// Another node or the upstream cannot be reached.
+    /// Another node, a server or the upstream cannot be reached.
     MAINSPRING_UNREACHED = 11,
     /// The upstream refuses the client or the contract.
     MAINSPRING_REFUSED = 12,

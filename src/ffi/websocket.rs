@@ -13,10 +13,10 @@ use crate::object::{
     ListenerBuilder, Rights, UpstreamStatus, WebsocketConnector, WebsocketError, WebsocketListener,
 };
 
-/// Keeps an exchange connected to its upstream. It has a thread of its own.
+/// Keeps an exchange connected to its upstream. It has a thread of its own. Any threads.
 pub(super) struct mainspring_connector(WebsocketConnector);
 
-/// Lets clients connect to an exchange. It has a thread of its own.
+/// Lets clients connect to an exchange. It has a thread of its own. Any threads.
 pub(super) struct mainspring_listener(WebsocketListener);
 
 impl From<WebsocketError> for Failure {

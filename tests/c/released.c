@@ -1,49 +1,6 @@
-/* Calls each function of mainspring.h, with right and with wrong arguments. */
+/* Calls each function of released.h, with right and with wrong arguments. It is built with both headers. */
 
-#define _POSIX_C_SOURCE 200809L
-
-#include <mainspring.h>
-#include <poll.h>
-#include <pthread.h>
-#include <semaphore.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#define LONG 60000
-#define ASSERT(condition) ((condition) ? (void)0 : fail(__LINE__, #condition))
-#define IS(status, call) ASSERT((call) == MAINSPRING_##status)
-#define OK(call) IS(OK, call)
-#define LIST(...) ((const char *[]){__VA_ARGS__, NULL})
-
-static void fail(int line, const char *what) {
-    fprintf(stderr, "line %d: %s does not hold; the last error: %s\n", line, what, mainspring_last_error());
-    exit(1);
-}
-
-static int has(const void *data, size_t len, const char *text) {
-    return len == strlen(text) && memcmp(data, text, len) == 0;
-}
-
-static int says(const char *word) { return strstr(mainspring_last_error(), word) != NULL; }
-
-static int is_readable(int descriptor, int timeout_ms) {
-    struct pollfd wanted = {descriptor, POLLIN, 0};
-    return poll(&wanted, 1, timeout_ms) == 1;
-}
-
-static mainspring_status finish(mainspring_pending *pending) {
-    mainspring_status status = mainspring_pending_wait(pending, LONG, NULL);
-    ASSERT(mainspring_pending_wait(pending, 0, NULL) == status);
-    OK(mainspring_pending_free(pending));
-    return status;
-}
-
-static void expect_message(mainspring_receiver *receiver, const char *text) {
-    mainspring_event event;
-    OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
-    ASSERT(event.kind == MAINSPRING_MESSAGE && has(event.data, event.len, text));
-}
+#include "check.h"
 
 /* ── channels ─────────────────────────────────────────────────────────────────────────────────────────────── */
 
@@ -148,54 +105,11 @@ static void channels(void) {
     OK(mainspring_receiver_free(NULL));
 }
 
-static void write_in_place(void) {
-    mainspring_engine *engine;
-    mainspring_sender *sender;
-    mainspring_receiver *receiver;
-    mainspring_event event;
-    void *bytes;
-    OK(mainspring_engine_new(&engine));
-    OK(mainspring_engine_channel(engine, 1, &sender, &receiver));
-    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 0, 0, NULL));
-    IS(INVALID_ARGUMENT, mainspring_sender_claim(sender, SIZE_MAX, &bytes));
-    IS(NULL_POINTER, mainspring_sender_claim(sender, 1, NULL));
-
-    for (size_t len = 0; len < 3000000; len = 4 * len + 16) {
-        OK(mainspring_sender_send(sender, "full", 4, 0, NULL));
-        OK(mainspring_sender_claim(sender, len + 10, &bytes));
-        memset(bytes, (int)(len % 251), len);
-        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 11, 0, NULL));
-        IS(TIMEOUT, mainspring_sender_commit(sender, len, 0, NULL));
-        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 1, 0, NULL));
-        expect_message(receiver, "full");
-        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
-        OK(mainspring_sender_commit(sender, len, MAINSPRING_FOREVER, NULL));
-        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len, 0, NULL));
-        OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
-        ASSERT(event.len == len);
-        for (size_t at = 0; at < len; at++) ASSERT(((const unsigned char *)event.data)[at] == len % 251);
-        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
-    }
-
-    /* A send ends the claim. */
-    OK(mainspring_sender_claim(sender, 8, &bytes));
-    OK(mainspring_sender_send(sender, "last", 4, 0, NULL));
-    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 8, 0, NULL));
-    OK(mainspring_sender_free(sender));
-    OK(mainspring_receiver_free(receiver));
-    OK(mainspring_engine_free(engine));
-}
-
 /* ── waiters ──────────────────────────────────────────────────────────────────────────────────────────────── */
 
 #define STREAM 20000
 
 static void post(void *semaphore) { sem_post(semaphore); }
-
-static void *cancel(void *waiter) {
-    OK(mainspring_waiter_cancel(waiter));
-    return NULL;
-}
 
 /* Sends from an event loop, which a callback wakes. */
 static void *produce(void *sender) {
@@ -471,7 +385,6 @@ static void objects(void) {
 
 int main(void) {
     channels();
-    write_in_place();
     waiters();
     nodes();
     objects();

@@ -1,7 +1,14 @@
 //! Waits: their limits, their ends from other threads, and event loops.
 //!
-//! Each wait is a future of the public API, which the calling thread polls. If its time is up, the handle keeps the
-//! future and never polls it again. So the waker stays registered, and tells the event loop when to call again.
+//! Each wait is a future of the public API, which the calling thread polls. If its time is up, the waker stays
+//! registered, and tells the event loop when to call again. A sender keeps its future for that, and never polls it.
+//!
+//! `alarm` wakes the event loop. `inlet` has the waits of a receiver.
+
+mod alarm;
+mod inlet;
+
+pub(super) use inlet::Inlet;
 
 use std::cell::{RefCell, RefMut};
 use std::ffi::{c_int, c_void};
@@ -16,10 +23,11 @@ use crossbeam_utils::CachePadded;
 use crossbeam_utils::atomic::AtomicCell;
 use parking_lot::{Condvar, Mutex};
 
-use super::alarm::Alarm;
 use super::arguments::{create, required};
 use super::status::mainspring_status::*;
 use super::status::{Outcome, call, free, mainspring_status};
+use crate::Sender;
+use alarm::Alarm;
 
 /// A timeout without a limit. So is any other negative one.
 #[expect(dead_code, reason = "for C")]
@@ -28,7 +36,11 @@ pub const MAINSPRING_FOREVER: i64 = -1;
 /// A future may ask to be polled again before it registers its waker. It gets so many polls after its time is up.
 const LATE_POLLS: u32 = 64;
 
-/// Ends waits from another thread, and tells an event loop when to call again. Many waits can share one.
+pub(super) fn now() -> Instant {
+    Instant::now()
+}
+
+/// Ends waits from another thread, and tells an event loop when to call again. Many waits can share one. Any threads.
 pub(super) struct mainspring_waiter(Arc<Shared>);
 
 #[derive(Default)]
@@ -77,13 +89,18 @@ impl Wake for Signal {
 #[derive(Clone, Copy)]
 pub(super) struct Wait<'a> {
     timeout: Option<Duration>,
-    waiter: Option<&'a mainspring_waiter>,
+    waiter: Option<&'a Arc<Shared>>,
 }
 
 impl<'a> Wait<'a> {
     #[inline]
     pub(super) fn new(timeout_ms: i64, waiter: Option<&'a mainspring_waiter>) -> Self {
+        let waiter = waiter.map(|waiter| &waiter.0);
         Self { timeout: u64::try_from(timeout_ms).ok().map(Duration::from_millis), waiter }
+    }
+
+    pub(super) fn has_waiter(self) -> bool {
+        self.waiter.is_some()
     }
 
     /// Whether a blocking call of the public API will do.
@@ -101,23 +118,23 @@ impl<'a> Wait<'a> {
     /// A cancelled waiter also ends a call that would not have to wait. Otherwise a busy handle would never notice.
     #[inline]
     pub(super) fn check(self) -> Outcome {
-        let is_cancelled = self.waiter.is_some_and(|waiter| *waiter.0.is_cancelled.lock());
+        let is_cancelled = self.waiter.is_some_and(|waiter| *waiter.is_cancelled.lock());
         if is_cancelled { Err(MAINSPRING_CANCELLED.into()) } else { Ok(()) }
     }
 
     /// Returns a function for what is left of the time from now on.
     pub(super) fn countdown(self) -> impl Fn() -> Self {
-        let began = Instant::now();
+        let began = now();
         move || Self {
-            timeout: self.timeout.map(|time| time.saturating_sub(Instant::now() - began)),
+            timeout: self.timeout.map(|time| time.saturating_sub(now() - began)),
             ..self
         }
     }
 
     pub(super) fn run<F: Future + ?Sized>(self, mut future: Pin<&mut F>) -> Outcome<F::Output> {
         self.check()?;
-        let deadline = self.timeout.and_then(|time| Instant::now().checked_add(time));
-        let waiter = self.waiter.map_or_else(Arc::default, |waiter| waiter.0.clone());
+        let deadline = self.timeout.and_then(|time| now().checked_add(time));
+        let waiter = self.waiter.cloned().unwrap_or_default();
         let signal =
             Arc::new(Signal { waiter: waiter.clone(), phase: AtomicCell::new(Phase::Waiting) });
         let waker = Waker::from(signal.clone());
@@ -140,7 +157,7 @@ impl<'a> Wait<'a> {
                 return Err(MAINSPRING_CANCELLED.into());
             }
 
-            late_polls += u32::from(deadline.is_some_and(|deadline| deadline <= Instant::now()));
+            late_polls += u32::from(deadline.is_some_and(|deadline| deadline <= now()));
             let is_woken = signal.phase.load() == Phase::Woken;
             if is_woken && late_polls <= LATE_POLLS {
                 signal.phase.store(Phase::Waiting);
@@ -156,14 +173,28 @@ impl<'a> Wait<'a> {
     }
 }
 
-/// A value of the public API for one thread, with the future of its last wait.
+/// A sender of the public API, with the future of its last wait.
 pub(super) struct Waitable<T> {
     /// Borrows `value`, so it is dropped before any other use of that.
-    kept: Option<Pin<Box<dyn Erased>>>,
+    kept: Option<Kept>,
     /// From a `Box`. A `Box` itself would claim the only access whenever this struct is moved or borrowed.
     ///
     /// Padded, as are the handles of senders and receivers: one thread allocates both ends, and two write to them.
     value: NonNull<CachePadded<T>>,
+}
+
+/// A wait that an event loop has taken over.
+struct Kept {
+    _future: Pin<Box<dyn Erased>>,
+    waiter: Arc<Shared>,
+    goal: Goal,
+}
+
+/// What a sender waits for.
+#[derive(Clone, Copy)]
+pub(super) enum Goal {
+    FreeSlot,
+    Number,
 }
 
 trait Erased {}
@@ -186,6 +217,7 @@ impl<T: 'static> Waitable<T> {
     pub(super) fn wait<R: 'static>(
         &mut self,
         wait: Wait<'_>,
+        goal: Goal,
         start: impl AsyncFnOnce(&mut T) -> R + 'static,
     ) -> Outcome<R> {
         self.kept = None;
@@ -194,10 +226,32 @@ impl<T: 'static> Waitable<T> {
         let value: &'static mut T = unsafe { self.value.as_mut() };
         let mut future = Box::pin(start(value));
         let outcome = wait.run(future.as_mut());
-        if outcome.is_err() && wait.waiter.is_some() {
-            self.kept = Some(future);
+        if outcome.is_err()
+            && let Some(waiter) = wait.waiter.cloned()
+        {
+            self.kept = Some(Kept { _future: future, waiter, goal });
         }
         outcome
+    }
+}
+
+impl<T: Send + 'static> Waitable<Sender<T>> {
+    /// Runs a call that sends nothing. Afterwards the event loop waits for the same as before.
+    pub(super) fn keeping_wake_up<R>(&mut self, read: impl FnOnce(&mut Self) -> R) -> R {
+        let before = self.kept.take().map(|kept| (kept.waiter, kept.goal));
+        let result = read(self);
+        // If the call has left a wait of its own, that replaces the earlier one.
+        let Some((waiter, goal)) = before.filter(|_| self.kept.is_none()) else { return result };
+
+        let wait = Wait { timeout: Some(Duration::ZERO), waiter: Some(&waiter) };
+        let reached = self.wait(wait, goal, async move |sender| match goal {
+            Goal::FreeSlot => drop(sender.reserve_async().await),
+            Goal::Number => drop(sender.stamped_async().await),
+        });
+        if reached.is_ok() {
+            waiter.ring();
+        }
+        result
     }
 }
 
@@ -230,7 +284,7 @@ impl Drop for mainspring_waiter {
 /// Makes a waiter with a descriptor. The caller owns it. Never blocks. Any threads.
 ///
 /// After a call with this waiter has returned MAINSPRING_TIMEOUT, the descriptor becomes readable when the same call
-/// may succeed. That holds until the next call with the same handle.
+/// may succeed. That holds until the next call that sends, receives or waits with the same handle.
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_waiter_new(
     out: Option<&mut MaybeUninit<*mut mainspring_waiter>>,
@@ -276,11 +330,14 @@ extern "C" fn mainspring_waiter_clear(waiter: Option<&mainspring_waiter>) -> mai
 
 /// Ends all calls with this waiter, now and later, with MAINSPRING_CANCELLED. It wakes the event loop, too. The caller
 /// keeps the waiter. Never blocks. Any threads, but no signal handler.
+///
+/// A thread whose call has ended this way may free the waiter, even if this function has not returned yet.
 #[unsafe(no_mangle)]
-extern "C" fn mainspring_waiter_cancel(waiter: Option<&mainspring_waiter>) -> mainspring_status {
+extern "C" fn mainspring_waiter_cancel(waiter: *const mainspring_waiter) -> mainspring_status {
     call(|| {
-        // A call that ends may make its thread free the waiter.
-        let shared = required(waiter)?.0.clone();
+        // SAFETY: the caller promises a valid waiter until the flag is set, and the reference ends before that. A
+        // reference as the argument would have to stay valid until the function returns.
+        let shared = required(unsafe { waiter.as_ref() })?.0.clone();
         *shared.is_cancelled.lock() = true;
         shared.has_changed.notify_all();
         shared.ring();

@@ -7,9 +7,9 @@ use std::io::{self, Read, Write};
 use std::os::{fd::AsRawFd, unix::net::UnixStream};
 use std::ptr;
 
-use super::arguments::invalid;
-use super::status::Outcome;
-use super::status::mainspring_status::MAINSPRING_SYSTEM;
+use crate::ffi::arguments::invalid;
+use crate::ffi::status::Outcome;
+use crate::ffi::status::mainspring_status::MAINSPRING_SYSTEM;
 
 pub(super) enum Alarm {
     /// The context is an exposed address: the caller promises that any thread may use it.

@@ -1,0 +1,164 @@
+/* The library inside a program: event loops, threads, signals, and messages that are written in place. */
+
+#include "check.h"
+
+#include <signal.h>
+#include <unistd.h>
+
+static void write_in_place(void) {
+    mainspring_engine *engine;
+    mainspring_sender *sender;
+    mainspring_receiver *receiver;
+    mainspring_event event;
+    void *bytes;
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_engine_channel(engine, 1, &sender, &receiver));
+    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 0, 0, NULL));
+    IS(INVALID_ARGUMENT, mainspring_sender_claim(sender, SIZE_MAX, &bytes));
+    IS(NULL_POINTER, mainspring_sender_claim(sender, 1, NULL));
+
+    for (size_t len = 0; len < 3000000; len = 4 * len + 16) {
+        OK(mainspring_sender_send(sender, "full", 4, 0, NULL));
+        OK(mainspring_sender_claim(sender, len + 10, &bytes));
+        memset(bytes, (int)(len % 251), len);
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 11, 0, NULL));
+        IS(TIMEOUT, mainspring_sender_commit(sender, len, 0, NULL));
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len + 1, 0, NULL));
+        expect_message(receiver, "full");
+        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+        OK(mainspring_sender_commit(sender, len, MAINSPRING_FOREVER, NULL));
+        IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, len, 0, NULL));
+        OK(mainspring_receiver_recv(receiver, LONG, NULL, &event));
+        ASSERT(event.len == len);
+        for (size_t at = 0; at < len; at++) ASSERT(((const unsigned char *)event.data)[at] == len % 251);
+        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+    }
+
+    /* A send ends the claim. */
+    OK(mainspring_sender_claim(sender, 8, &bytes));
+    OK(mainspring_sender_send(sender, "last", 4, 0, NULL));
+    IS(INVALID_ARGUMENT, mainspring_sender_commit(sender, 8, 0, NULL));
+    OK(mainspring_sender_free(sender));
+    OK(mainspring_receiver_free(receiver));
+    OK(mainspring_engine_free(engine));
+}
+
+static void reading_keeps_a_wake_up(void) {
+    mainspring_engine *engine;
+    mainspring_sender *sender, *clone;
+    mainspring_receiver *receiver;
+    mainspring_waiter *waiter;
+    mainspring_event event;
+    uint64_t value;
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_engine_channel(engine, 1, &sender, &receiver));
+    OK(mainspring_waiter_new(&waiter));
+    IS(INVALID_ARGUMENT, mainspring_sender_send_keyed(sender, "key", 3, "a", 1, 0, NULL));
+
+    for (int round = 0; round < 2; round++) {
+        IS(TIMEOUT, (round ? mainspring_receiver_recv_event : mainspring_receiver_recv)(receiver, 0, waiter, &event));
+        OK(mainspring_receiver_missed(receiver, &value));
+        OK(mainspring_receiver_handled(receiver));
+        ASSERT(!is_woken(waiter, 0));
+        OK(mainspring_sender_send(sender, "full", 4, 0, NULL));
+        ASSERT(is_woken(waiter, LONG));
+
+        IS(TIMEOUT, mainspring_sender_send(sender, "more", 4, 0, waiter));
+        OK(round ? mainspring_sender_clone(sender, &clone) : mainspring_sender_stamped(sender, LONG, NULL, &value));
+        ASSERT(!is_woken(waiter, 0));
+        expect_message(receiver, "full");
+        IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+        ASSERT(is_woken(waiter, LONG));
+    }
+
+    /* A call that receives does end the wait. */
+    IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, waiter, &event));
+    IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, NULL, &event));
+    OK(mainspring_sender_send(sender, "last", 4, 0, NULL));
+    ASSERT(!is_woken(waiter, 0));
+    expect_message(receiver, "last");
+
+    /* A receiver that is freed while it waits leaks nothing. */
+    IS(TIMEOUT, mainspring_receiver_recv(receiver, 0, waiter, &event));
+    OK(mainspring_receiver_free(receiver));
+    OK(mainspring_waiter_free(waiter));
+    OK(mainspring_sender_free(clone));
+    OK(mainspring_sender_free(sender));
+    OK(mainspring_engine_free(engine));
+}
+
+static void a_cancelled_thread_frees_its_waiter(void) {
+    mainspring_engine *engine;
+    mainspring_pending *never;
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_engine_reached(engine, 1, &never));
+    IS(NULL_POINTER, mainspring_waiter_cancel(NULL));
+    for (int round = 0; round < 100; round++) {
+        mainspring_waiter *waiter;
+        pthread_t thread;
+        OK(mainspring_waiter_new(&waiter));
+        ASSERT(pthread_create(&thread, NULL, cancel, waiter) == 0);
+        IS(CANCELLED, mainspring_pending_wait(never, LONG, waiter));
+        OK(mainspring_waiter_free(waiter));
+        pthread_join(thread, NULL);
+    }
+    OK(mainspring_pending_free(never));
+    OK(mainspring_engine_free(engine));
+}
+
+static void threads_take_no_signals(void) {
+    mainspring_engine *engine;
+    mainspring_node *node;
+    mainspring_exchange *root, *leaf;
+    mainspring_listener *listener;
+    mainspring_connector *connector;
+    mainspring_service *service;
+    mainspring_server *server;
+    mainspring_ask *ask;
+    mainspring_pending *settled;
+    char url[64];
+    OK(mainspring_engine_new(&engine));
+    OK(mainspring_node_start(engine, NULL, &node));
+    OK(mainspring_node_service(node, "slow", NULL, &service));
+    OK(mainspring_service_serve(service, NULL, &server));
+    OK(mainspring_service_ask(service, "", 0, LONG, &ask)); /* starts the thread for timers */
+    OK(mainspring_exchange_new(NULL, NULL, &root));
+    OK(mainspring_exchange_new(NULL, NULL, &leaf));
+    OK(mainspring_listener_new(root, "ws://127.0.0.1:0", NULL, &listener));
+    OK(mainspring_listener_url(listener, url, sizeof url, NULL));
+    OK(mainspring_connector_new(leaf, url, NULL, &connector));
+    OK(mainspring_exchange_settled(leaf, &settled));
+    OK(finish(settled));
+
+    /* This thread blocks each signal only now. If another thread took it, the process would end. */
+    const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGUSR1, SIGALRM, 0};
+    for (const int *number = numbers; *number; number++) {
+        sigset_t blocked, before;
+        int taken;
+        sigemptyset(&blocked);
+        sigaddset(&blocked, *number);
+        ASSERT(pthread_sigmask(SIG_BLOCK, &blocked, &before) == 0 && !sigismember(&before, *number));
+        ASSERT(signal(*number, SIG_DFL) != SIG_ERR && kill(getpid(), *number) == 0);
+        ASSERT(sigwait(&blocked, &taken) == 0 && taken == *number);
+    }
+
+    OK(mainspring_ask_free(ask));
+    OK(mainspring_server_free(server));
+    OK(mainspring_service_free(service));
+    OK(mainspring_node_free(node));
+    OK(mainspring_engine_free(engine));
+
+    OK(mainspring_connector_free(connector));
+    OK(mainspring_listener_free(listener));
+    OK(mainspring_exchange_free(leaf));
+    OK(mainspring_exchange_free(root));
+}
+
+int main(void) {
+    ASSERT(strcmp(mainspring_version(), MAINSPRING_VERSION) == 0);
+    write_in_place();
+    reading_keeps_a_wake_up();
+    a_cancelled_thread_frees_its_waiter();
+    threads_take_no_signals();
+    return 0;
+}
