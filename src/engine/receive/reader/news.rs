@@ -73,7 +73,9 @@ impl<T: Send + 'static> RunReader<T> {
         if self.rung.is_empty() && self.has_other_rung() {
             self.prefetch_for_claim();
             self.parker.doorbell.take(&mut self.rung);
-            self.prefetch_rung_lanes();
+            if self.rung.later_low_keys().next().is_some() {
+                self.prefetch_rung_lanes();
+            }
         }
         self.rung.first()
     }
