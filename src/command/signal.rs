@@ -4,7 +4,8 @@
 //! longer read: it could never end in order. SIGHUP is the exception: a terminal that closes may cause two.
 
 use std::fmt;
-use std::io;
+use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -55,6 +56,14 @@ impl Signal {
         low_level::pipe::register(signal, handlers)?;
         Ok(ours)
     }
+}
+
+/// Returns a check for a command that reloads at SIGHUP: has its terminal closed, so that the signal has to end it?
+///
+/// To be called before SIGHUP is caught: a command that ignores the signal, as under `nohup`, outlives its terminal.
+pub(crate) fn watch_terminal() -> impl Fn() -> bool + Send {
+    let terminal = File::open("/dev/tty").ok().filter(|_| !Signal::Hangup.is_ignored());
+    move || terminal.as_ref().is_some_and(|it| !it.is_terminal())
 }
 
 impl fmt::Display for Signal {

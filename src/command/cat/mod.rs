@@ -18,7 +18,7 @@ mod monitor;
 
 pub(crate) use args::Args;
 
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::{fs, thread};
@@ -26,7 +26,7 @@ use std::{fs, thread};
 use mainspring::sp::{self, ConfigOption, Message, Session, Socket, Tls};
 
 use super::Failure;
-use super::signal::Signal;
+use super::signal::{Signal, watch_terminal};
 use super::terminal::say;
 use args::SocketType;
 use error::Error;
@@ -111,12 +111,11 @@ fn reload_at_hangup(tls: Tls, files: TlsFiles) -> io::Result<()> {
     if given.peek().is_none() || !given.all(|path| path != "-" && path.is_file()) {
         return Ok(());
     }
-    let terminal = fs::File::open("/dev/tty").ok().filter(|_| !Signal::Hangup.is_ignored());
+    let has_terminal_closed = watch_terminal();
     let mut signals = Signal::Hangup.catch()?;
     let reload = move || {
         while signals.read_exact(&mut [0]).is_ok() {
-            // A terminal that has closed is none any more. Then the signal means what its name says.
-            if terminal.as_ref().is_some_and(|it| !it.is_terminal()) {
+            if has_terminal_closed() {
                 std::process::exit(Signal::Hangup.exit_code().into());
             }
             match read_tls(&files).and_then(|new| Ok(tls.replace(&new)?)) {

@@ -1,7 +1,6 @@
 //! What ends a command early: signals and refusals. SIGHUP may reload files instead.
 
-use std::fs::File;
-use std::io::{IsTerminal, Read};
+use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,7 +9,7 @@ use std::{process, thread};
 use tokio::sync::watch;
 
 use super::error::Error;
-use crate::command::signal::Signal;
+use crate::command::signal::{Signal, watch_terminal};
 use crate::command::stderr;
 use crate::command::terminal::say;
 
@@ -63,15 +62,12 @@ impl EarlyEnd {
         this.catch(Signal::Interrupt, || false)?;
         this.catch(Signal::Terminate, || false)?;
 
-        let outlives_terminal = Signal::Hangup.is_ignored();
-        if outlives_terminal && reloads.is_empty() {
+        if Signal::Hangup.is_ignored() && reloads.is_empty() {
             return Ok(this);
         }
-        let may_lose_terminal = !outlives_terminal && !reloads.is_empty();
-        let terminal = may_lose_terminal.then(|| File::open("/dev/tty").ok()).flatten();
+        let has_terminal_closed = (!reloads.is_empty()).then(watch_terminal);
         this.catch(Signal::Hangup, move || {
-            // A terminal that has closed answers no question. Then the signal means what its name says.
-            let goes_on = !reloads.is_empty() && terminal.as_ref().is_none_or(File::is_terminal);
+            let goes_on = has_terminal_closed.as_ref().is_some_and(|has_closed| !has_closed());
             reloads.iter().filter(|_| goes_on).for_each(|reload| reload());
             goes_on
         })?;
