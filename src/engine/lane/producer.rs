@@ -21,36 +21,27 @@ use crate::sync::{Arc, Local, PAGE_LEN, UnsafeCell, drop_catching, resume_panic}
 /// A producer that [prefaults](Producer::prefaulted_if) has memory for so many subscribers.
 const SUBSCRIBERS_RESERVED: usize = 64;
 
-/// The write end of a lane.
+/// The write end of a lane. What each message needs stands together, at the end.
+#[repr(C)]
 pub(crate) struct Producer<T> {
+    /// How many of the messages before `tail` have returned to the sender, because the receiver had left.
+    returned: u32,
+    /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
+    is_closed: bool,
+    /// None unless the lane is that of a broadcaster.
+    cursors: Option<Box<CursorCache>>,
     lane: LaneRef<T>,
     /// The next position to write. Ahead of the published tail between `push` and `publish`.
     tail: u64,
     /// Positions below are free. An old value is too low, never too high.
     limit: u64,
-    /// How many of the messages before `tail` have returned to the sender, because the receiver had left.
-    returned: u32,
-    /// Nothing more can be sent, and it is decided what becomes of the messages in the lane.
-    is_closed: bool,
-    /// Whether the lane has subscribers. With thousands of channels, to ask the lane would be a cache miss.
-    is_broadcast: bool,
-    /// In the lane of a broadcaster.
-    cursors: CursorCache,
 }
 
 impl<T> Producer<T> {
     /// Makes the write end. The component that has made the lane calls this at most once.
     pub(crate) fn new(lane: Arc<Lane<T>>) -> Self {
-        let lane = LaneRef::new(lane);
-        Self {
-            is_broadcast: lane.subscribers.is_some(),
-            lane,
-            tail: 0,
-            limit: 0,
-            returned: 0,
-            is_closed: false,
-            cursors: CursorCache::default(),
-        }
+        let cursors = lane.subscribers.is_some().then(Box::default);
+        Self { lane: LaneRef::new(lane), tail: 0, limit: 0, returned: 0, is_closed: false, cursors }
     }
 
     pub(crate) fn lane(&self) -> &Arc<Lane<T>> {
@@ -140,7 +131,7 @@ impl<T> Producer<T> {
     /// Reads how far the receiver has come. Returns whether there is a free slot.
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
-        if self.limit == 0 || self.is_broadcast {
+        if self.limit == 0 || self.cursors.is_some() {
             return self.prepare_and_read_head();
         }
         self.read_head()
@@ -178,7 +169,7 @@ impl<T> Producer<T> {
         let capacity = self.capacity();
         let skip_to = self.tail - capacity / 2;
         self.state().assigned() >= skip_to
-            && self.cursors.skip_behind(self.tail - capacity, skip_to)
+            && self.cursors.as_ref().is_some_and(|it| it.skip_behind(self.tail - capacity, skip_to))
     }
 
     /// Allocates the slots of a new lane, and writes to each of their pages, so that no message has to.
@@ -191,7 +182,9 @@ impl<T> Producer<T> {
 
     fn prefault(&mut self) {
         assert!(self.tail == 0, "the lane has had a message");
-        self.cursors.reserve(if self.is_broadcast { SUBSCRIBERS_RESERVED } else { 0 });
+        if let Some(cursors) = &mut self.cursors {
+            cursors.reserve(SUBSCRIBERS_RESERVED);
+        }
         if !self.has_free_slot() {
             return;
         }
@@ -236,9 +229,11 @@ impl<T> Producer<T> {
 
     /// Drops the messages that every subscriber has passed, in the lane of a broadcaster.
     pub(crate) fn reclaim(&mut self) {
-        let Some(subscribers) = &self.lane.subscribers else { return };
-        let head = self.state().head();
-        let free = subscribers.free_up_to(self.lane.state(), &mut self.cursors);
+        let (Some(subscribers), Some(cursors)) = (&self.lane.subscribers, &mut self.cursors) else {
+            return;
+        };
+        let head = self.lane.state().head();
+        let free = subscribers.free_up_to(self.lane.state(), cursors);
         if free <= head {
             return;
         }

@@ -26,6 +26,7 @@ use crate::engine::wait::{Budget, Deadline, Parker};
 use crate::sync::Arc;
 
 /// The write end of one lane. [`Sender`](crate::Sender) documents what the methods promise.
+#[repr(C)] // the budget follows what each message needs of the producer
 pub(crate) struct Writer<T> {
     pub(crate) shard: Arc<Shard>,
     pub(crate) producer: Producer<T>,

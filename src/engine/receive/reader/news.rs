@@ -73,9 +73,7 @@ impl<T: Send + 'static> RunReader<T> {
         if self.rung.is_empty() && self.has_other_rung() {
             self.prefetch_for_claim();
             self.parker.doorbell.take(&mut self.rung);
-            if self.rung.later_low_keys().next().is_some() {
-                self.prefetch_rung_lanes();
-            }
+            self.prefetch_rung_lanes();
         }
         self.rung.first()
     }

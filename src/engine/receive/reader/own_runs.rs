@@ -82,7 +82,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Has the processor fetch the lanes that have rung, but for the first, which is read at once. With many lanes,
     /// each one takes several cache misses, and those of the next would follow them.
-    #[inline(never)]
+    #[inline(always)]
     pub(super) fn prefetch_rung_lanes(&self) {
         for place in self.rung.later_low_keys().filter_map(|key| self.other_lanes.get(key)) {
             prefetch_ends(place);
