@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ use super::node::{apply_shared, mainspring_node};
 use super::pending::mainspring_pending;
 use super::status::mainspring_status::*;
 use super::status::{Failure, Outcome, call, free, mainspring_status};
-use super::waiter::{Inlet, Wait, exclusive, mainspring_waiter, now};
+use super::waiter::{Inlet, Wait, exclusive, mainspring_waiter};
 use crate::Reply;
 use crate::node::{Ask, AskError, Service};
 
@@ -91,36 +91,20 @@ impl From<&AskError> for Failure {
 struct Asking {
     /// None once there is a `result`.
     ask: Option<Ask<Bytes>>,
-    due: Option<Instant>,
     result: Option<Result<Bytes, AskError>>,
 }
 
 impl mainspring_ask {
     fn new(ask: Ask<Bytes>, within_ms: i64) -> Self {
-        let within = u64::try_from(within_ms).ok().map(Duration::from_millis);
-        let due = within.and_then(|time| now().checked_add(time));
-        let mut asking = Asking { ask: Some(ask), due, result: None };
-        asking.set_timer();
-        Self(asking.into())
+        let within = u64::try_from(within_ms).map_or(Duration::MAX, Duration::from_millis);
+        Self(Asking { ask: Some(ask.within(within)), result: None }.into())
     }
 }
 
 impl Asking {
-    /// Lets the timer abandon the request. After a poll, the timer would only wake the caller of that poll.
-    fn set_timer(&mut self) {
-        if let Some(due) = self.due {
-            self.ask = self.ask.take().map(|ask| ask.within(due.saturating_duration_since(now())));
-        }
-    }
-
     fn wait(&mut self, wait: Wait<'_>) -> Outcome<&Bytes> {
         if let Some(ask) = &mut self.ask {
-            let result = wait.run(Pin::new(ask));
-            let has_event_loop = wait.has_waiter() && wait.check().is_ok();
-            if result.is_err() && !has_event_loop {
-                self.set_timer();
-            }
-            self.result = Some(result?);
+            self.result = Some(wait.run(Pin::new(ask))?);
             self.ask = None;
         }
         Ok(self.result.as_ref().expect("the ask has ended").as_ref()?)

@@ -36,7 +36,7 @@ pub const MAINSPRING_FOREVER: i64 = -1;
 /// A future may ask to be polled again before it registers its waker. It gets so many polls after its time is up.
 const LATE_POLLS: u32 = 64;
 
-pub(super) fn now() -> Instant {
+fn now() -> Instant {
     Instant::now()
 }
 

@@ -50,12 +50,16 @@ fn an_ask_that_nothing_polls_is_abandoned_at_its_time_limit() {
         let mut inbox = there.service::<u32, u32>("s").unwrap().serve().unwrap();
         let service = here.service::<u32, u32>("s").unwrap();
         done(service.wait_for_servers(1)).unwrap();
-        let ask = service.ask(1);
-        let (_, reply) = next(&mut inbox);
+        for was_polled_once in [false, true] {
+            let ask = service.ask(1);
+            let (_, reply) = next(&mut inbox);
 
-        let ask = ask.within(Duration::from_millis(20));
-        until(|| reply.is_closed());
-        assert_eq!(ask.wait(), Err(AskError::Timeout { may_have_run: true }));
+            let mut ask = ask.within(Duration::from_millis(20));
+            let early = was_polled_once.then(|| futures_util::FutureExt::now_or_never(&mut ask));
+            until(|| reply.is_closed());
+            let outcome = early.flatten().unwrap_or_else(|| ask.wait());
+            assert_eq!(outcome, Err(AskError::Timeout { may_have_run: true }));
+        }
     });
 }
 

@@ -30,18 +30,33 @@ pub struct Ask<A> {
     outcome: Arc<Outcome>,
     /// None when the request has ended.
     open: Option<(Arc<Pool>, Tag)>,
-    limit: Option<Sleep>,
+    limit: Option<Limit>,
     answer: PhantomData<fn() -> A>,
 }
 
 type Outcome = Mutex<oneshot::Receiver<Result<Responded, AskError>>>;
 
-/// Abandons a request at its time limit, if nothing has polled the ask by then.
+struct Limit {
+    sleep: Sleep,
+    expiry: Arc<Expiry>,
+}
+
+impl Limit {
+    /// Whether the time is up. Otherwise the timer is set, and wakes `task` after it has abandoned the request.
+    fn is_up(&mut self, task: &Waker) -> bool {
+        self.expiry.task.lock().clone_from(task);
+        let expiry = Waker::from(self.expiry.clone());
+        Pin::new(&mut self.sleep).poll(&mut Context::from_waker(&expiry)).is_ready()
+    }
+}
+
+/// Abandons a request at its time limit, also if nothing polls the ask.
 struct Expiry {
     outcome: Arc<Outcome>,
     pool: Arc<Pool>,
     tag: Tag,
     due: Instant,
+    task: Mutex<Waker>,
 }
 
 impl Wake for Expiry {
@@ -51,6 +66,8 @@ impl Wake for Expiry {
             self.outcome.lock().close();
             self.pool.abandon(self.tag);
         }
+        let task = self.task.lock().clone();
+        task.wake();
     }
 }
 
@@ -75,13 +92,15 @@ impl<A> Ask<A> {
     /// Without a limit, a request waits for as long as its server holds it.
     pub fn within(mut self, limit: Duration) -> Self {
         let due = now().checked_add(limit);
-        let sleep = self.limit.insert(Sleep::after(limit));
-        if let (Some((pool, tag)), Some(due)) = (self.open.clone(), due) {
-            let expiry =
-                Waker::from(Arc::new(Expiry { outcome: self.outcome.clone(), pool, tag, due }));
-            if Pin::new(sleep).poll(&mut Context::from_waker(&expiry)).is_ready() {
-                expiry.wake();
-            }
+        self.limit = self.open.clone().zip(due).map(|((pool, tag), due)| {
+            let task = Mutex::new(Waker::noop().clone());
+            let expiry = Arc::new(Expiry { outcome: self.outcome.clone(), pool, tag, due, task });
+            Limit { sleep: Sleep::after(limit), expiry }
+        });
+        if let Some(limit) = &mut self.limit
+            && limit.is_up(Waker::noop())
+        {
+            limit.expiry.wake_by_ref();
         }
         self
     }
@@ -121,9 +140,7 @@ impl<A: Message> Future for Ask<A> {
             Poll::Ready(outcome) => {
                 outcome.unwrap_or(Err(AskError::Timeout { may_have_run: true }))
             }
-            Poll::Pending
-                if ask.limit.as_mut().is_some_and(|it| Pin::new(it).poll(cx).is_ready()) =>
-            {
+            Poll::Pending if ask.limit.as_mut().is_some_and(|it| it.is_up(cx.waker())) => {
                 let may_have_run = !ask.abandon();
                 // The outcome may have come just now.
                 ask.outcome.lock().try_recv().unwrap_or(Err(AskError::Timeout { may_have_run }))
