@@ -1114,7 +1114,8 @@ enum mainspring_status mainspring_connector_free(struct mainspring_connector *co
  * owns the listener. Blocks to look a host name up. Any threads.
  *
  * The settings have the form "key=value". The keys are tokens (the text of a router's file), open (observe or all),
- * allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, idle_timeout_ms, and page
+ * allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, memory_max (bytes),
+ * idle_timeout_ms, and page and show_clients
  * (true or false).
  */
 enum mainspring_status mainspring_listener_new(const struct mainspring_exchange *exchange,

@@ -106,6 +106,9 @@ fn listener_builder(settings: mainspring_texts) -> Outcome<ListenerBuilder> {
             ("allow_host", host) => builder.allow_host(host),
             ("clients_max", _) => builder.clients_max(setting.parse()?),
             ("contracts_max", _) => builder.contracts_max(setting.parse()?),
+            ("memory_max", _) => builder.memory_max(setting.parse()?),
+            ("show_clients", _) if setting.parse()? => builder.show_clients(),
+            ("show_clients", _) => builder,
             ("idle_timeout_ms", _) => builder.idle_timeout(setting.millis()?),
             ("page", _) if setting.parse()? => builder.page(),
             ("page", _) => builder,
@@ -128,7 +131,8 @@ fn listener_builder(settings: mainspring_texts) -> Outcome<ListenerBuilder> {
 /// owns the listener. Blocks to look a host name up. Any threads.
 ///
 /// The settings have the form "key=value". The keys are tokens (the text of a router's file), open (observe or all),
-/// allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, idle_timeout_ms, and page
+/// allow_origin, allow_host, tls_cert and tls_key (PEM text), clients_max, contracts_max, memory_max (bytes),
+/// idle_timeout_ms, and page and show_clients
 /// (true or false).
 #[unsafe(no_mangle)]
 extern "C" fn mainspring_listener_new(

@@ -154,11 +154,22 @@ static void threads_take_no_signals(void) {
     OK(mainspring_exchange_free(root));
 }
 
+static void a_listener_takes_its_limit_and_its_view_of_clients(void) {
+    mainspring_exchange *root;
+    mainspring_listener *listener;
+    OK(mainspring_exchange_new(NULL, NULL, &root));
+    IS(INVALID_ARGUMENT, mainspring_listener_new(root, "ws://127.0.0.1:0", LIST("memory_max=much"), &listener));
+    OK(mainspring_listener_new(root, "ws://127.0.0.1:0", LIST("memory_max=100000000", "show_clients=true"), &listener));
+    OK(mainspring_listener_free(listener));
+    OK(mainspring_exchange_free(root));
+}
+
 int main(void) {
     ASSERT(strcmp(mainspring_version(), MAINSPRING_VERSION) == 0);
     write_in_place();
     reading_keeps_a_wake_up();
     a_cancelled_thread_frees_its_waiter();
     threads_take_no_signals();
+    a_listener_takes_its_limit_and_its_view_of_clients();
     return 0;
 }

@@ -67,6 +67,43 @@ fn a_state_counts_once_for_all_its_observers_and_only_until_it_is_replaced() {
 }
 
 #[test]
+fn large_differences_close_no_observer() {
+    let root = Exchange::new();
+    let listener = limited(&root, 6 * MIB);
+    let clients = [(); 16].map(|()| client(listener.url(), "client"));
+    let mut observers = clients.each_ref().map(|it| Observer::new(&it.0));
+    let (_contract, sink) = expose(&root);
+    let (mut data, mut random) = (vec![0; MIB], fastrand::Rng::with_seed(1));
+    for changed in [MIB, MIB * 2 / 5] {
+        random.fill(&mut data[..changed]);
+        sink.publish(ObjectState::new(data.clone().into())).unwrap();
+        for observer in &mut observers {
+            assert!(*observer.states.recv_timeout(LONG).unwrap().data == data);
+        }
+    }
+    assert!(!listener.open_metrics().contains(r#"code="4009""#));
+}
+
+#[test]
+fn a_state_of_the_root_counts_only_while_a_client_observes_it() {
+    let root = Exchange::new();
+    let listener = limited(&root, 4 * MIB);
+    let _keeps_the_state = Observer::new(&root);
+    let (_contract, sink) = expose(&root);
+    sink.publish(filled(0, 3 * MIB)).unwrap();
+
+    let (reader, connector) = client(listener.url(), "reader");
+    let mut observer = Observer::new(&reader);
+    observer.states.recv_timeout(LONG).unwrap();
+    assert!(used(&listener) > 3 * MIB);
+    drop(connector);
+
+    let (late, _connector) = client(listener.url(), "late");
+    settle(&late);
+    assert!(used(&listener) < MIB);
+}
+
+#[test]
 fn states_that_outlive_their_exposers_count_and_the_one_beyond_the_limit_is_not_confirmed() {
     let root = Exchange::new();
     let listener = limited(&root, 4 * MIB);

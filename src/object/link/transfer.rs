@@ -13,7 +13,7 @@ use super::delta;
 use super::wire::{BATCH, Channel, Encoding, Frame, Update, Violation};
 use crate::object::shared::Shared;
 use crate::object::state::{DataBytes, Freshness, ObjectState};
-use crate::object::table::Charge;
+use crate::object::table::{Charge, KeptState};
 
 /// An update with more bytes is large.
 const SMALL_MAX: usize = 16 << 10;
@@ -47,6 +47,8 @@ struct Flow {
     /// The bases of the next differences.
     sent: Option<DataBytes>,
     received: Option<DataBytes>,
+    /// Counts `sent` for a client.
+    kept: KeptState,
     /// The peer has confirmed everything that was sent.
     is_confirmed: bool,
     large: Option<Box<(Update, DataBytes)>>,
@@ -141,12 +143,20 @@ impl Transfer {
             Freshness::Stale { since, reason } => Some((reason, self.shared.now() - since)),
         };
         let update = |encoding| Update { channel, version, format, stale, encoding };
-        self.charge.iter().for_each(|charge| charge.count_state(&data));
+        let charge = self.charge.as_ref();
+        flow.kept = charge.map(|charge| charge.keep_state(&data)).unwrap_or_default();
         let base = flow.sent.replace(data.clone());
+
+        // A large difference waits beside its state, once for each client. The whole state is shared.
         let (update, data) = if has_data {
             (update(Encoding::Same), DataBytes::default())
-        } else if let Some(delta) = base.and_then(|base| delta::encode(&base, &data)) {
-            (update(Encoding::Delta { len: data.len() }), delta.into())
+        } else if let Some(delta) = base.and_then(|base| delta::encode(&base, &data))
+            && let charge = charge.filter(|_| delta.len() > SMALL_MAX)
+            && charge.is_none_or(|charge| charge.budget.can_spare(delta.len()))
+        {
+            let delta = DataBytes::from(delta);
+            charge.inspect(|charge| charge.count_state(&delta));
+            (update(Encoding::Delta { len: data.len() }), delta)
         } else {
             (update(Encoding::Whole), data)
         };
@@ -155,8 +165,6 @@ impl Transfer {
             self.agenda.add(channel); // for its next state
             return Frame::Update(update).write_with(&data, out);
         }
-        // A large difference waits beside its state.
-        self.charge.iter().for_each(|charge| charge.count_state(&data));
         flow.large = Some(Box::new((update, data)));
         self.resting.insert(channel);
         if flow.is_confirmed {

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::budget::{Charge, object_bytes};
+use super::budget::{Charge, KeptState, object_bytes};
 use super::{Table, Terms};
 use crate::object::cell::Cell;
 use crate::object::lease::{ContractId, Key, Lease};
@@ -30,7 +30,7 @@ struct Remains {
     cell: Arc<Cell>,
     bytes: usize,
     /// Only for the contract of a client.
-    _charge: Option<Charge>,
+    _charge: Option<(Charge, KeptState)>,
 }
 
 /// What a contract for a tag has not yielded.
@@ -69,8 +69,7 @@ impl Table {
             let (cell, bytes) = (object.cell.clone(), state.data.len());
             let party = &self.nodes[self.contract(lease.contract.key).node as usize];
             let _charge = party.charge.as_ref().map(|charge| {
-                charge.count_state(&state.data);
-                charge.another(object_bytes(&cell.descriptor))
+                (charge.another(object_bytes(&cell.descriptor)), charge.keep_state(&state.data))
             });
             let backlog = self.backlogs.entry(lease.contract.key).or_default();
             backlog.push(Remains { lease: lease.clone(), cell, bytes, _charge });

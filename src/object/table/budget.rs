@@ -2,7 +2,8 @@
 //!
 //! What one client has alone is a [`Charge`], by estimate: buffers, contracts, streams. A state is shared, and can
 //! outlive the client that has sent it. So the budget counts each state once, and keeps a weak reference to it.
-//! A *sweep* finds the states that are freed.
+//! A state that no client has sent counts only while it is kept for a client. A *sweep* finds the states that count
+//! no longer.
 //!
 //! New clients and contracts get only three quarters of the budget. The rest is for the states of the admitted ones.
 
@@ -43,8 +44,8 @@ pub(in crate::object) struct Budget {
 
 #[derive(Default)]
 struct States {
-    /// Each state with its length, by its address. The weak reference keeps the address from being used again.
-    known: HashMap<usize, (Weak<Vec<u8>>, usize)>,
+    /// Each state by its address. The weak reference keeps the address from being used again.
+    known: HashMap<usize, Counted>,
     /// The sum of the lengths in `known`.
     bytes: usize,
     /// What the last sweep has left.
@@ -53,10 +54,30 @@ struct States {
     pause_end: Option<Instant>,
 }
 
+struct Counted {
+    data: Weak<Vec<u8>>,
+    len: usize,
+    /// None if the state counts until it is freed.
+    keepers: Option<Weak<()>>,
+}
+
+/// A state counts at least until this is dropped.
+#[derive(Default)]
+pub(in crate::object) struct KeptState {
+    _keeper: Option<Arc<()>>,
+}
+
+impl Counted {
+    fn has_ended(&self) -> bool {
+        self.data.strong_count() == 0
+            || self.keepers.as_ref().is_some_and(|it| it.strong_count() == 0)
+    }
+}
+
 impl States {
     fn sweep(&mut self) {
-        let freed = self.known.extract_if(|_, (data, _)| data.strong_count() == 0);
-        self.bytes -= freed.map(|(_, (_, len))| len).sum::<usize>();
+        let freed = self.known.extract_if(|_, state| state.has_ended());
+        self.bytes -= freed.map(|(_, state)| state.len).sum::<usize>();
         self.swept_bytes = self.bytes;
         self.swept_count = self.known.len();
         self.known.shrink_to(4 * self.swept_count + 128);
@@ -105,9 +126,17 @@ impl Budget {
         len <= SMALL_STATE || self.allows(len, self.max())
     }
 
+    /// Whether so many bytes, which a client could do without, leave half of the budget free.
+    pub(in crate::object) fn can_spare(&self, bytes: usize) -> bool {
+        self.fits(bytes, self.max() / 2)
+    }
+
+    fn fits(&self, bytes: usize, limit: usize) -> bool {
+        limit.checked_sub(bytes).is_some_and(|rest| self.used_unless_below(rest) <= rest)
+    }
+
     fn allows(&self, bytes: usize, limit: usize) -> bool {
-        let fits =
-            limit.checked_sub(bytes).is_some_and(|rest| self.used_unless_below(rest) <= rest);
+        let fits = self.fits(bytes, limit);
         if !fits {
             (self.on_refusal)();
         }
@@ -167,21 +196,38 @@ impl Charge {
         }
     }
 
-    /// Counts a state until it is freed, unless it is counted already.
+    /// Counts a state that the client has caused, until it is freed.
     pub(in crate::object) fn count_state(&self, data: &DataBytes) {
+        self.with_entry(data, |state| state.keepers = None);
+    }
+
+    /// Counts a state while it is kept for the client.
+    pub(in crate::object) fn keep_state(&self, data: &DataBytes) -> KeptState {
+        let keeper = self.with_entry(data, |state| {
+            let keepers = state.keepers.as_mut()?;
+            let keeper = keepers.upgrade().unwrap_or_default();
+            *keepers = Arc::downgrade(&keeper);
+            Some(keeper)
+        });
+        KeptState { _keeper: keeper.flatten() }
+    }
+
+    /// Adds a state unless it is known, and passes its entry to `change`. None for a small state.
+    fn with_entry<R>(&self, data: &DataBytes, change: impl FnOnce(&mut Counted) -> R) -> Option<R> {
         if data.len() <= SMALL_STATE {
-            return;
+            return None;
         }
-        let mut states = self.budget.states.lock();
+        let states = &mut *self.budget.states.lock();
         if states.known.len() > 2 * states.swept_count + 64 {
             states.sweep();
         }
-        let entry = (Arc::downgrade(data), data.len());
-        if states.known.insert(Arc::as_ptr(data).addr(), entry).is_none() {
+        let state = states.known.entry(Arc::as_ptr(data).addr()).or_insert_with(|| {
             states.bytes += data.len();
             // Relaxed: see `set`.
             self.has_grown.store(true, Relaxed);
-        }
+            Counted { data: Arc::downgrade(data), len: data.len(), keepers: Some(Weak::new()) }
+        });
+        Some(change(state))
     }
 
     /// Whether the client has taken more since the last call, and the budget is exceeded.

@@ -40,7 +40,7 @@ mod snapshot;
 mod terms;
 
 pub(super) use backlog::Losses;
-pub(super) use budget::{Budget, Charge};
+pub(super) use budget::{Budget, Charge, KeptState};
 pub use snapshot::{ExchangeSnapshot, ObjectSnapshot, StateSnapshot, TagSnapshot};
 pub(super) use terms::{Target, Terms};
 

@@ -17,7 +17,7 @@ use tungstenite::error::ProtocolError;
 use tungstenite::{Bytes, Error, Message};
 
 use super::error::{UpstreamError, WebsocketError};
-use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream, Unvectored};
+use super::socket::{self, End, HANDSHAKE_TIMEOUT, Socket, Stream, Tcp};
 use super::url::Url;
 use crate::base::http::opens_websocket;
 use crate::base::tls::{Certificates, explain_failure};
@@ -121,12 +121,9 @@ impl Dialer {
         socket::tune(&tcp)?;
         let stream: Box<dyn Stream> = match self.tls.clone() {
             Some((config, name)) => Box::new(
-                TlsConnector::from(config)
-                    .connect(name, Unvectored(tcp))
-                    .await
-                    .map_err(tls_error)?,
+                TlsConnector::from(config).connect(name, Tcp(tcp)).await.map_err(tls_error)?,
             ),
-            None => Box::new(tcp),
+            None => Box::new(Tcp(tcp)),
         };
         match client_async_with_config(&self.url.uri, stream, Some(socket::config())).await {
             Ok((socket, head)) if opens_websocket(head.status(), head.headers()) => Ok(socket),

@@ -29,11 +29,12 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 pub(super) type Socket = WebSocketStream<Box<dyn Stream>>;
 
-/// A TCP stream that writes one buffer at a time. The vectored write that TLS would use can raise SIGPIPE, which ends a
-/// program in C.
-pub(super) struct Unvectored(pub(super) TcpStream);
+/// A TCP stream whose end only a read reports. Otherwise a failed pong would discard the peer's last messages.
+///
+/// It writes one buffer at a time. The vectored write that TLS would use can raise SIGPIPE, which ends a program in C.
+pub(super) struct Tcp(pub(super) TcpStream);
 
-impl AsyncRead for Unvectored {
+impl AsyncRead for Tcp {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -43,13 +44,17 @@ impl AsyncRead for Unvectored {
     }
 }
 
-impl AsyncWrite for Unvectored {
+impl AsyncWrite for Tcp {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        Pin::new(&mut self.0).poll_write(cx, bytes).map(|written| match written {
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(bytes.len()),
+            written => written,
+        })
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -165,4 +170,25 @@ pub(super) async fn close(mut socket: Socket, end: &End) {
 pub(super) async fn finish(stream: &mut Box<dyn Stream>) -> Option<()> {
     stream.shutdown().await.ok()?;
     tokio::io::copy(stream, &mut tokio::io::sink()).await.ok().map(drop)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use tungstenite::protocol::{Role, WebSocket};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_last_message_of_a_peer_that_has_gone_is_read_behind_its_pings() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let tcp = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut peer = WebSocket::from_raw_socket(listener.accept().unwrap().0, Role::Server, None);
+        (0..8).for_each(|_| peer.write(Message::Ping(Bytes::new())).unwrap());
+        peer.send(Message::binary("last")).unwrap();
+        drop(peer);
+
+        let mut socket = Socket::from_raw_socket(Box::new(Tcp(tcp)), Role::Client, None).await;
+        assert_eq!(receive(&mut socket).await.unwrap(), "last");
+        assert!(matches!(receive(&mut socket).await, Err(End::Broken(_))));
+    }
 }

@@ -40,7 +40,7 @@ use crate::object::tree::listener_link::{CONNECTION_BYTES, ListenerLink};
 use crate::object::tree::reason::CloseReason;
 use crate::object::tree::websocket::pump::{Link, Pump, own_waker};
 use crate::object::tree::websocket::socket::{
-    self, CLOSE_TIMEOUT, End, HANDSHAKE_TIMEOUT, Socket, Stream, Unvectored,
+    self, CLOSE_TIMEOUT, End, HANDSHAKE_TIMEOUT, Socket, Stream, Tcp,
 };
 use crate::object::tree::websocket::worker::Stop;
 
@@ -151,9 +151,9 @@ impl Connection {
             Some(tls) => {
                 let failed =
                     |error: &_| log!(WARN, address = self.address, cause = error; "TLS has failed");
-                Box::new(tls.accept(Unvectored(tcp)).await.inspect_err(failed).ok()?)
+                Box::new(tls.accept(Tcp(tcp)).await.inspect_err(failed).ok()?)
             }
-            None => Box::new(tcp),
+            None => Box::new(Tcp(tcp)),
         };
 
         let mut bytes = Vec::new();
