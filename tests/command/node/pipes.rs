@@ -162,3 +162,11 @@ fn a_stopped_terminal_does_not_stop_a_publisher_with_a_progress_bar() {
     send_signal(&publisher.0, "TERM");
     assert!(matches!(publisher.code(), Some(0 | 143)));
 }
+
+#[test]
+fn a_blocked_log_keeps_no_command_beyond_its_reader() {
+    let user = User::new();
+    let (mut subscriber, _log) = user.with_blocked_log("subscribe t -vv");
+    drop(subscriber.0.stdout.take());
+    assert_eq!(subscriber.code(), Some(141));
+}

@@ -31,7 +31,7 @@ fn late_subscribers_get_the_retained_lines_after_the_input_has_ended() {
 fn a_timeout_ends_a_command_that_gets_nothing() {
     for (command, error) in [
         ("subscribe t", "no line has come"),
-        ("observe 1", "no state has come"),
+        ("observe 1", "no new state has come"),
         ("publish t --retain 1 --quiet", "no subscriber has come or handled a line"),
     ] {
         let output = run(&User::new(), &format!("{command} --timeout 200ms"));

@@ -299,7 +299,8 @@ fn a_limit_that_turns_clients_away_is_named_without_the_log() {
     let _clients = [(); 40].map(|()| TcpStream::connect(line.rsplit('/').next().unwrap()).unwrap());
     limited.says("warning: clients are turned away: the system's limit is 40 open files");
 
-    let (mut small, url) = router(&user, "--memory-max 1MiB --clients-max 2");
+    let (_root, root) = router(&user, "");
+    let (mut small, url) = router(&user, &format!("--memory-max 1MiB --clients-max 2 -u {root}"));
     let observe = || Process::start(&user, &format!("observe 1 -u {url}"), "");
     let _observer = observe();
     let mut exposer = Process::start(&user, &format!("expose 1 -u {url}"), &"x".repeat(2 << 20));
@@ -321,6 +322,7 @@ fn wrong_settings_end_a_router_with_their_cause() {
         ("--bind ws://127.0.0.1:0 --allow-origin example.org", 2, "is no origin"),
         ("--bind ws://127.0.0.1:0 --allow-host a.example:1", 2, "without a scheme, a port"),
         ("--bind ws://127.0.0.1:0 --upstream ws://127.0.0.1:0", 2, "a port above 0"),
+        ("--bind ws://127.0.0.1:0 --memory-max 2MiB", 2, "has to hold four states"),
         ("--tokens absent", 1, "absent: No such file"),
         ("--upstream ws://127.0.0.1:1 --join 127.0.0.1:1", 2, "cannot be used with"),
         (&format!("--bind {taken}"), 1, "cannot listen at 127.0.0.1:"),

@@ -349,7 +349,7 @@ fn a_whole_input_is_one_request() {
     let user = User::new();
     let _server = user.serve(&["--raw"], &["sh", "-c", "tr '\\n' /"]);
     assert_eq!(user.answers(&["-w1", "--whole"], "\u{feff}a\r\n\nb\n"), "a\r//b\n");
-    assert_eq!(user.answers(&["--whole", "--raw", "-Kkey"], "\u{feff}a\nb\n"), "\u{feff}a/b/\n");
+    assert_eq!(user.answers(&["--whole", "--raw", "-Kkey"], "\u{feff}a\nb\n"), "\u{feff}a/b/");
     assert_eq!(user.answers(&["--whole"], ""), "\n");
 
     let line = "x".repeat(1023) + "\n";

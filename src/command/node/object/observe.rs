@@ -109,7 +109,7 @@ async fn observe(
             next = states.next() => next,
             error = &mut reader_gone => return Err(Error::Output(error)),
             () = sleep(time.saturating_sub(silent_since.elapsed())) => {
-                return Err(Error::Silence { what: "state", time });
+                return Err(Error::Silence { what: "new state", time });
             }
             () = sleep(PATIENCE), if std::mem::take(&mut may_note) => {
                 say(format_args!("note: waiting for an exposer; see `mainspring objects`"));

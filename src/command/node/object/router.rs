@@ -174,6 +174,13 @@ impl Args {
             builder = builder.identity(read_text(chain)?.as_bytes(), read_text(key)?.as_bytes());
         }
         if let Some(bytes) = self.memory_max {
+            // A state that can never fit would close its connection again and again.
+            let least = (self.exchange.state_max as u64).saturating_mul(4);
+            if bytes < least && self.exchange.upstream.upstream.is_none() {
+                return Err(Error::Usage(format!(
+                    "--memory-max has to hold four states: give at least {least}, or a lower --state-max"
+                )));
+            }
             builder = builder.memory_max(bytes.try_into().unwrap_or(usize::MAX));
         }
         if self.show_clients {

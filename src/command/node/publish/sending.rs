@@ -104,7 +104,7 @@ impl Sending<'_> {
         // The retained lines end with the process. An error must not wait for that.
         if self.args.retain.is_some() && errors.is_empty() {
             self.bar.finish_and_clear();
-            self.note("the input has ended; the retained lines stay until Ctrl-C");
+            self.note("the input has ended; the retained lines stay until Ctrl-C or --timeout");
             return self.in_time(pending(), Instant::now()).await;
         }
         Ok(())

@@ -139,7 +139,7 @@ impl Asking<'_> {
     }
 
     async fn ask_all(&self, mut requests: Requests) -> Result<(), Error> {
-        let mut outcomes = Outcomes::new(self.args.json, self.early_end);
+        let mut outcomes = Outcomes::new(self.args.json, requests.is_binary(), self.early_end);
         let mut open = VecDeque::new();
         let mut reader_gone = pin!(reader_gone());
         // How the input has ended. The open requests get their outcomes also after an error.

@@ -19,6 +19,8 @@ const PIECE: usize = 4096;
 pub(super) struct Outcomes<'a> {
     early_end: &'a EarlyEnd,
     is_json: bool,
+    /// The only answer is printed as it is, without a line feed.
+    is_binary: bool,
     /// The number of the last request that has an outcome. Requests count from 1.
     last: u64,
     failed: u64,
@@ -27,8 +29,8 @@ pub(super) struct Outcomes<'a> {
 }
 
 impl<'a> Outcomes<'a> {
-    pub(super) fn new(is_json: bool, early_end: &'a EarlyEnd) -> Self {
-        Self { early_end, is_json, last: 0, failed: 0, doubtful: 0 }
+    pub(super) fn new(is_json: bool, is_binary: bool, early_end: &'a EarlyEnd) -> Self {
+        Self { early_end, is_json, is_binary, last: 0, failed: 0, doubtful: 0 }
     }
 
     /// Prints the outcome of the next request.
@@ -53,12 +55,14 @@ impl<'a> Outcomes<'a> {
     }
 
     fn print(&self, mut line: Vec<u8>) -> Result<(), Error> {
-        line.push(b'\n');
+        if self.is_json || !self.is_binary {
+            line.push(b'\n');
+        }
         for piece in Escapes::of_stdout(self.is_json).apply(&line).chunks(PIECE) {
             io::stdout().write_all(piece).map_err(Error::Output)?;
             self.early_end.note_printed();
         }
-        Ok(())
+        io::stdout().flush().map_err(Error::Output)
     }
 
     /// Prints the outcome of the next request, which was still open when the command had to end.

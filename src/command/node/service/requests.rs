@@ -89,6 +89,11 @@ impl Requests {
         self.has_key_fields || self.key.is_some()
     }
 
+    /// Whether the input is one request of any bytes, and no lines.
+    pub(super) fn is_binary(&self) -> bool {
+        self.whole.is_some() && self.is_raw
+    }
+
     /// Returns the next request; none at the end. Not to be called after the end or an error. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Request>, Error> {
         self.read_whole().await?;
