@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
-use std::sync::Barrier;
+use std::pin::pin;
+use std::sync::{Arc, Barrier, mpsc};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use mainspring::Engine;
@@ -115,4 +117,35 @@ fn a_result_that_is_there_does_not_time_out_in_a_task_without_budget() {
         }
     });
     runtime.block_on(task).unwrap();
+}
+
+#[test]
+fn a_leave_waits_for_a_link_whose_task_is_about_to_start() {
+    /// Holds the node's thread where it has just announced the subscriber.
+    struct Preemption(mpsc::Sender<()>);
+
+    impl Wake for Preemption {
+        fn wake(self: Arc<Self>) {
+            self.0.send(()).ok();
+            // A correct leave only waits meanwhile, so there is no event to await.
+            std::thread::sleep(Duration::from_millis(300));
+        }
+    }
+
+    let (runtime, folder) = (two_threads(), tempfile::tempdir().unwrap());
+    let builder = || Node::builder().state_dir(folder.path());
+    let (there, here) = (start(builder()), start(builder().runtime(runtime.handle().clone())));
+    let topic = here.topic::<u32>("messages").unwrap();
+    let (announce, announced) = mpsc::channel();
+    let waker = Waker::from(Arc::new(Preemption(announce)));
+    let mut subscribed = pin!(topic.wait_for_subscribers(1));
+    assert!(subscribed.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+
+    let mut receiver = there.topic::<u32>("messages").unwrap().subscribe().unwrap();
+    announced.recv_timeout(LONG).unwrap();
+    topic.publisher().send(7).unwrap();
+    let leaving = here.leave(LONG);
+    assert_eq!(receiver.recv_timeout(LONG).unwrap().1, 7);
+    receiver.try_recv().unwrap_err();
+    assert!(done(leaving));
 }

@@ -44,6 +44,11 @@ impl Tasks {
         self.spawn_boxed_link(Box::pin(task));
     }
 
+    /// Counts a link that is being set up. The program can send to its subscriber, and leave, before its task starts.
+    pub(crate) fn begin_link(&self) -> impl Sized + use<> {
+        RunningLink::new(&self.links)
+    }
+
     fn spawn_boxed_link(&self, task: Task) {
         let running = RunningLink::new(&self.links);
         self.runtime.spawn(async move {

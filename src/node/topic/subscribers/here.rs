@@ -55,6 +55,7 @@ impl TopicState {
         let id = random();
         let share = share(plan.id.as_deref(), &self.core.id, id);
         let Some(terms) = plan.pool.clone() else { return self.add_forwarded(id, share, plan) };
+        let _link = self.core.tasks.begin_link();
         if self.core.topics.stage() != Stage::Running {
             return None;
         }

@@ -29,6 +29,7 @@ impl TopicState {
 
         let Wishes { id, pool, after, .. } = terms.map(|terms| terms.wishes).unwrap_or_default();
         let received = request.received;
+        let _link = self.core.tasks.begin_link();
         let mut remotes = self.remotes.lock();
         // The link of an earlier peer is about to end. It drops the stream, and the subscriber asks again.
         let is_it = |it: &&Arc<Remote>| it.peer.id == peer.id && it.link == request.link;
