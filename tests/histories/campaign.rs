@@ -72,8 +72,8 @@ pub fn print_history(family: &'static Family, seed: u64) {
 
 /// What the process of one history has printed.
 pub struct Trial {
-    text: String,
-    has_passed: bool,
+    pub text: String,
+    pub has_passed: bool,
 }
 
 impl Trial {

@@ -93,3 +93,10 @@ fn a_seed_repeats_its_history() {
         assert_eq!(first.history(), campaign::Trial::run(family, seed).history());
     }
 }
+
+/// In this history, an outbox sends by key while its node leaves and ends the first of two links.
+#[test]
+fn the_keys_of_a_leaving_node_move_to_no_other_subscriber() {
+    let trial = campaign::Trial::run(&TOPICS, 1705);
+    assert!(trial.has_passed, "{}", trial.text);
+}

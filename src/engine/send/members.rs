@@ -119,9 +119,9 @@ impl GroupState {
         Self { shard, name, spec, generation, lists, owner: OnceLock::new() }
     }
 
-    /// Whether the owner refuses further broadcasts.
+    /// Whether the owner refuses further messages.
     pub(super) fn is_closed(&self) -> bool {
-        // Relaxed: the group's lock orders it for a lane that was just added.
+        // Relaxed: the group's lock orders it for a lane that was just added, and for a member that has left.
         self.owner.get().is_some_and(|owner| owner.is_closed.load(Relaxed))
     }
 

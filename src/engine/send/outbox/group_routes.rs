@@ -417,6 +417,10 @@ impl Outbox {
         let routes = self.routes(group)?;
         let parker = routes.parker.clone();
         let mut current = routes.group.state.members_in_order();
+        // The members of a closed group leave one by one. Their keys must not move to those that are still there.
+        if routes.group.state.is_closed() {
+            current.clear();
+        }
         // A lane to a skipping member alone would apply backpressure.
         current.retain(|(.., endpoint)| !endpoint.inbox.skips());
         let preferred = current.iter().map(|(_, options, _)| options.selectable).min();
