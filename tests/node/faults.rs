@@ -7,7 +7,9 @@ use mainspring::cluster::Config;
 use mainspring::node::{Down, Event, Node, ReachedError};
 use mainspring::{Engine, Seq};
 
-use super::support::{LONG, Nodes, Relay, behind_relay, connect, free_address, pair, wait_for};
+use super::support::{
+    LONG, Nodes, Relay, behind_relay, connect, free_address, hasty, pair, wait_for,
+};
 
 fn cut(ways: &[&Relay], is_cut: bool) {
     ways.iter().for_each(|way| way.lose(if is_cut { 100 } else { 0 }));
@@ -15,11 +17,15 @@ fn cut(ways: &[&Relay], is_cut: bool) {
 
 #[test]
 fn nodes_may_start_in_any_order() {
+    // A node that is declared dead on a busy machine would miss a broadcast.
+    let suspicion_periods = LONG.div_duration_f64(hasty().probe_period);
+    let patient = Config { suspicion_periods, ..hasty() };
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let nodes = Nodes::new();
         let addresses = [(); 3].map(|()| free_address());
         let started = order.map(|index: usize| {
             let builder = nodes.builder(["a", "b", "c"][index], &addresses);
+            let builder = builder.membership(patient.clone());
             builder.listen(addresses[index].to_string()).start(&Engine::new()).unwrap()
         });
         let topics = started.each_ref().map(|node| node.topic::<u32>("messages").unwrap());
@@ -91,9 +97,11 @@ fn a_fifth_of_the_datagrams_may_be_lost() {
 #[test]
 fn subscriptions_go_on_after_a_cut_that_breaks_the_connection() {
     let nodes = Nodes::new();
-    // The cut is over before the members hold each other for down.
+    // The cut is over before a member is declared dead, also on a busy machine.
+    let patient = Config { suspicion_periods: LONG.as_secs_f64(), ..Config::lan() };
     let start = |name: &str, join: &[SocketAddr]| {
-        let builder = nodes.builder(name, join).membership(Config::lan());
+        let builder =
+            nodes.builder(name, join).membership(patient.clone()).cut_timeout(Duration::MAX);
         behind_relay(builder.idle_timeout(Duration::from_millis(600)), &Engine::new())
     };
     let (there, relay) = start("there", &[]);

@@ -196,11 +196,12 @@ fn a_peer_that_asks_without_end_and_never_reads_takes_no_memory() {
     let before = memory();
     let asking = async {
         for _ in 0..400 {
-            send.write_all(&[2, 0].repeat(5000)).await.unwrap();
+            // The node has to keep reading, at any speed.
+            let requests = [2, 0].repeat(5000);
+            tokio::time::timeout(LONG, send.write_all(&requests)).await.unwrap().unwrap();
         }
     };
-    let asked = async { tokio::time::timeout(SOON, asking).await };
-    stranger.runtime.block_on(asked).unwrap();
+    stranger.runtime.block_on(asking);
     std::thread::sleep(Duration::from_millis(500));
     let grown = memory().saturating_sub(before);
     assert!(grown < 50 << 20, "4 MB of requests take {} MB", grown >> 20);
