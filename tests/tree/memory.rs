@@ -3,6 +3,8 @@
 use std::net::TcpStream;
 
 use mainspring::object::*;
+use tungstenite::protocol::frame::FrameSocket;
+use tungstenite::protocol::frame::coding::{Control, OpCode};
 use tungstenite::{Message, WebSocket};
 
 use super::decoding::{ATTACH, READY, frames};
@@ -147,9 +149,12 @@ fn a_tag_that_outgrows_the_limit_closes_its_observer_and_is_denied_in_the_older_
     let (mut socket, _) = observe_by_frames(&listener);
     let _objects: Vec<_> =
         (0..5000).map(|name| root.object_expose_contract(([1], name)).build()).collect();
+    // This reader answers no ping. The listener may have closed its socket, and a pong would reset the connection.
+    let mut reader = FrameSocket::new(socket.get_mut());
     let code = loop {
-        if let Message::Close(frame) = socket.read().unwrap() {
-            break u16::from(frame.unwrap().code);
+        let frame = reader.read(None).unwrap().unwrap();
+        if frame.header().opcode == OpCode::Control(Control::Close) {
+            break u16::from_be_bytes([frame.payload()[0], frame.payload()[1]]);
         }
     };
     assert_eq!((code, used(&listener)), (4009, 0));
