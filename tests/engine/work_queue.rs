@@ -1,5 +1,6 @@
 //! A receiver that several threads share: each message goes to one of them, and none is lost.
 
+use std::future::pending;
 use std::panic::{catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -268,30 +269,34 @@ impl Wake for PolledByWaker {
     }
 }
 
-/// Goal: a thread that hands out messages to others does not do so for ever. Method: a task asks for the next message
-/// in the thread that hands it one, so that thread would go on to the end; another thread has to take over.
+/// Goal: a thread that hands out messages to others does not do so for ever. Method: a task runs in the thread that
+/// hands it a message. It fills the channel and asks for the next message, so that thread has work without end. The
+/// task stops only when a second thread has taken over.
 #[test]
 fn a_thread_that_serves_for_long_is_relieved() {
-    const MESSAGES: u64 = 100_000;
     to_the_end(|| {
-        let engine = Engine::builder().capacity(MESSAGES as usize).build().unwrap();
+        let engine = Engine::builder().capacity(16).build().unwrap();
         let (mut tx, rx) = engine.channel();
         let jobs = rx.into_shared();
-        let served_by = Arc::new(Mutex::new(Vec::new()));
-        let (own, by) = (jobs.clone(), served_by.clone());
-        let task = Mutex::new(Box::pin(async move {
-            while own.recv_async().await.is_ok() {
-                let here = thread::current().id();
-                let mut by = by.lock();
-                if by.last() != Some(&here) {
-                    by.push(here);
+        let second_thread = thread::current().id();
+        let is_served = Arc::new(AtomicBool::new(false));
+        let task: Pin<Box<dyn Future<Output = ()> + Send>> = {
+            let (jobs, mut refill, is_served) = (jobs.clone(), tx.clone(), is_served.clone());
+            Box::pin(async move {
+                while jobs.recv_async().await.is_ok() && thread::current().id() != second_thread {
+                    while refill.try_send(()).is_ok() {}
+                    is_served.store(true, SeqCst);
                 }
-            }
-        }) as Pin<Box<dyn Future<Output = ()> + Send>>);
-        Arc::new(PolledByWaker { task, again: AtomicBool::new(false) }).wake();
-        let sender = thread::spawn(move || tx.send_batch(0..MESSAGES).map(drop).unwrap());
+                drop(refill);
+                pending::<()>().await;
+            })
+        };
+        Arc::new(PolledByWaker { task: Mutex::new(task), again: AtomicBool::new(false) }).wake();
+
+        let first_thread = thread::spawn(move || tx.send(()).unwrap());
+        // An earlier call could make this thread the one that serves, and no other call would relieve it.
+        until(|| is_served.load(SeqCst));
         while jobs.recv().is_ok() {}
-        sender.join().unwrap();
-        assert!(served_by.lock().len() > 1, "one thread has served all");
+        first_thread.join().unwrap();
     });
 }
