@@ -23,6 +23,8 @@ pub(in crate::engine::receive) struct Watch {
     lanes: Vec<WatchedLane>,
     /// The table has too many lanes, or a pass can find something that no lane shows.
     needs_pass: bool,
+    /// There are lanes to watch, or `needs_pass` holds. An empty `try_recv` reads only this.
+    has_work: bool,
 }
 
 struct WatchedLane {
@@ -50,7 +52,7 @@ impl Watch {
     /// Whether the watch [is quiet](Self::is_quiet) because it has no lanes.
     #[inline]
     pub(in crate::engine::receive) fn is_empty(&self, endpoint: &Endpoint) -> bool {
-        self.generation == endpoint.generation() && !self.needs_pass && self.lanes.is_empty()
+        self.generation == endpoint.generation() && !self.has_work
     }
 
     #[cold]
@@ -70,6 +72,7 @@ impl Watch {
                 cursor: incoming.cursor.clone(),
             }));
         }
+        self.has_work = self.needs_pass || !self.lanes.is_empty();
     }
 }
 
