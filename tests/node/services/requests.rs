@@ -1,7 +1,7 @@
 //! Each request ends once: with its answer, or with an error that says whether it may have run.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mainspring::cluster::Config;
@@ -188,6 +188,21 @@ fn a_time_limit_also_ends_a_request_that_nothing_awaits() {
         assert_eq!(next(&mut inbox).0, 4);
         assert_eq!(unawaited.wait(), Err(AskError::Timeout { may_have_run: false }));
     });
+}
+
+#[test]
+fn an_unsent_request_has_not_run_also_if_a_poll_meets_the_timer() {
+    let (here, there) = pair();
+    let (service, mut inbox) = connect::<u32, u32>(&here, &there, 1);
+    let _first = service.ask(0);
+    let _held = next(&mut inbox);
+    for round in 0..2000 {
+        let (began, limit) = (Instant::now(), Duration::from_micros(100));
+        let ask = service.ask(1).within(limit);
+        // The timer's thread takes some microseconds to wake. Each round polls at another moment of them.
+        while began.elapsed() < limit + Duration::from_nanos(round * 100) {}
+        assert_eq!(ask.wait(), Err(AskError::Timeout { may_have_run: false }));
+    }
 }
 
 #[test]

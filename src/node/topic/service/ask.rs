@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker, ready};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -54,17 +54,27 @@ impl Limit {
 struct Expiry {
     outcome: Arc<Outcome>,
     pool: Arc<Pool>,
-    tag: Tag,
+    /// The timer and a poll can both find the time up. The first of them takes this, and ends the request.
+    tag: Mutex<Option<Tag>>,
     due: Instant,
     task: Mutex<Waker>,
 }
 
+impl Expiry {
+    fn end_request(&self) {
+        let Some(tag) = self.tag.lock().take() else { return };
+        // A request that still waits gets its error through the open channel.
+        if !self.pool.abandon(tag) {
+            self.outcome.lock().close();
+            self.pool.abandon(tag);
+        }
+    }
+}
+
 impl Wake for Expiry {
     fn wake(self: Arc<Self>) {
-        // A request that still waits gets its error through the open channel.
-        if self.due <= now() && !self.pool.abandon(self.tag) {
-            self.outcome.lock().close();
-            self.pool.abandon(self.tag);
+        if self.due <= now() {
+            self.end_request();
         }
         let task = self.task.lock().clone();
         task.wake();
@@ -94,6 +104,7 @@ impl<A> Ask<A> {
         let due = now().checked_add(limit);
         self.limit = self.open.clone().zip(due).map(|((pool, tag), due)| {
             let task = Mutex::new(Waker::noop().clone());
+            let tag = Mutex::new(Some(tag));
             let expiry = Arc::new(Expiry { outcome: self.outcome.clone(), pool, tag, due, task });
             Limit { sleep: Sleep::after(limit), expiry }
         });
@@ -103,13 +114,6 @@ impl<A> Ask<A> {
             limit.expiry.wake_by_ref();
         }
         self
-    }
-
-    /// Returns whether the request was still on this node.
-    fn abandon(&mut self) -> bool {
-        // First this: it is how a link finds the request.
-        self.outcome.lock().close();
-        self.open.take().is_some_and(|(pool, tag)| pool.abandon(tag))
     }
 }
 
@@ -134,19 +138,18 @@ impl<A: Message> Future for Ask<A> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let ask = self.get_mut();
-        let polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
-        let outcome = match polled {
-            // The ask has expired, or a panic has dropped the job. The request may have run.
-            Poll::Ready(outcome) => {
-                outcome.unwrap_or(Err(AskError::Timeout { may_have_run: true }))
-            }
-            Poll::Pending if ask.limit.as_mut().is_some_and(|it| it.is_up(cx.waker())) => {
-                let may_have_run = !ask.abandon();
-                // The outcome may have come just now.
-                ask.outcome.lock().try_recv().unwrap_or(Err(AskError::Timeout { may_have_run }))
-            }
-            Poll::Pending => return Poll::Pending,
-        };
+        let mut polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
+        if polled.is_pending()
+            && let Some(limit) = &mut ask.limit
+            && limit.is_up(cx.waker())
+        {
+            limit.expiry.end_request();
+            // If the timer is still ending the request, it wakes the task afterwards.
+            polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
+        }
+
+        // Without an outcome, the ask has expired, or a panic has dropped the job. The request may have run.
+        let outcome = ready!(polled).unwrap_or(Err(AskError::Timeout { may_have_run: true }));
         (ask.open, ask.limit) = (None, None);
         Poll::Ready(outcome.and_then(read_answer))
     }
@@ -171,7 +174,11 @@ fn read_answer<A: Message>(Responded { server: node, response }: Responded) -> R
 
 impl<A> Drop for Ask<A> {
     fn drop(&mut self) {
-        self.abandon();
+        // First this: it is how a link finds the request.
+        self.outcome.lock().close();
+        if let Some((pool, tag)) = self.open.take() {
+            pool.abandon(tag);
+        }
     }
 }
 
