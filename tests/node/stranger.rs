@@ -1,6 +1,7 @@
 //! A peer with valid credentials that does what no node does.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -16,7 +17,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde::Serialize;
 use tokio::runtime::Runtime;
 
-use super::support::{LONG, done, wait_for};
+use super::support::{CHILDREN, LONG, done, wait_for};
 
 const SOON: Duration = Duration::from_secs(20);
 
@@ -187,6 +188,18 @@ fn memory() -> usize {
 
 #[test]
 fn a_peer_that_asks_without_end_and_never_reads_takes_no_memory() {
+    // The test runs again in a process of its own, so that the memory of other tests does not count.
+    const ALONE: &str = "MAINSPRING_TEST_ALONE";
+    if std::env::var_os(ALONE).is_none() {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", std::thread::current().name().unwrap()]).env(ALONE, "yes");
+        let starting = CHILDREN.read();
+        let child = command.stdout(Stdio::piped()).spawn().unwrap();
+        drop(starting);
+        let output = String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap();
+        return assert!(output.contains(" 1 passed"), "{output}");
+    }
+
     let credentials = Credentials::new();
     let here = credentials.builder("here").start(&Engine::new()).unwrap();
     let topic = here.topic::<u32>("messages").unwrap();

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use mainspring::cluster::Config;
@@ -186,9 +186,13 @@ impl Drop for Relay {
     }
 }
 
-/// An address of the loopback interface that is free.
+/// A free address of the loopback interface. Its port is below those that the system hands out, so no other socket
+/// gets it by chance.
 pub(crate) fn free_address() -> SocketAddr {
-    UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| fastrand::u16(10_000..30_000).into());
+    let mut ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Relaxed));
+    let socket = ports.find_map(|port| UdpSocket::bind(("127.0.0.1", port)).ok());
+    socket.unwrap().local_addr().unwrap()
 }
 
 /// A node whose datagrams from nodes that dial it go through a relay.
