@@ -44,7 +44,7 @@ const MARGIN: f64 = 1.03;
 pub(crate) const LEGEND: &str = "\
 Ratio: the time without the mechanism divided by the time with it, the median of the rounds in one placement
 of the cores. A mechanism pays, or costs, if the 95 % interval of that median is more than 3 % away from 1.
-A verdict needs 9 rounds. ~: void. docs/performance.md describes the mechanisms.";
+A verdict needs 9 rounds. ~: void. perf/TARGETS.md describes the mechanisms.";
 
 /// Measures these mechanisms, or all if none is named, and adds the results to the document.
 pub(crate) fn run(

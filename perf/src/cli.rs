@@ -108,6 +108,11 @@ pub(crate) enum Command {
     Membership(MembershipArgs),
     /// Compares nodes with plain connections, on the loopback interface.
     Node(NodeArgs),
+    /// Measures what a process costs in idle clusters of 32 and 128 nodes. Needs Linux.
+    IdleNodes {
+        /// The `mainspring` command, such as target/release/mainspring.
+        binary: PathBuf,
+    },
     /// Measures how long a stopped subscriber delays another one, on the loopback interface.
     Feed {
         /// How often each case has its turn.

@@ -65,7 +65,7 @@ pub(crate) fn run(rounds: usize, out: &mut impl Write) -> Result<()> {
     let method = format!(
         "A node publishes {BURST} messages of {SIZE} bytes each millisecond, for {:?}, to two other nodes on the \
          loopback interface. One of them stops for the first {:?}. A round's result is the worst delay at the other \
-         one, from the beginning of a send to the receipt. The target with `Slow::Skip` is less than 10 ms.",
+         one, from the beginning of a send to the receipt.",
         due(END_AT),
         due(RESUME_AT),
     );

@@ -23,7 +23,7 @@
 //! 5. [`targets`]: the wanted speeds. [`ablation`] and [`count`] explain them, with a [`child`].
 //! 6. [`mod@format`], [`tables`], [`pictures`] and [`report`]: the output. [`cli`]: the options.
 //! 7. The parts of the manual: [`engine`], [`latency`], [`hot`], [`mod@node`], [`feed`],
-//!    [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
+//!    [`idle_nodes`], [`supervise`], [`route`], and [`membership`], whose clusters are simulated.
 
 mod ablation;
 mod child;
@@ -35,6 +35,7 @@ mod failure;
 mod feed;
 mod format;
 mod hot;
+mod idle_nodes;
 mod latency;
 mod load;
 mod membership;
@@ -118,6 +119,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
                 out,
             )?;
         }
+        Command::IdleNodes { binary } => idle_nodes::run(&binary, out)?,
         Command::Feed { rounds } => feed::run(rounds as usize, out)?,
         Command::FeedNeighbour { seed } => feed::run_neighbour(&seed)?,
         Command::Supervise(args) => supervise::run(&args, out)?,

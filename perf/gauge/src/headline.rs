@@ -87,11 +87,12 @@ pub(crate) fn block<'a>(
         let ratios = figures.map(|figure| figure.map_or_else(|| ABSENT.into(), table::ratio));
         [highlight.about.into(), highlight.peer.into()].into_iter().chain(ratios).collect()
     };
-    let rows: Vec<_> = found.iter().map(row).collect();
+    let rows: Vec<Vec<String>> = found.iter().map(row).collect();
+    let has_dash = rows.iter().flatten().any(|cell| cell == ABSENT);
+    let dash = if has_dash { " A dash stands for a figure that was too noisy." } else { "" };
     let method = format!(
         "The peer's time divided by ours (▲ faster, ▼ slower), as the median of rounds, by `perf/figures` on {}. \
-         A message has 8 bytes unless its row names a size. A dash stands for a figure that was too noisy. A cache \
-         line's round trip between the cores: {}.",
+         A message has 8 bytes unless its row names a size.{dash} A cache line's round trip between the cores: {}.",
         table::machine(&engine.head),
         engine.head.placements,
     );

@@ -17,13 +17,16 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 15] = [
     "engine",
     "bytes",
     "node",
     "brokers",
     "services",
     "feed",
+    "distance",
+    "topics",
+    "idle-nodes",
     "objects",
     "sp",
     "c",

@@ -107,13 +107,16 @@ fn has_ranges<'a>(comparisons: impl IntoIterator<Item = &'a Comparison>) -> bool
 
 fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
     let placements = placements(comparisons.iter().copied());
-    let mut header = vec!["measure".to_owned(), "beside".to_owned()];
-    let columns = match has_ranges(comparisons.iter().copied()) {
-        true => ["least", "median", "greatest"],
-        false => ["ours", "peer", "ratio"],
+    let mut figures = comparisons.iter().flat_map(|comparison| &comparison.figures);
+    let is_one_round = figures.all(|figure| figure.rounds == 1);
+    let (second, columns): (_, &[_]) = match has_ranges(comparisons.iter().copied()) {
+        true if is_one_round => ("case", &["value"]),
+        true => ("case", &["least", "median", "greatest"]),
+        false => ("beside", &["ours", "peer", "ratio"]),
     };
+    let mut header = vec!["measure".to_owned(), second.to_owned()];
     for placement in &placements {
-        header.extend(columns.map(|column| title(column, placement)));
+        header.extend(columns.iter().map(|column| title(column, placement)));
     }
 
     let mut rows = Vec::new();
@@ -124,14 +127,18 @@ fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
         let mut row = vec![shown.to_owned(), peer.clone().unwrap_or_default()];
         for placement in &placements {
             row.extend(match figure(comparison, placement) {
+                Some(Figure { placement: Placement::All, ours, .. }) if is_one_round => {
+                    let is_count = ours.median.fract() == 0.0;
+                    vec![if is_count { ours.median.to_string() } else { digits(ours.median) }]
+                }
                 Some(Figure { placement: Placement::All, ours, .. }) => {
-                    [ours.low, ours.median, ours.high].map(digits)
+                    [ours.low, ours.median, ours.high].map(digits).into()
                 }
                 Some(figure) => {
                     let theirs = peer.as_ref().map(|_| digits(figure.theirs.median));
-                    [digits(figure.ours.median), theirs.unwrap_or_default(), ratio(figure)]
+                    vec![digits(figure.ours.median), theirs.unwrap_or_default(), ratio(figure)]
                 }
-                None => [ABSENT; 3].map(String::from),
+                None => vec![ABSENT.into(); columns.len()],
             });
         }
         rows.push(row);

@@ -139,7 +139,7 @@ impl Tally {
         self.finished.push(comparison);
     }
 
-    /// Adds the least, the median and the greatest value of all rounds, for a figure with an absolute limit.
+    /// Adds the least, the median and the greatest value of all rounds, for a figure that is no ratio.
     ///
     /// `beside` names the circumstances. A record has either ranges or ratios.
     pub fn add_range(&mut self, what: &str, beside: &str, values: &[f64]) {

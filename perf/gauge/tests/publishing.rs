@@ -25,6 +25,9 @@ impl Repository {
             "brokers",
             "services",
             "feed",
+            "distance",
+            "topics",
+            "idle-nodes",
             "objects",
             "sp",
             "c",
@@ -172,7 +175,7 @@ fn a_range_shows_its_worst_round_however_few_and_far_apart_they_are() {
 
     let [_, page, _] = published(&record);
     let rows = "|delay|many|1.00|4.00|90.0|\n||few|2.00|5.00|8.00|\n";
-    assert!(page.contains("|beside|least|median|greatest|") && page.contains(rows), "{page}");
+    assert!(page.contains("|case|least|median|greatest|") && page.contains(rows), "{page}");
 }
 
 #[test]
@@ -225,4 +228,17 @@ fn a_block_that_is_missing_doubled_or_open_is_refused() {
         repository.put("docs/performance.md", &text);
         assert!(repository.write().unwrap_err().contains(why), "{why}");
     }
+}
+
+#[test]
+fn a_single_round_has_one_column_and_counts_have_no_decimals() {
+    let mut tally = Tally::new("idle-nodes", "A method.".into()).unwrap();
+    tally.add_range("threads", "32 nodes", &[7.0]);
+    tally.add_range("MiB", "32 nodes", &[4.321]);
+    let mut record = tally.into_record();
+    record.head.is_quick = false;
+
+    let [_, page, _] = published(&record);
+    let rows = "|threads|32 nodes|7|\n|MiB|32 nodes|4.32|\n";
+    assert!(page.contains("|case|value|") && page.contains(rows), "{page}");
 }

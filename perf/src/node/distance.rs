@@ -1,5 +1,6 @@
 //! One subscription beside a bare stream of quinn, through a relay that delays each datagram.
 
+use std::io::{self, Write};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::channel;
@@ -7,16 +8,45 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use gauge::Tally;
 use mainspring::Engine;
 use mainspring::node::{Node, Secret};
 
 use super::Ends;
 use super::connection::{NAME, bind};
 
-pub(super) const ROUND_TRIP: Duration = Duration::from_millis(50);
-pub(super) const MESSAGE: usize = 1000;
+const ROUND_TRIP: Duration = Duration::from_millis(50);
+const MESSAGE: usize = 1000;
 /// Congestion control has found its rate after this time.
 const WARM_UP: Duration = Duration::from_secs(1);
+/// How long a run is measured.
+const TIME: Duration = Duration::from_secs(1);
+const ROUNDS: usize = 3;
+const UNHANDLED_MIB: [usize; 3] = [1, 4, 8];
+
+pub(super) fn run(out: &mut impl Write) -> io::Result<()> {
+    let method = format!(
+        "Messages of {MESSAGE} bytes pass a relay with a round trip of {ROUND_TRIP:?}, in the datagrams of Ethernet. \
+         The bare stream of quinn has the settings of a node."
+    );
+    let mut tally = Tally::new("distance", method)?;
+    let ends = Ends::start()?;
+
+    let mut rates = UNHANDLED_MIB.map(|mib| (mib, Vec::new(), Vec::new()));
+    while tally.next_round(ROUNDS).is_some() {
+        for (mib, ours, bare) in &mut rates {
+            ours.push(subscription(&ends, *mib << 20, TIME) / 1e6);
+            bare.push(stream(&ends, *mib << 20, TIME) / 1e6);
+        }
+    }
+
+    for (mib, ours, bare) in rates {
+        let what = format!("MB/s with an `unhandled_max` of {mib} MiB");
+        tally.add_range(&what, "one subscription", &ours);
+        tally.add_range(&what, "a bare stream", &bare);
+    }
+    tally.finish(out)
+}
 
 /// Counts the bytes that arrive after the warm-up.
 struct Meter {
@@ -39,7 +69,7 @@ impl Meter {
 }
 
 /// Returns the bytes a second of one subscription.
-pub(super) fn subscription(ends: &Ends, unhandled_max: usize, time: Duration) -> f64 {
+fn subscription(ends: &Ends, unhandled_max: usize, time: Duration) -> f64 {
     let relay = bind();
     let address = relay.local_addr().expect("it is bound").to_string();
     let listen = bind().local_addr().expect("it is bound");
@@ -68,7 +98,7 @@ pub(super) fn subscription(ends: &Ends, unhandled_max: usize, time: Duration) ->
 }
 
 /// Returns the bytes a second of a bare stream with the same settings.
-pub(super) fn stream(ends: &Ends, unhandled_max: usize, time: Duration) -> f64 {
+fn stream(ends: &Ends, unhandled_max: usize, time: Duration) -> f64 {
     let relay = bind();
     let address = relay.local_addr().expect("it is bound");
     let (near, far) = super::quinn::endpoints(ends, unhandled_max);

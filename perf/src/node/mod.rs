@@ -105,18 +105,10 @@ pub(crate) fn run(
     tally.finish(out)
 }
 
-/// Prints the rates of a subscription and of a bare stream over a long way.
+/// Prints the rates of a subscription and of a bare stream over a long distance.
 #[allow(dead_code, reason = "the program for the brokers has this module, too")]
 pub(crate) fn run_distance(out: &mut impl Write) -> io::Result<()> {
-    let ends = Ends::start()?;
-    let (time, round_trip) = (Duration::from_secs(1), distance::ROUND_TRIP);
-    writeln!(out, "messages of {} bytes, a round trip of {round_trip:?}", distance::MESSAGE)?;
-    for mib in [1, 4, 8] {
-        let ours = distance::subscription(&ends, mib << 20, time) / 1e6;
-        let bare = distance::stream(&ends, mib << 20, time) / 1e6;
-        writeln!(out, "unhandled_max {mib} MiB: {ours:6.1} MB/s, quinn {bare:6.1} MB/s")?;
-    }
-    Ok(())
+    distance::run(out)
 }
 
 /// Prints what many topics cost.

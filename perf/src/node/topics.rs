@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use gauge::Tally;
 use mainspring::Engine;
 use mainspring::node::{Node, Secret};
 
@@ -10,18 +11,20 @@ use super::mainspring::{Block, Payload};
 
 const TOPICS: usize = 10_000;
 
-struct Steps<'a, W> {
-    out: &'a mut W,
+struct Steps {
+    tally: Tally,
     began: Instant,
     kib: f64,
 }
 
-impl<W: Write> Steps<'_, W> {
+impl Steps {
     fn end(&mut self, step: &str) -> io::Result<()> {
         let (seconds, kib) = (self.began.elapsed().as_secs_f64(), resident_kib()?);
         let each = (kib - self.kib) / TOPICS as f64;
         (self.began, self.kib) = (Instant::now(), kib);
-        writeln!(self.out, "{step:<44}{seconds:6.2} s{each:7.1} KiB a topic")
+        self.tally.add_range(step, "KiB a topic", &[each]);
+        self.tally.add_range(step, "seconds for all", &[seconds]);
+        Ok(())
     }
 }
 
@@ -40,8 +43,14 @@ pub(super) fn run(out: &mut impl Write) -> io::Result<()> {
     let open = |node: &Node| -> Vec<_> {
         (0..TOPICS).map(|it| node.topic::<Block>(&it.to_string()).expect("a name")).collect()
     };
-    writeln!(out, "{TOPICS} topics with messages of {} bytes", size_of::<Block>())?;
-    let mut steps = Steps { out, began: Instant::now(), kib: resident_kib()? };
+    let method = format!(
+        "Two nodes in one process have {TOPICS} topics with messages of {} bytes. Each step adds resident memory.",
+        size_of::<Block>()
+    );
+    let mut tally = Tally::new("topics", method)?;
+    // A second round would use the memory that the first one has freed.
+    tally.next_round(1);
+    let mut steps = Steps { tally, began: Instant::now(), kib: resident_kib()? };
 
     let there = open(&far);
     steps.end("one node opens them")?;
@@ -60,5 +69,6 @@ pub(super) fn run(out: &mut impl Write) -> io::Result<()> {
     steps.end("each carries a message")?;
 
     assert_eq!(near.stats().topics.len() + far.stats().topics.len(), 2 * TOPICS);
-    steps.end("both nodes make their statistics")
+    steps.end("both nodes make their statistics")?;
+    steps.tally.finish(out)
 }

@@ -82,9 +82,9 @@ fn run(out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let nats_asker = nats::asker(ends, server.address);
     let mut nats_pool = nats::pool(ends, server.address);
 
-    let open = format!("{OPEN} open requests, thousand/s; target ratio 2");
-    let pool = format!("a pool with `prefetch({PREFETCH})`, thousand/s; target ratio 2");
-    let one = Measure { what: "one request, µs; target ratio 1.25", better: Better::Less };
+    let open = format!("{OPEN} open requests, thousand/s");
+    let pool = format!("a pool with `prefetch({PREFETCH})`, thousand/s");
+    let one = Measure { what: "one request, µs", better: Better::Less };
     let [open, pool, default_pool] = [&open, &pool, "a pool with the default prefetch, thousand/s"]
         .map(|what| Measure { what, better: Better::More });
     let mut runs = [

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Measures what a node costs in an idle cluster of real processes: `tests/node/cost BINARY NODES`.
+# Measures what a node costs in an idle cluster of real processes: `perf/idle_nodes.sh BINARY NODES`.
 # Each node subscribes to one topic, and one line has to reach all. Needs Linux: the nodes get a network namespace.
+# Each line of the output has a number, and then what it measures.
 set -euo pipefail
 
 if [ -z "${MAINSPRING_IN_NAMESPACE:-}" ]; then
@@ -18,15 +19,18 @@ MAINSPRING_SECRET=$("$binary" secret)
 export MAINSPRING_SECRET
 seed=127.0.0.1:7001
 
-SECONDS=0
+began=$(date +%s%3N)
 for number in $(seq "$count"); do
     "$binary" subscribe cost --listen "127.0.0.1:$((7000 + number))" --join $seed >"$folder/$number" &
     pids+=($!)
 done
 echo hello | timeout --foreground 600 "$binary" publish cost --join $seed --wait-for "$count"
+start_ms=$(($(date +%s%3N) - began))
 reached=$(cat "$folder"/* | grep -c hello)
-echo "the line has reached $reached of $count nodes after $SECONDS s"
-[ "$reached" = "$count" ]
+if [ "$reached" != "$count" ]; then
+    echo "error: the line has reached $reached of $count nodes" >&2
+    exit 1
+fi
 
 # Prints the bytes and the packets on the loopback interface, and the nanoseconds for which the nodes have run.
 totals() {
@@ -40,7 +44,11 @@ read -r bytes_after packets_after nanoseconds_after < <(totals)
 
 each=$((count * idle_seconds))
 last=/proc/${pids[-1]}
-echo "a node sends $(((bytes_after - bytes) / each)) bytes and $(((packets_after - packets) / each)) packets a second"
-echo "it runs for $(((nanoseconds_after - nanoseconds) / each / 1000)) microseconds a second"
-echo "it has $(find "$last/fd" -mindepth 1 | wc -l) descriptors"
-grep -E '^(RssAnon|RssFile|Threads)' "$last/status"
+awk '$1 == "RssAnon:" { print $2 / 1024, "memory of its own, MiB" }
+    $1 == "RssFile:" { print $2 / 1024, "shared program text, MiB" }
+    $1 == "Threads:" { print $2, "threads, of which the node has one" }' "$last/status"
+echo "$(find "$last/fd" -mindepth 1 | wc -l) descriptors; all connections share one socket"
+echo "$(((packets_after - packets) / each)) idle packets a second"
+echo "$(((bytes_after - bytes) / each)) idle bytes a second"
+echo "$(((nanoseconds_after - nanoseconds) / each / 1000)) idle µs of CPU a second"
+echo "${start_ms}e-3 seconds from the start until all have the line"
