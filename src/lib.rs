@@ -11,12 +11,13 @@
 //! let (mut orders, mut desk) = engine.channel::<&str>();
 //! let (mut quotes, mut chart) = engine.channel::<f64>(); // another type, the same clock
 //!
-//! std::thread::spawn(move || orders.send_stamped("buy")).join().unwrap()?; // waits for its sequence number
-//! quotes.send(1.25)?;
+//! orders.send_stamped("buy")?; // waits for its sequence number
+//! std::thread::spawn(move || quotes.send(1.25));
 //!
 //! assert_eq!(desk.recv()?, (1.into(), "buy"));
 //! assert_eq!(chart.recv()?, (2.into(), 1.25));
-//! assert_eq!(desk.recv_event()?, Event::Clock(2.into())); // the desk has all of its messages up to 2
+//! // The desk has all of its messages up to number 2.
+//! assert_eq!(desk.recv_event()?, Event::Clock(2.into()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!

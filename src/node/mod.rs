@@ -330,9 +330,9 @@ impl Node {
     /// 2. The topics refuse further messages, and the subscribers of this node close.
     /// 3. The subscribers on other nodes handle what was sent on this one.
     ///
-    /// The plain subscribers of this node keep its messages after the end, unless they were skipped or removed. Step 1
-    /// waits for that work while it moves on at least once a second. Step 3 also waits for the workers and servers of
-    /// this node, and for its open requests.
+    /// A plain subscriber on this node can read this node's own messages after the end, unless it was skipped or
+    /// removed. So step 1 stops waiting for these messages if none is handled for a second. Step 3 also waits for the
+    /// workers and servers of this node, and for its open requests.
     ///
     /// What is not handled in time is undelivered. Telling the other nodes can take a second or two more.
     ///

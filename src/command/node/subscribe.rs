@@ -69,7 +69,8 @@ With --json:
   {\"node\":\"orders-1\",\"seq\":7,\"clock\":12,\"text\":\"...\"}
   `seq` is the line's number at the node that has sent it, `clock` the one at this node. Both rise,
   `seq` for each node. A line that is not UTF-8 has \"base64\" instead of \"text\".
-  In a pool, `repeats` counts the lost workers that had the line before, and `seq` may fall.
+  In a pool, `repeats` counts the lost workers that had the line before, whether or not they
+  printed it, and `seq` may fall.
 
 Examples:
   mainspring subscribe greetings

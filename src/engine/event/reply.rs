@@ -89,7 +89,8 @@ pub struct Reply<R> {
 /// # Closing
 ///
 /// [`Engine::close`](crate::Engine::close) waits until requests are received, and not for their answers. If there is a
-/// [`Progress`](crate::Receiver::progress) of the replying receiver, it waits until the requests are handled.
+/// [`Progress`](crate::Receiver::progress) of the replying receiver, it waits until the requests are handled. That
+/// does not cover the last requests of a [`SharedReceiver`](crate::SharedReceiver): join its workers before the close.
 ///
 /// # Cancel safety
 ///

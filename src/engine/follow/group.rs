@@ -45,7 +45,7 @@ impl<T: Send + 'static> FollowerGroup<T> {
         Self { group }
     }
 
-    /// Creates a receiver that is a member from the beginning.
+    /// Creates a receiver, and makes it a member.
     pub fn subscribe(&self) -> Receiver<T> {
         self.group.subscribe()
     }

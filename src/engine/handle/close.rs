@@ -100,6 +100,9 @@ pub struct Holder {
 
 impl Closing {
     /// Returns whether everything that was sent was received, since the engine was made.
+    ///
+    /// A member of a group that was dropped with unread broadcasts makes this false. The broadcasts that a member has
+    /// skipped do not. To judge only the close itself, read [`left`](Self::left) and [`discarded`](Self::discarded).
     pub fn is_clean(&self) -> bool {
         self.left.is_empty() && self.discarded == 0 && self.discarded_before == 0
     }

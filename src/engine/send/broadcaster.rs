@@ -46,7 +46,7 @@ use crate::sync::Arc;
 /// a slow member blocks the broadcaster when the lane is full. [`slowest`](Self::slowest) finds that member, and
 /// [`Group::remove`] removes it.
 ///
-/// Without members, a message gets its sequence number and is gone.
+/// If the group has no member when a message gets its sequence number, no receiver gets that message.
 ///
 /// # Memory
 ///
@@ -79,6 +79,9 @@ pub struct Slowest<T> {
 
 impl<T: Send + 'static> Group<T> {
     /// Creates a broadcaster, which sends to all members.
+    ///
+    /// Keep it for as long as the group is used: a member closes for good when its last source is dropped. Each
+    /// broadcaster has a lane of its own, so short-lived tasks share one behind a mutex.
     pub fn broadcaster(&self) -> Broadcaster<T>
     where
         T: Clone + Sync,

@@ -58,23 +58,29 @@ impl<T: Send + 'static> Group<T> {
         Self { state: Arc::new(GroupState::new(shard, name, spec)), of: PhantomData }
     }
 
-    /// Creates a receiver that is a member from the beginning.
+    /// Creates a receiver, and makes it a member.
     ///
-    /// So [`Receiver::joined_at`] also tells when the receiver joined the group. To choose the receiver's name or its
-    /// capacities, create it with [`Options`](crate::Options), and let it [`join`](Self::join).
+    /// The receiver gets each broadcast whose sequence number is above [`Receiver::joined_at`]. While no member reads,
+    /// a broadcast can stay without a number for long, so the receiver can also get broadcasts that were sent before.
+    /// To exclude these, call [`Engine::pass`](crate::Engine::pass) first.
+    ///
+    /// To choose the receiver's name or its capacities, create it with [`Options`](crate::Options), and let it
+    /// [`join`](Self::join).
     pub fn subscribe(&self) -> Receiver<T> {
         self.add_receiver(self.state.name.clone(), None, MemberOptions::default())
     }
 
-    /// Creates a member that loses its oldest broadcasts when it falls behind, and so makes no broadcaster wait.
+    /// Creates a member that loses its oldest broadcasts when it falls behind, instead of applying backpressure.
     ///
     /// When a broadcaster's lane or the member's inbox is full, the member keeps at least the newest half, and goes on
     /// in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
     /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
     /// counts it.
     ///
-    /// Only the one message that the member is cloning or borrowing can make a broadcaster wait. The member skips in
-    /// each group that it joins. An outbox selects it neither by key nor by turn. It cannot be a
+    /// The message that the member is cloning or borrowing keeps its slot. For that time a broadcaster can have to
+    /// wait, and its `try_send` can return `Full`.
+    ///
+    /// The member skips in each group that it joins. An outbox selects it neither by key nor by turn. It cannot be a
     /// [stage](Receiver::stage).
     ///
     /// ```
@@ -94,7 +100,7 @@ impl<T: Send + 'static> Group<T> {
         self.add_receiver_with(spec, self.state.name.clone(), None, MemberOptions::default())
     }
 
-    /// Creates a receiver that is a member from the beginning, with a name and an id of the caller's choice.
+    /// Creates a member with a name and an id of the caller's choice.
     ///
     /// A key selects a member by the members' ids. Without this method, these depend on the order of joining. So groups
     /// in several processes select alike if all their members have ids, and the same ones: hashes of the members'

@@ -132,8 +132,8 @@ impl<T: Send + Sync + 'static> Latest<T> {
     ///
     /// # Errors
     ///
-    /// If this handle has read the last state: no publisher is left, and no [`Slot`](crate::Slot) that could create
-    /// one. Or if the engine was closed.
+    /// If the engine was closed, or no further state can come: no publisher and no [`Slot`](crate::Slot) is left, and
+    /// this handle has read the final state.
     pub fn wait_changed(&mut self) -> Result<&Snapshot<T>, WaitError> {
         self.wait(None).map_err(|_| WaitError)
     }
@@ -146,7 +146,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
     ///
     /// # Errors
     ///
-    /// If the time is up, if this handle has read the last state, or if the engine was closed.
+    /// If the time is up, if no further state can come, or if the engine was closed.
     pub fn wait_changed_timeout(
         &mut self,
         timeout: Duration,
@@ -162,8 +162,8 @@ impl<T: Send + Sync + 'static> Latest<T> {
     ///
     /// # Errors
     ///
-    /// If this handle has read the last state: no publisher is left, and no [`Slot`](crate::Slot) that could create
-    /// one. Or if the engine was closed.
+    /// If the engine was closed, or no further state can come: no publisher and no [`Slot`](crate::Slot) is left, and
+    /// this handle has read the final state.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {

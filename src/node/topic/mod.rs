@@ -140,8 +140,9 @@ impl<T: Message> Topic<T> {
     ///
     /// The receiver stays open until this node leaves. A message is handled when the receiver is asked for the next
     /// one, or as the receiver, a [stage](Receiver::stage), says. What it has not handled when it is dropped is
-    /// undelivered. So a program that ends after a certain message calls [`try_recv`](Receiver::try_recv) once more, or
-    /// makes the receiver a stage and calls [`handled`](Receiver::handled).
+    /// undelivered. So a program that ends after a certain message makes the receiver a stage, and calls
+    /// [`handled`](Receiver::handled). A further [`try_recv`](Receiver::try_recv) does that, too, but can take the next
+    /// message. To leave no message undelivered, call [`drain`](Self::drain), and read until the receiver closes.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;
@@ -348,7 +349,7 @@ impl<T: Message> Topic<T> {
         )
     }
 
-    /// Waits until there are so many subscribers, on all nodes together.
+    /// Waits until there are at least `count` subscribers, on all nodes together.
     ///
     /// # Errors
     ///
