@@ -4,7 +4,7 @@ use std::future::pending;
 use std::panic::{catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::Duration;
@@ -269,34 +269,51 @@ impl Wake for PolledByWaker {
     }
 }
 
-/// Goal: a thread that hands out messages to others does not do so for ever. Method: a task runs in the thread that
-/// hands it a message. It fills the channel and asks for the next message, so that thread has work without end. The
-/// task stops only when a second thread has taken over.
+/// Goal: a thread that hands out messages to others does not do so for ever. Method: a task asks for the next message
+/// in the thread that hands it one, so that thread would serve a whole backlog; a second thread has to take over.
 #[test]
 fn a_thread_that_serves_for_long_is_relieved() {
+    const BACKLOG: usize = 100_000;
     to_the_end(|| {
-        let engine = Engine::builder().capacity(16).build().unwrap();
+        let engine = Engine::builder().capacity(BACKLOG).build().unwrap();
         let (mut tx, rx) = engine.channel();
         let jobs = rx.into_shared();
         let second_thread = thread::current().id();
-        let is_served = Arc::new(AtomicBool::new(false));
+        let calls = Arc::new(AtomicU64::new(0));
+        let (report, reports) = std::sync::mpsc::channel();
         let task: Pin<Box<dyn Future<Output = ()> + Send>> = {
-            let (jobs, mut refill, is_served) = (jobs.clone(), tx.clone(), is_served.clone());
+            let (jobs, mut backlog, calls) = (jobs.clone(), tx.clone(), calls.clone());
             Box::pin(async move {
-                while jobs.recv_async().await.is_ok() && thread::current().id() != second_thread {
-                    while refill.try_send(()).is_ok() {}
-                    is_served.store(true, SeqCst);
+                let mut job: usize = jobs.recv_async().await.unwrap().1;
+                // With all runs in its inbox, the receiver never parks, which would also end the serving.
+                backlog.send_batch(1..BACKLOG).unwrap();
+                engine.run_until_idle();
+                report.send(thread::current().id()).unwrap();
+
+                while job < BACKLOG / 2 && thread::current().id() != second_thread {
+                    // The backlog must not run out while the second thread has no core.
+                    if job.is_multiple_of(16) {
+                        until(|| calls.swap(0, SeqCst) > 0);
+                    }
+                    job = jobs.recv_async().await.unwrap().1;
                 }
-                drop(refill);
+                report.send(thread::current().id()).unwrap();
                 pending::<()>().await;
             })
         };
         Arc::new(PolledByWaker { task: Mutex::new(task), again: AtomicBool::new(false) }).wake();
 
-        let first_thread = thread::spawn(move || tx.send(()).unwrap());
+        let first_thread = thread::spawn(move || tx.send(0).unwrap());
         // An earlier call could make this thread the one that serves, and no other call would relieve it.
-        until(|| is_served.load(SeqCst));
-        while jobs.recv().is_ok() {}
+        assert_ne!(reports.recv().unwrap(), second_thread);
+        let last_server = loop {
+            calls.fetch_add(1, SeqCst);
+            now_or_never(&mut jobs.recv_async());
+            if let Ok(server) = reports.try_recv() {
+                break server;
+            }
+        };
         first_thread.join().unwrap();
+        assert_eq!(last_server, second_thread, "one thread has served all");
     });
 }
