@@ -179,8 +179,8 @@ fn what_was_taken_is_not_there_again() {
 }
 
 /// Goal: a dropped reply ends the wait for its answer, also a later one, in each drive, and takes no number. Method:
-/// replies that are dropped before, and by another thread meanwhile: alone, in a request that is not read, by a service
-/// that panics.
+/// replies that are dropped before, while a task sleeps, and by another thread meanwhile: alone, in a request that is
+/// not read, by a service that panics.
 #[test]
 fn a_reply_that_is_dropped_is_no_answer() {
     to_the_end(|| {
@@ -192,6 +192,15 @@ fn a_reply_that_is_dropped_is_no_answer() {
             };
             assert_eq!(outcomes(dropped), [Err(AnswerError::Dropped); 4]);
             assert_eq!(engine.clock().now(), seq(0));
+
+            let (reply, mut asleep) = engine.reply::<u8>();
+            let (waker, count) = counter();
+            poll_until_asleep(&mut asleep, &waker);
+            let woken = count.count();
+            drop(reply);
+            assert_eq!(count.count(), woken + 1);
+            assert_eq!(poll_once(&mut asleep, &waker), Poll::Ready(Err(AnswerError::Dropped)));
+
             for way in 0..3 {
                 let (reply, mut answer) = engine.reply::<u8>();
                 let (mut ask, mut asked) = engine.channel();
