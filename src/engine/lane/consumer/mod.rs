@@ -12,12 +12,13 @@
 //! meanwhile ([`subscriber`](super::subscriber)). Either can borrow the message in its slot instead.
 //!
 //! [`fences`] says for how long the sender rings, or passes fences, for this receiver. [`recall`] lets the sender
-//! withdraw messages.
+//! withdraw messages. [`prefetch`] fetches slots before they are read.
 //!
 //! *Panics.* A message counts as read before any user code runs (`clone`, a closure, a destructor). So no message is
 //! read twice if that code panics.
 
 mod fences;
+mod prefetch;
 mod recall;
 
 pub(crate) use fences::SenderFences;
@@ -117,13 +118,6 @@ impl<T> Consumer<T> {
         self.head != self.granted
     }
 
-    /// Has the processor fetch the next message, and the words that go with it.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        self.lane.prefetch(self.granted);
-        self.state().prefetch();
-    }
-
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
     /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to an empty `lost`.
     #[inline(always)]
@@ -165,6 +159,7 @@ impl<T> Consumer<T> {
         // borrowed mutably. The next line counts the message as read, and nothing in between can panic.
         let value = unsafe { read_slot(self.lane.slot(head)) };
         self.head = head + 1;
+        self.prefetch_ahead(head);
         let seq = next_seq();
         self.lane.state().publish_head(head + 1);
         wake_sender(self.lane.state());
@@ -192,6 +187,7 @@ impl<T> Consumer<T> {
     #[inline]
     pub(crate) fn lend(&mut self) -> MessageRef<'_, T> {
         assert!(self.head < self.granted, "nothing to lend");
+        self.prefetch_ahead(self.head);
         (self.head, self.owes_slots) = (self.head + 1, true);
         MessageRef { consumer: self, message: PhantomData }
     }
@@ -238,7 +234,9 @@ impl<T> Consumer<T> {
     #[inline(always)]
     fn begin_chunk(&mut self, max: u64) -> u64 {
         self.owes_slots = true;
-        max.min(self.granted - self.head).min((self.lane.capacity as u64).div_ceil(4))
+        let len = max.min(self.granted - self.head).min((self.lane.capacity as u64).div_ceil(4));
+        self.prefetch_after_chunk(len);
+        len
     }
 
     /// Passes a [chunk](Self::begin_chunk) of messages to `f`, each with the result of `next_seq`. Returns how many.
