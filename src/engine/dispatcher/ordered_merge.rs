@@ -44,7 +44,7 @@ use crate::sync::Arc;
 pub(super) struct OrderedMerge {
     /// The merge will hand out everything up to this sequence number, whatever comes.
     promised: u64,
-    /// The highest number that any forwarder has passed.
+    /// The highest number that any forwarder has passed, as seen before its receiver left.
     highest: u64,
     /// Live forwarders, by the number that they had passed at the last look.
     limits: Queue,
@@ -135,7 +135,10 @@ impl OrderedMerge {
     ) {
         let Some(source) = sources.get_mut(id) else { return };
         let SourceKind::Forwarder(forwarder) = &mut source.kind else { return };
-        self.highest = self.highest.max(forwarder.passed);
+        // After many changes, only a later pass applies the one that says that the receiver has left.
+        if !forwarder.explicit.state().has_receiver_left() {
+            self.highest = self.highest.max(forwarder.passed);
+        }
         if !std::mem::replace(&mut forwarder.is_recent, true) {
             self.recent.push(id);
         }
@@ -160,7 +163,8 @@ impl OrderedMerge {
                 Some(_) => break,
             }
         }
-        let limit = self.limits.peek().map_or(self.highest, |Reverse(lowest)| lowest.seq);
+        let last = self.highest.max(self.promised);
+        let limit = self.limits.peek().map_or(last, |Reverse(lowest)| lowest.seq);
         debug_assert!(limit >= self.promised, "a forwarder has joined below the promised limit");
         if limit > self.promised {
             if promise(limit) {

@@ -327,3 +327,11 @@ proptest! {
         replay(roomy, start, &ops);
     }
 }
+
+/// One pass applies only some of so many changes, and reads the forwarder before it comes to the receiver's drop.
+#[test]
+fn a_number_for_a_dropped_receiver_does_not_count_after_many_changes() {
+    let mut ops = vec![Op::Clone { tx: 0 }; 300];
+    ops.extend([Op::Forward { tx: 0, above: 7 }, Op::DropReceiver { rx: 0 }]);
+    replay(true, 0, &ops);
+}
