@@ -217,7 +217,7 @@ impl<T: Send + 'static> EventReader<T> {
             && let Some(dependencies) = &mut self.dependencies
             && dependencies.allows_at_once(next)
         {
-            return true;
+            return self.limit_for_recalls(1) > 0;
         }
         self.check_dependencies()
     }

@@ -302,7 +302,7 @@ impl Dependencies {
         self.publish(seq - 1);
         let allowed = self.cap(seq) == seq;
         self.blocked |= !allowed;
-        let checks_each = self.is_stage() | self.reports_next | self.last_begun.is_some();
+        let checks_each = self.is_stage() | self.reports_next;
         self.limit_at_once = if checks_each { 0 } else { self.limit() };
         allowed
     }

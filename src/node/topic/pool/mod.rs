@@ -309,7 +309,8 @@ impl Pool {
     pub(super) fn add(&self, jobs: &mut Vec<Job>) {
         self.measure(jobs);
         self.change(|state| {
-            jobs.drain(..).for_each(|job| _ = state.add(job));
+            jobs.iter().for_each(|job| state.count_open(job));
+            state.schedule.add_all(jobs);
             state.schedule.assign();
         });
     }
@@ -434,9 +435,13 @@ impl Pool {
 
 impl State {
     fn add(&mut self, job: Job) -> Tag {
+        self.count_open(&job);
+        self.schedule.add(job)
+    }
+
+    fn count_open(&mut self, job: &Job) {
         self.open += 1;
         self.open_bytes += job.tag.bytes as usize;
-        self.schedule.add(job)
     }
 
     fn settle(&mut self, tags: &[Tag]) {

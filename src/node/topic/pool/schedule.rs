@@ -116,12 +116,28 @@ impl Schedule {
 
     /// Adds a job. [`assign`](Self::assign) has to follow.
     pub(super) fn add(&mut self, mut job: Job) -> Tag {
-        job.tag.order = self.added;
-        self.added += 1;
-        self.waiting += 1;
+        self.number(&mut job);
         let tag = job.tag;
         self.queue_for(tag).push_back(job);
         tag
+    }
+
+    /// [Adds](Self::add) all `jobs`. Without keys they have one queue, and move there together.
+    pub(super) fn add_all(&mut self, jobs: &mut Vec<Job>) {
+        if jobs.iter().any(|job| job.tag.key.is_some()) {
+            return jobs.drain(..).for_each(|job| _ = self.add(job));
+        }
+        jobs.iter_mut().for_each(|job| self.number(job));
+        let mut queue = VecDeque::from(std::mem::take(jobs));
+        move_jobs(&mut queue, usize::MAX, &mut self.unkeyed);
+        // The caller gets an empty buffer back, and need not allocate one.
+        *jobs = queue.into();
+    }
+
+    fn number(&mut self, job: &mut Job) {
+        job.tag.order = self.added;
+        self.added += 1;
+        self.waiting += 1;
     }
 
     /// Returns how many jobs a new one with this tag would wait behind.

@@ -342,7 +342,7 @@ impl InFlight {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn finish(&mut self, job: Job) {
         self.refusals = 0;
         self.finished.push(job.tag);
