@@ -7,7 +7,7 @@ use bytes::Bytes;
 use mainspring::node::{Delivery, Ended, Event, TopicError, Undeliverable};
 use mainspring::supervise::{Child, Kept, Supervisor};
 
-use super::{far_and_near, next, worker};
+use super::{far_and_near, next, until, worker};
 use crate::support::{LONG, done, messages_of, pair, read_to_end, wait_for};
 
 #[test]
@@ -39,16 +39,25 @@ fn each_pool_gets_each_message_once_beside_an_auditor() {
 #[test]
 fn a_busy_worker_holds_no_more_than_its_prefetch() {
     far_and_near(|here, there| {
-        let (mut busy, mut quick) = (worker(there, "a", 3), worker(there, "a", 1));
+        let mut busy = worker(there, "a", 3);
         let jobs = here.topic::<u32>("jobs").unwrap();
-        done(jobs.wait_for_subscribers(2)).unwrap();
+        done(jobs.wait_for_subscribers(1)).unwrap();
         let mut out = here.engine().outbox();
         let pool = out.add_group(jobs.group()).unwrap();
         (0..100).for_each(|job| out.send_next(pool, job).unwrap());
 
-        let mut got: Vec<_> = (0..97).map(|_| next(&mut quick).message).collect();
-        assert!(quick.try_recv().is_err());
-        got.extend((0..3).map(|_| next(&mut busy).message));
+        let held = || jobs.stats().pools[0].workers[0].held;
+        let mut got = vec![next(&mut busy).message];
+        until(|| held() >= 3);
+        assert_eq!(held(), 3);
+
+        // At some time, a recall brings this worker the two jobs that wait behind the running one.
+        let mut quick = worker(there, "a", 1);
+        for _ in 1..100 {
+            got.push(next(&mut quick).message);
+            assert!(held() <= 3);
+        }
+        assert!(quick.try_recv().is_err() && busy.try_recv().is_err());
         got.sort_unstable();
         assert!(got.into_iter().eq(0..100));
     });
