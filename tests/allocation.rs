@@ -373,3 +373,21 @@ fn broadcasting_allocates_nothing() {
         }
     });
 }
+
+/// With thousands of channels, their size decides how many cache misses a message takes.
+#[test]
+fn a_small_channel_takes_about_four_kilobytes() {
+    const CHANNELS: usize = 1000;
+    let engine = Engine::builder().capacity(16).inbox(16).build().unwrap();
+    let mut channels = Vec::with_capacity(CHANNELS);
+    let bytes = kept_by(|| {
+        for _ in 0..CHANNELS {
+            let (mut tx, mut rx) = engine.channel();
+            tx.send(1_u64).unwrap();
+            rx.try_recv().unwrap();
+            channels.push((tx, rx));
+        }
+    });
+    let each = bytes / CHANNELS as isize;
+    assert!(each <= 4400, "a channel takes {each} bytes");
+}

@@ -251,3 +251,25 @@ fn a_send_wakes_a_merge_and_runs_no_pass() {
         );
     }
 }
+
+/// A receiver makes its table of lanes only for the second lane. Tries each sequence of five steps, in which one of
+/// three senders sends or ends.
+#[test]
+fn a_receiver_finds_its_lanes_in_any_order_of_first_messages_and_ends() {
+    const STEPS: u32 = 5;
+    const CHOICES: usize = 6;
+    let engine = small_engine();
+    for sequence in 0..CHOICES.pow(STEPS) {
+        let (_silent, mut rx) = engine.channel();
+        let mut senders = [(); 3].map(|()| Some(engine.sender(&rx.address()).unwrap()));
+        for step in 0..STEPS {
+            let choice = sequence / CHOICES.pow(step) % CHOICES;
+            match &mut senders[choice / 2] {
+                Some(tx) if choice.is_multiple_of(2) => pass_on(tx, &mut rx, step.into()),
+                sender => *sender = None,
+            }
+            assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+        }
+        poll_until_asleep(&mut rx.recv_async(), Waker::noop());
+    }
+}

@@ -54,7 +54,7 @@ use reservations::{Reservations, Spares};
 
 /// The inputs and outputs of one shard, except lanes and inboxes. Aligned, since each claim writes the floor. What the
 /// fast path needs fills the first cache line.
-#[repr(C, align(128))]
+#[repr(C, align(64))]
 pub(crate) struct Board {
     pub(crate) floor: Floor,
     pub(crate) passes: Count,

@@ -27,7 +27,7 @@ pub(super) struct Destinations {
 impl Destinations {
     /// Adds a receiver. The last sequence number that was assigned before is `joined_at`.
     pub(super) fn add(&mut self, inbox: Arc<Inbox>, joined_at: u64) {
-        let entry = self.slab.vacant_entry();
+        let entry = super::vacant_entry(&mut self.slab);
         let id = entry.key();
         inbox.set_destination(super::to_id(id), joined_at);
         entry.insert(Destination::new(id, inbox));

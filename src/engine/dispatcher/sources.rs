@@ -85,7 +85,7 @@ impl Sources {
     }
 
     fn insert(&mut self, mut source: SourceState, ready: &ReadySet) -> usize {
-        let entry = self.slab.vacant_entry();
+        let entry = super::vacant_entry(&mut self.slab);
         let id = entry.key();
         source.can_idle = !self.serves_spinning
             && self.active.may_idle(id)

@@ -42,11 +42,9 @@ mod stats;
 
 use std::collections::VecDeque;
 
-use crossbeam_utils::CachePadded;
-
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
+use crate::sync::{Arc, Guard, LineAligned, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
 use notices::NoticeQueue;
 use skipping::LossLimit;
 pub(crate) use skipping::NO_LANE;
@@ -104,7 +102,7 @@ pub(crate) struct Inbox {
     last_seq: AtomicU64,
     pub(crate) notices: NoticeQueue,
     /// How many entries the receiver has read.
-    head: CachePadded<AtomicU64>,
+    head: LineAligned<AtomicU64>,
     entries: Arc<[Entry]>,
     /// The capacity that reports show. An inbox of capacity 1 has a second entry, which is reserved for broadcasts: see
     /// `dispatcher/destination.rs`.
@@ -155,7 +153,7 @@ impl Inbox {
         Arc::new(Self {
             entries: (0..capacity.max(2)).map(|_| Entry::default()).collect(),
             capacity,
-            head: CachePadded::new(AtomicU64::new(0)),
+            head: LineAligned(AtomicU64::new(0)),
             capacity_requested: AtomicBool::new(false),
             has_overflow: AtomicBool::new(false),
             overflow: Mutex::new(if skips {

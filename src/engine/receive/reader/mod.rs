@@ -73,7 +73,7 @@ pub(super) struct RunReader<T> {
     rung: RungKeys,
     inbox: InboxReader,
 
-    /// The other lanes that have had a run, by key.
+    /// The other lanes that have had a run, by key. The current lane has an empty place, unless it is the only one.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
     other_lane_count: usize,
@@ -359,8 +359,11 @@ impl<T: Send + 'static> RunReader<T> {
     /// Makes the read end of a lane, at its first run.
     #[cold]
     fn fetch_lane(&mut self, key: u32) -> Consumer<T> {
-        if self.other_lanes.len() <= key as usize {
-            self.other_lanes.resize_with(key as usize + 1, || None);
+        // Most receivers have one lane, and need no table. The second lane also makes a place for the first.
+        let is_only = self.current.is_none() && self.other_lane_count == 0;
+        if !is_only {
+            let highest = self.current.as_ref().map_or(key, |current| current.key.max(key));
+            self.other_lanes.resize_with(self.other_lanes.len().max(highest as usize + 1), || None);
         }
         let IncomingLane { lane, cursor } = self.endpoint.lane(key);
         let mut lane = Consumer::new(Lane::of(lane), cursor);
@@ -368,7 +371,6 @@ impl<T: Send + 'static> RunReader<T> {
         set.reserve(key);
 
         // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
-        let is_only = self.current.is_none() && self.other_lane_count == 0;
         if is_only && lane.fences.has_bell && self.inbox.park_count() == 0 {
             lane.with_fences(SenderFences::end);
         }

@@ -73,7 +73,7 @@ impl<T: Send + 'static> RunReader<T> {
     fn lane_mut(&mut self, key: u32) -> Option<&mut Consumer<T>> {
         match &mut self.current {
             Some(current) if current.key == key => Some(&mut current.lane),
-            _ => self.other_lanes[key as usize].as_mut(),
+            _ => self.other_lanes.get_mut(key as usize)?.as_mut(),
         }
     }
 }
