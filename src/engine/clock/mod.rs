@@ -35,6 +35,8 @@ pub use record::ClockRecord;
 pub use seq::Seq;
 pub use seq_cell::{SeqCell, SeqState, Withdrawal};
 
+use crossbeam_utils::CachePadded;
+
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{CLOCK_SEATS, Ordering::Relaxed};
 
@@ -52,11 +54,11 @@ const _: () = assert!(CLOCK_SEATS as u64 <= NO_SEAT);
 #[repr(C, align(128))]
 pub struct ClockCell {
     word: AtomicU64,
-    /// The clock when the count was 0.
-    start: u64,
     /// The bits of the count. The word of a follower has no tag, since its clock can jump to any number.
     count_bits: u64,
     seats: [AtomicU64; CLOCK_SEATS],
+    /// The clock when the count was 0. A claim reads it next, when another core may have taken the word's line.
+    start: CachePadded<u64>,
 }
 
 impl ClockCell {
@@ -72,14 +74,14 @@ impl ClockCell {
 
     fn with(word: u64, start: u64, count_bits: u64) -> Self {
         let seats = std::array::from_fn(|_| AtomicU64::new(seq_cell::FREE));
-        Self { word: AtomicU64::new(word), start, count_bits, seats }
+        Self { word: AtomicU64::new(word), count_bits, seats, start: CachePadded::new(start) }
     }
 
     /// Returns the last number that was claimed. Wait-free.
     #[inline]
     pub fn now(&self) -> u64 {
         // Acquire: pairs with the claims. What was done before a claim up to this number is visible.
-        self.start + (self.word.load(ord!("clock.now", Acquire)) & self.count_bits)
+        *self.start + (self.word.load(ord!("clock.now", Acquire)) & self.count_bits)
     }
 
     /// Claims `len` numbers for a run, and returns the first. Wait-free.
@@ -88,7 +90,7 @@ impl ClockCell {
         // Release: pairs with `now`, whose caller sees the shard's floor. Acquire: the receiver of the run sees the
         // marks and states with lower numbers.
         let before = self.word.fetch_add(len, ord!("clock.run.claim", AcqRel));
-        self.start + (before & COUNT) + 1
+        *self.start + (before & COUNT) + 1
     }
 
     /// Claims one number for an event that no other thread knows of. None if the engine is closed. Lock-free.
@@ -97,7 +99,7 @@ impl ClockCell {
         let next = |word| (tag(word) != CLOSED).then_some(word + 1);
         // AcqRel: as in `claim_run`. Relaxed on failure: the loop tries again.
         let before = self.word.fetch_update(ord!("clock.one.claim", AcqRel), Relaxed, next).ok()?;
-        Some(self.start + (before & COUNT) + 1)
+        Some(*self.start + (before & COUNT) + 1)
     }
 
     /// Moves the clock of a follower. Everything up to `seq` was handed out before.

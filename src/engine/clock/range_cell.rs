@@ -57,7 +57,7 @@ impl RangeCell {
             // very value. Relaxed on failure: the loop tries again.
             let take_over = ord!("clock.range.take_over", Release);
             if clock.word.compare_exchange(word, word + self.len, take_over, Relaxed).is_ok() {
-                return Some(clock.start + (word & COUNT) + 1);
+                return Some(*clock.start + (word & COUNT) + 1);
             }
         }
     }

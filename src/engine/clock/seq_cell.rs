@@ -139,7 +139,7 @@ impl SeqCell {
         }
 
         // Release: pairs with `load`. Relaxed on failure: the cell is loaded again.
-        let seq = clock.start + proposal / 2;
+        let seq = *clock.start + proposal / 2;
         self.0.compare_exchange(claiming, seq, ord!("mark.number.help", Release), Relaxed).ok();
         self.load()
     }
@@ -248,7 +248,7 @@ impl ClockCell {
             // Release: pairs with `load_seat`. That thread sees that the seat's earlier claim is over.
             self.seats[index].store(2 * count, ord!("clock.seat.propose", Release));
             if self.try_replace(word, (index as u64) << TAG_SHIFT | count) {
-                return Some(self.start + count);
+                return Some(*self.start + count);
             }
         }
     }
