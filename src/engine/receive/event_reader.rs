@@ -20,11 +20,6 @@ use crate::sync::{Arc, drop_catching};
 /// See the module's documentation. What each message needs is next to the first fields of `runs`.
 #[repr(C)]
 pub(super) struct EventReader<T> {
-    pub(super) shard: Arc<Shard>,
-    /// What is left to return after a stage in front of this receiver has ended early.
-    pub(super) last_notice: Option<Box<LastNotice>>,
-    /// The highest result of [`caught_up_to`](Self::caught_up_to).
-    pub(super) caught_up: Seq,
     /// The receiver was closed when it last looked at the clock, so it returns no further clock.
     last_clock_returned: bool,
     /// The batch that is under way has looked for messages itself, or has waited for them. So it need not look again.
@@ -36,6 +31,11 @@ pub(super) struct EventReader<T> {
     /// The sequence number of the last event that was returned.
     pub(super) last_seq: Seq,
     pub(super) runs: RunReader<T>,
+    pub(super) shard: Arc<Shard>,
+    /// What is left to return after a stage in front of this receiver has ended early.
+    pub(super) last_notice: Option<Box<LastNotice>>,
+    /// The highest result of [`caught_up_to`](Self::caught_up_to).
+    pub(super) caught_up: Seq,
 }
 
 impl<T: Send + 'static> EventReader<T> {

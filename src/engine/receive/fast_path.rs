@@ -62,7 +62,9 @@ impl<T: Send + 'static> EventReader<T> {
     fn count_plain_use(&mut self) -> Option<()> {
         let uses = self.fast_path_uses.as_mut().filter(|_| self.dependencies.is_none())?;
         let next = uses.wrapping_add(1);
-        (!next.is_multiple_of(USES_PER_FULL_PASS)).then(|| *uses = next)
+        let is_plain = !next.is_multiple_of(USES_PER_FULL_PASS)
+            || !next.is_multiple_of(USES_PER_SWEEP) && self.runs.has_one_lane();
+        is_plain.then(|| *uses = next)
     }
 
     /// Finds a message in the inbox, or in any lane that allows the fast path. False if that takes a pass.

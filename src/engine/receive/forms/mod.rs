@@ -125,6 +125,7 @@ pub(super) enum CallStep {
 
 /// Where a receiver or a merge waits, and what its task has done.
 #[derive(Default)]
+#[repr(C)] // the fast path writes the last field
 pub(super) struct Waiter {
     /// None for a merge of nothing, which is closed.
     pub(super) shard: Option<Arc<Shard>>,

@@ -59,6 +59,8 @@ pub(super) struct RunReader<T> {
     was_parked: bool,
     /// A look has freed an inbox entry for which a lane was waiting.
     pub(super) has_unblocked_lane: bool,
+    /// Set before the first use of `notice` or `overflow`. Most receivers never read the cache lines of those two.
+    may_hold_back: bool,
     pub(super) pace: Pace,
     shard: Arc<Shard>,
     /// Two parts of `shard`, one load closer.
@@ -66,13 +68,13 @@ pub(super) struct RunReader<T> {
     global: Arc<Global>,
     /// The parker of the inbox, with the doorbell.
     parker: Arc<Parker>,
+    rung: RungKeys,
+    inbox: InboxReader,
+
     /// The notice that comes next, and its sequence number.
     notice: Option<(u64, NextNotice)>,
     /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
     overflow: VecDeque<Run>,
-    rung: RungKeys,
-    inbox: InboxReader,
-
     /// The other lanes that have had a run, by key. The current lane has an empty place, unless it is the only one.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
@@ -116,6 +118,7 @@ impl<T: Send + 'static> RunReader<T> {
         let mut reader = Self {
             overflow: endpoint.inbox.new_spare_queue(),
             gap: endpoint.inbox.skips().then(Gap::new),
+            may_hold_back: endpoint.inbox.skips(),
             board: shard.board().clone(),
             global: shard.global.clone(),
             shard,
@@ -406,7 +409,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// passed a barrier that pairs with the passes'.
     #[inline(always)]
     pub(super) fn has_pending(&self) -> bool {
-        !self.overflow.is_empty() | self.notice.is_some() | self.inbox.has_next()
+        self.holds_back() | self.inbox.has_next()
     }
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or

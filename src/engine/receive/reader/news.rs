@@ -47,6 +47,12 @@ impl<T: Send + 'static> RunReader<T> {
         self.parker.doorbell.has_rung(&self.rung)
     }
 
+    /// Whether the receiver knows no lane beside the current one.
+    #[inline]
+    pub(in crate::engine::receive) fn has_one_lane(&self) -> bool {
+        self.other_lane_count == 0
+    }
+
     /// Whether only the current lane can have a message whose sender has not requested a pass.
     #[inline]
     pub(in crate::engine::receive) fn is_current_alone(&self) -> bool {
@@ -57,7 +63,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     pub(in crate::engine::receive) fn are_others_heard(&self) -> bool {
         let is_current = |&key: &u32| key == self.current_key();
-        self.other_lane_count == 0
+        self.has_one_lane()
             || !self.do_others_stream() && self.lanes_to_rearm.keys().iter().all(is_current)
     }
 

@@ -41,6 +41,7 @@ impl<T: Send + 'static> RunReader<T> {
                 // An entry in the inbox is older than the overflow queue.
                 entry = self.inbox.next();
                 if entry.is_none() {
+                    self.may_hold_back = true;
                     *needs_pass |= self.inbox.take_overflow(&mut self.overflow);
                 }
             }
@@ -60,6 +61,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Finds the notice that comes before a run, or before all runs that can follow. Returns the run if it is first.
     #[cold]
     fn find_notice_before(&mut self, run: Option<Run>, needs_pass: &mut bool) -> Option<Run> {
+        self.may_hold_back = true;
         // First how far runs are handed out, then the look that finds none.
         let is_closed = self.inbox().is_closed() || self.shard.is_poisoned();
         let handed_out = if is_closed { u64::MAX } else { self.handed_out() };
@@ -76,6 +78,18 @@ impl<T: Send + 'static> RunReader<T> {
         }
         run.into_iter().for_each(|run| self.overflow.push_front(run));
         None
+    }
+
+    /// Whether the reader has taken a run or a notice from the inbox, and has not begun or returned it.
+    #[inline(always)]
+    pub(super) fn holds_back(&self) -> bool {
+        let has_any = || !self.overflow.is_empty() || self.notice.is_some();
+        debug_assert!(self.may_hold_back || !has_any(), "the flag is set before each use");
+        self.may_hold_back && {
+            // Otherwise the compiler reads both fields in any case.
+            std::hint::cold_path();
+            has_any()
+        }
     }
 
     /// The sequence number of the notice that comes next, as of the last look.

@@ -97,7 +97,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(always)]
     fn claim(&self, lane: &Consumer<T>) -> SeqClaim {
         debug_assert!(!self.has_more(), "the current run comes first");
-        if !self.overflow.is_empty() || self.notice.is_some() {
+        if self.holds_back() {
             return SeqClaim::default();
         }
         lane.prefetch();
@@ -134,6 +134,7 @@ impl<T: Send + 'static> RunReader<T> {
             // Both reads follow the fence of the claim. A notice may have got a lower number just now.
             let run = Run { key, len: len as u32, first_seq, ..Run::default() };
             if self.inbox().notices.has_any() {
+                self.may_hold_back = true;
                 self.overflow.push_back(run);
             } else {
                 self.begin_run(run);
