@@ -24,6 +24,7 @@ models! {
     a_task_that_parks_seldom_wakes_for_a_free_slot, 3, 10;
     a_sender_on_fences_wakes_for_a_free_slot, 3, 100;
     a_shared_sender_on_fences_wakes_for_a_free_slot, 2, 70;
+    a_broadcaster_on_fences_wakes_for_its_slowest_member, 3, 10;
     a_waiter_on_fences_wakes_for_a_progress, 3, 100;
     a_waiter_meets_the_end_of_the_fences_of_a_progress, 3, 100;
 }
@@ -146,6 +147,23 @@ fn a_shared_sender_on_fences_wakes_for_a_free_slot() {
     let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
     assert_eq!(rx.recv().unwrap().1, 0);
     let _tx = sender.join().unwrap();
+}
+
+/// The member has to see the tail of the last park. For that of the earlier ones, it would not be the slowest.
+fn a_broadcaster_on_fences_wakes_for_its_slowest_member() {
+    must_reach(&["slept"]);
+    let group = engine(1, 2).group::<u64>();
+    let (mut member, mut all) = (group.subscribe(), group.broadcaster());
+    all.send(0).unwrap();
+    for _ in 0..2 {
+        assert!(poll(&mut all.send_async(1), &ThreadWaker::new()).is_pending());
+    }
+    member.recv().unwrap();
+    all.send_stamped(1).unwrap();
+
+    let sender = thread::spawn(move || (block_on(all.send_async(2)).unwrap(), all));
+    assert_eq!(member.recv().unwrap().1, 1);
+    let _all = sender.join().unwrap();
 }
 
 /// A receiver that has taken the first of three messages, and passes a fence when it publishes its progress. It ends

@@ -4,7 +4,7 @@
 
 use std::pin::pin;
 
-use mainspring::{Drive, Engine, Event, Merge, Seq, parts};
+use mainspring::{Drive, Engine, Event, Merge, Receiver, Seq, parts};
 
 use crate::support::executors::{counter, poll_once, poll_until_asleep};
 
@@ -89,6 +89,32 @@ fn a_wait_for_free_slots_passes_none() {
     assert_no_heavy_barrier(|| {
         park(outbox.send_next_async(to, 0), || _ = member.recv().unwrap()).unwrap();
     });
+}
+
+/// Each wake-up without a free slot would be followed by a park, which asks all members for fences.
+#[test]
+fn only_the_slowest_member_wakes_a_broadcaster() {
+    let reads: [fn(&mut Receiver<u64>); 3] = [
+        |member| _ = member.recv().unwrap(),
+        |member| drop(member.recv_ref().unwrap()),
+        |member| _ = member.recv_batch(2, |_, _| {}).unwrap(),
+    ];
+    for read in reads {
+        let group = Engine::builder().capacity(8).build().unwrap().group();
+        let (mut fast, mut slow) = (group.subscribe(), group.subscribe());
+        let mut all = group.broadcaster();
+        all.send_batch(0..8).unwrap();
+        read(&mut fast);
+
+        let ((waker, wakes), mut sending) = (counter(), pin!(all.send_async(8)));
+        poll_until_asleep(&mut sending, &waker);
+        let before = wakes.count();
+        read(&mut fast);
+        assert_eq!(wakes.count(), before);
+        read(&mut slow);
+        assert_eq!(wakes.count(), before + 1);
+        assert!(poll_once(&mut sending, &waker).is_ready());
+    }
 }
 
 #[test]

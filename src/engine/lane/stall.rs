@@ -12,6 +12,9 @@
 //! (`wait/parker.rs`). Then the receiver passes a fence each time that it frees slots, and the sender needs no further
 //! heavy barrier. The sender takes its announcement back when it has not parked for a while. From then on the receiver
 //! reads nothing but one word that is seldom written.
+//!
+//! A broadcaster waits for its slowest subscribers, so only those wake it. After a wake-up by a faster one it would
+//! park again at once, and ask all of them for fences.
 
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
@@ -83,7 +86,7 @@ impl SenderWaits {
 
     #[inline]
     fn has_parked_lately(&self, tail: u64) -> bool {
-        // Relaxed: only the sender uses it.
+        // Relaxed: the sender reads its own store.
         let parked_at = self.parked_at.load(Relaxed);
         parked_at > 0 && tail <= parked_at + FENCED_MESSAGES
     }
@@ -129,7 +132,16 @@ impl SenderWaits {
     #[inline]
     pub(super) fn wake_sender(&self, parker: &Arc<Parker>) {
         if self.may_sender_wait() {
-            self.wake_parked_sender(parker);
+            self.wake_parked_sender(parker, 0);
+        }
+    }
+
+    /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
+    /// which the earlier head has made the lane full.
+    #[inline(always)]
+    pub(super) fn wake_broadcaster(&self, parker: &Arc<Parker>, full_at: impl FnOnce() -> u64) {
+        if self.may_sender_wait() {
+            self.wake_parked_sender(parker, full_at());
         }
     }
 
@@ -157,8 +169,9 @@ impl SenderWaits {
 
     #[cold]
     #[inline(never)]
-    fn wake_parked_sender(&self, parker: &Arc<Parker>) {
-        if self.is_sender_parked(parker) {
+    fn wake_parked_sender(&self, parker: &Arc<Parker>, tail_min: u64) {
+        // Relaxed: it is part of the announcement, so the same barriers order it.
+        if self.is_sender_parked(parker) && self.parked_at.load(Relaxed) >= tail_min {
             parker.wake();
         }
     }

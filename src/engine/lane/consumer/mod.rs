@@ -12,7 +12,7 @@
 //! meanwhile ([`subscriber`](super::subscriber)). Either can borrow the message in its slot instead.
 //!
 //! [`fences`] says for how long the sender rings, or passes fences, for this receiver. [`recall`] lets the sender
-//! withdraw messages. [`prefetch`] fetches slots before they are read.
+//! withdraw messages. [`prefetch`] fetches slots before they are read, and [`release`] frees them afterwards.
 //!
 //! *Panics.* A message counts as read before any user code runs (`clone`, a closure, a destructor). So no message is
 //! read twice if that code panics.
@@ -20,6 +20,7 @@
 mod fences;
 mod prefetch;
 mod recall;
+mod release;
 
 pub(crate) use fences::SenderFences;
 
@@ -47,6 +48,8 @@ pub(crate) struct Consumer<T> {
     cursor: Option<Arc<SubscriberCursor>>,
     /// Messages that were granted, and that the subscriber must not read since it was removed, or has to skip.
     missed: u64,
+    /// The head of a subscriber when it last checked for a parked broadcaster, or less.
+    freed: u64,
     pub(crate) fences: SenderFences,
 }
 
@@ -56,7 +59,17 @@ impl<T> Consumer<T> {
         let head = cursor.as_ref().map_or(0, |cursor| cursor.start());
         let fences = SenderFences::new(&lane.state, head);
         let lane = LaneRef::new(lane);
-        Self { lane, head, granted: head, movable: 0, owes_slots: false, cursor, missed: 0, fences }
+        Self {
+            lane,
+            head,
+            granted: head,
+            movable: 0,
+            owes_slots: false,
+            cursor,
+            missed: 0,
+            freed: 0,
+            fences,
+        }
     }
 
     #[inline]
@@ -134,7 +147,7 @@ impl<T> Consumer<T> {
             return None;
         }
         let message = self.lane.clone_at(cursor, &mut self.head, next_seq(), lost);
-        self.state().wake_sender();
+        self.wake_broadcaster();
         Some(message)
     }
 
@@ -322,32 +335,6 @@ impl<T> Consumer<T> {
             f(unsafe { borrow_slot(slot) });
         }
         slots.len()
-    }
-
-    /// Frees the slots of the messages that were read.
-    #[inline]
-    pub(crate) fn release_slots(&mut self) {
-        if self.owes_slots {
-            self.owes_slots = false;
-            match &self.cursor {
-                None => self.state().publish_head(self.head),
-                Some(cursor) => cursor.advance(self.head),
-            }
-            self.state().wake_sender();
-        }
-    }
-
-    /// Returns how many messages a single receiver was lent and has forgotten, and that are still in their slots.
-    pub(crate) fn forgotten(&self) -> u64 {
-        if self.owes_slots && self.cursor.is_none() { self.head - self.state().head() } else { 0 }
-    }
-
-    /// Notes that the lane has ended, and that all of it was read.
-    pub(crate) fn finish(&self) {
-        if let Some(cursor) = &self.cursor {
-            cursor.finish_at(self.head);
-            self.state().wake_sender();
-        }
     }
 }
 
