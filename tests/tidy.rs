@@ -41,7 +41,7 @@ const UNSAFE: &[&str] = &[
     "src/object/registry.rs",
     "src/sp/transport/system.rs",
     "src/supervise/handler.rs",
-    "src/sync/prefetch.rs",
+    "src/sync/cache.rs",
     "src/sync/signals.rs",
     "benches/slots.rs",
     "perf/c/src/shell.rs",
