@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use mainspring::{
-    Broadcaster, Engine, Event, Group, Merge, Notice, Receiver, Seq, Skipped, TryRecvError,
+    Broadcaster, Drive, Engine, Event, Group, Merge, Notice, Receiver, Seq, Skipped, TryRecvError,
     TrySendError,
 };
 
@@ -345,5 +345,28 @@ fn threads_report_each_gap_exactly() {
             feeds.into_iter().for_each(|feed| feed.join().unwrap().unwrap());
             assert_gaps_are_exact(&chart.join().unwrap(), &all);
         });
+    }
+}
+
+#[test]
+fn the_pass_that_allows_a_skip_wakes_the_broadcaster() {
+    for has_desk in [false, true] {
+        let engine = Engine::builder().capacity(8).drive(Drive::manual(|| {})).build().unwrap();
+        let quotes = engine.group();
+        let (_chart, mut desk) =
+            (quotes.subscribe_skipping(), has_desk.then(|| quotes.subscribe()));
+        let mut feed = quotes.broadcaster();
+        engine.run_until_idle();
+        send_all(&mut feed, 0..1);
+        engine.run_until_idle();
+        desk.iter_mut().for_each(|desk| assert_eq!(read_all(desk), [0]));
+        send_all(&mut feed, 1..8);
+
+        let ((waker, wakes), mut sending) = (counter(), feed.send_async(8));
+        poll_until_asleep(&mut sending, &waker);
+        let before = wakes.count();
+        engine.run_until_idle();
+        assert_eq!(wakes.count(), before + 1);
+        assert_eq!(poll_once(&mut sending, &waker), Poll::Ready(Ok(())));
     }
 }

@@ -73,8 +73,10 @@ fn assign_run(
     }
     let (is_known, never_waits) = (source.assigned > 0, source.ended || source.is_reserved);
     end_wait(id, sources, destinations);
-    if members.iter().all(|member| member.start > start) {
-        // No receiver will report free slots to the writer.
+    // The numbers alone can free slots: of messages that no member gets, and of those that a skipping member can lose
+    // now. No receiver reports these slots to the writer.
+    let is_for_none = members.iter().all(|member| member.start > start);
+    if is_for_none || members.iter().any(|member| member.cursor.skips()) {
         sources.wake_writer(id);
     }
     // No receiver knows a lane that has had no message.
