@@ -27,7 +27,7 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("lingering",     &[case("latency-under-load").setting(AT_RATE[0]).per("latency p50")]),
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4"), case("by-turn")]),
-    ("pacing",        &[case("one-to-one"), case("polled-stream")]),
+    ("pacing",        &[case("one-to-one"), case("polled-stream"), case("four-shared-to-one")]),
     ("prefetch",      &[case("ping-pong").per("trip p50"), case("channels").setting("10000")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),

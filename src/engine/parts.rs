@@ -97,6 +97,11 @@ pub fn begin_run_and_spin<T: Send + 'static>(receiver: &mut crate::Receiver<T>) 
     receiver.begin_run_and_spin();
 }
 
+/// Returns whether a blocking call of a receiver may pause before it looks for the next run.
+pub fn is_pause_due<T: Send + 'static>(receiver: &crate::Receiver<T>) -> bool {
+    receiver.is_pause_due()
+}
+
 /// Returns how many changes of the topology wait for the next pass.
 pub fn pending_changes(engine: &Engine) -> usize {
     engine.shard.pending_changes()

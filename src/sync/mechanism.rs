@@ -12,7 +12,7 @@ pub(crate) enum Mechanism {
     FastPath,
     /// After a burst, a receiver waits for several messages.
     Coalescing,
-    /// A sender that finds only a few free slots pauses.
+    /// A sender that finds only a few free slots pauses. So does a receiver after a short burst from a shared sender.
     Pacing,
     /// The fast path has the processor fetch its cache lines all at once.
     Prefetch,

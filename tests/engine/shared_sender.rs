@@ -2,6 +2,7 @@
 
 mod foreign;
 mod memory;
+mod pacing;
 mod storm;
 
 use std::pin::Pin;

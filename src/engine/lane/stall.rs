@@ -67,12 +67,14 @@ impl StallCount {
     }
 }
 
-/// What the sender of a lane may be parked for. Only the sender writes it.
+/// What the sender of a lane may wait for. Only the sender writes it.
 #[derive(Default)]
 pub(crate) struct SenderWaits {
     for_slots: AtomicU8,
     /// Whether the sender has ever parked for a sequence number.
     for_seq: AtomicBool,
+    /// Whether the sender is a `SharedSender`, which takes a lock for each message.
+    for_lock: AtomicBool,
     /// The lane's tail when the sender last parked for free slots, or 0.
     parked_at: AtomicU64,
 }
@@ -119,6 +121,19 @@ impl SenderWaits {
     pub(crate) fn announce_seq_wait(&self) {
         // Relaxed: the fence orders it.
         self.for_seq.store(true, Relaxed);
+    }
+
+    /// Tells the receiver that the sender takes a lock for each message from now on.
+    pub(crate) fn announce_lock(&self) {
+        // Relaxed: a hint, on which only a pause depends.
+        self.for_lock.store(true, Relaxed);
+    }
+
+    /// Whether the sender takes a lock for each message.
+    #[inline]
+    pub(crate) fn takes_lock(&self) -> bool {
+        // Relaxed: see `announce_lock`.
+        self.for_lock.load(Relaxed)
     }
 
     /// Whether the sender may wait for a sequence number. Meaningful after a fence.

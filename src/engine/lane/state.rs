@@ -136,7 +136,7 @@ impl LaneState {
         &self.parker
     }
 
-    /// Returns what the sender may be parked for.
+    /// Returns what the sender may wait for.
     #[inline]
     pub(crate) fn waits(&self) -> &SenderWaits {
         &self.sender_waits

@@ -413,6 +413,11 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         }
     }
 
+    #[inline(always)]
+    fn pause_if_due(&mut self) {
+        self.runs.pause_if_due();
+    }
+
     #[inline]
     fn spin(&mut self) -> bool {
         self.spin_on_lane()

@@ -18,10 +18,7 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, Mechanism, PACING_PAUSES, pause};
-
-/// A sender that finds this many free slots never pauses.
-const FEW_SLOTS_MAX: u64 = 64;
+use crate::sync::{Arc, Mechanism, PACING_PAUSES, PACING_SLOTS_MAX, pause};
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
 ///
@@ -92,7 +89,7 @@ pub(crate) fn finish_publish_locked<T>(
 #[inline]
 pub(super) fn find_free_slot_and_pace<T>(producer: &mut Producer<T>) -> bool {
     let is_free = producer.find_free_slot();
-    let few = (producer.capacity() / 16).min(FEW_SLOTS_MAX);
+    let few = (producer.capacity() / 16).min(PACING_SLOTS_MAX);
     if is_free && producer.free_slots() < few && Mechanism::Pacing.is_on() {
         (0..PACING_PAUSES).for_each(|_| pause());
     }

@@ -77,6 +77,12 @@ impl<T> Consumer<T> {
         self.lane.state()
     }
 
+    /// Returns how many messages the lane can hold.
+    #[inline]
+    pub(crate) fn capacity(&self) -> u64 {
+        self.lane.slot_count()
+    }
+
     /// Whether the lane has ended, or has a message that no run has named.
     #[inline]
     pub(crate) fn has_news(&self) -> bool {

@@ -82,6 +82,9 @@ pub(super) trait Reader {
 
     // The short cuts of a single receiver.
 
+    /// Lets messages gather before a blocking call for messages looks for them. Calls for events do not pause.
+    fn pause_if_due(&mut self) {}
+
     /// Spins on the lane of the last message. True if there may be something to find.
     fn spin(&mut self) -> bool {
         false

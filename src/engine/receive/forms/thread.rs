@@ -157,6 +157,7 @@ impl Waiter {
         reader: &mut R,
         deadline: Option<Deadline>,
     ) -> Result<(), RecvTimeoutError> {
+        reader.pause_if_due();
         if reader.find_ready() { Ok(()) } else { self.wait_for_message(reader, deadline) }
     }
 

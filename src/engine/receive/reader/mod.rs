@@ -5,13 +5,15 @@
 //!
 //! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
 //! a lane with new messages without a pass, and [`own_runs`] numbers them. [`wake_ups`] prepares the lanes for a park.
-//! [`gaps`] passes over what a skipping member has lost. [`key_set`] is a set of lanes.
+//! [`gaps`] passes over what a skipping member has lost. [`pacing`] pauses after a burst from a shared lane.
+//! [`key_set`] is a set of lanes.
 
 mod gaps;
 mod key_set;
 mod news;
 mod next_run;
 mod own_runs;
+mod pacing;
 mod run_seqs;
 mod wake_ups;
 
@@ -61,6 +63,8 @@ pub(super) struct RunReader<T> {
     pub(super) has_unblocked_lane: bool,
     /// Set before the first use of `notice` or `overflow`. Most receivers never read the cache lines of those two.
     may_hold_back: bool,
+    /// A blocking call [pauses](pacing) before it looks for the next run.
+    pub(super) is_pause_due: bool,
     pub(super) pace: Pace,
     shard: Arc<Shard>,
     /// Two parts of `shard`, one load closer.
@@ -127,6 +131,7 @@ impl<T: Send + 'static> RunReader<T> {
             current: None,
             fast_path_tail: NEVER,
             is_one_by_one: false,
+            is_pause_due: false,
             pace: Pace::AtOnce,
             other_lanes: Vec::new(),
             other_lane_count: 0,
@@ -343,6 +348,7 @@ impl<T: Send + 'static> RunReader<T> {
         } else if !current.lane.fences.are_on() {
             self.streaming.insert(current.key);
         }
+        self.is_pause_due = is_bursty && is_plain && self.needs_pause_after(len);
     }
 
     /// Makes a lane the current one.

@@ -69,6 +69,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let (address, lane) = (sender.address(), sender.writer.producer.lane().state().clone());
         // A forgotten future can have left its waker, which is dropped here, where no lock is held.
         Shard::remove_waker(lane.parker());
+        lane.waits().announce_lock();
         let capacity = sender.capacity() as u64;
         let state = Mutex::new(QueueState::new(sender));
         Arc::new(Self { address, lane, capacity, state, served: AtomicU64::new(0) })
