@@ -100,6 +100,8 @@ impl Run {
 pub(crate) struct Inbox {
     /// The last sequence number that was handed to the receiver.
     last_seq: AtomicU64,
+    /// Whether the receiver has ever had two lanes at once.
+    has_had_two_lanes: AtomicBool,
     pub(crate) notices: NoticeQueue,
     /// How many entries the receiver has read.
     head: LineAligned<AtomicU64>,
@@ -170,6 +172,7 @@ impl Inbox {
             destination_id: AtomicU32::new(NO_DESTINATION),
             parker: Arc::new(Parker::default()),
             last_seq: AtomicU64::new(0),
+            has_had_two_lanes: AtomicBool::new(false),
         })
     }
 
@@ -181,6 +184,19 @@ impl Inbox {
     /// Returns where the receiver waits.
     pub(crate) fn parker(&self) -> &Arc<Parker> {
         &self.parker
+    }
+
+    /// Notes that the receiver gets a lane beside another one. That lane has had no message.
+    pub(crate) fn note_second_lane(&self) {
+        // Relaxed: see `has_had_two_lanes`.
+        self.has_had_two_lanes.store(true, Relaxed);
+    }
+
+    /// Whether the receiver has ever had two lanes at once. Until then, only one lane can ring its doorbell.
+    #[inline(always)]
+    pub(crate) fn has_had_two_lanes(&self) -> bool {
+        // Relaxed: it is written before the second lane rings, so whatever orders that ring orders this, too.
+        self.has_had_two_lanes.load(Relaxed)
     }
 
     /// Whether a thread that must make no system call may write or read the inbox.

@@ -240,6 +240,9 @@ impl Endpoint {
         }
         self.increment_generation();
         let key = u32::try_from(state.lanes.vacant_key()).expect("fewer keys than LANES_MAX");
+        if state.lanes.len() == 1 {
+            self.inbox.note_second_lane();
+        }
         if wants_bell {
             incoming.lane.state().connect_bell(self.inbox.parker(), key);
         }

@@ -44,7 +44,12 @@ impl<T: Send + 'static> RunReader<T> {
     /// Whether another lane than the current one may have rung.
     #[inline(always)]
     pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
-        self.parker.doorbell.has_rung(&self.rung)
+        // The receiver needs the inbox's cache line for each message. With one lane, it can do without the doorbell's.
+        if self.inbox().has_had_two_lanes() || self.current.is_none() {
+            self.parker.doorbell.has_rung(&self.rung)
+        } else {
+            !self.rung.is_empty()
+        }
     }
 
     /// Whether the receiver knows no lane beside the current one.
