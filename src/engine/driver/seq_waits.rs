@@ -124,7 +124,7 @@ impl Condition for LastSeq<'_> {
     }
 
     fn announce(&mut self, _: &Arc<Parker>) -> bool {
-        self.lane.waits().announce_seq_wait();
+        self.lane.announce_seq_wait();
         false
     }
 }

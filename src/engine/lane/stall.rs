@@ -16,6 +16,7 @@
 //! A broadcaster waits for its slowest subscribers, so only those wake it. After a wake-up by a faster one it would
 //! park again at once, and ask all of them for fences.
 
+use super::state::LaneState;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Ordering::Relaxed};
@@ -93,16 +94,6 @@ impl SenderWaits {
         parked_at > 0 && tail <= parked_at + FENCED_MESSAGES
     }
 
-    /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
-    #[inline]
-    pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
-        let is_heavy = self.for_slots() != OFTEN || !self.has_parked_lately(tail);
-        // Relaxed, both: see their readers.
-        self.for_slots.store(if self.has_parked_lately(tail) { OFTEN } else { SELDOM }, Relaxed);
-        self.parked_at.store(tail, Relaxed);
-        is_heavy
-    }
-
     /// Takes the announcement back if the sender has not parked for many messages.
     #[inline]
     pub(super) fn withdraw_slot_wait(&self, tail: u64) {
@@ -115,12 +106,6 @@ impl SenderWaits {
     /// Whether the receiver passes a fence when it frees slots.
     pub(crate) fn has_receiver_fences(&self) -> bool {
         self.for_slots() == OFTEN
-    }
-
-    /// Asks to be woken whenever messages of this lane get their numbers. A fence has to follow.
-    pub(crate) fn announce_seq_wait(&self) {
-        // Relaxed: the fence orders it.
-        self.for_seq.store(true, Relaxed);
     }
 
     /// Tells the receiver that the sender takes a lock for each message from now on.
@@ -136,21 +121,6 @@ impl SenderWaits {
         self.for_lock.load(Relaxed)
     }
 
-    /// Whether the sender may wait for a sequence number. Meaningful after a fence.
-    #[inline]
-    pub(super) fn has_seq_waiter(&self, parker: &Arc<Parker>) -> bool {
-        // Relaxed: the fences of both sides order it.
-        self.for_seq.load(Relaxed) && parker.has_waiter()
-    }
-
-    /// Wakes a sender that waits for free slots, after a head has moved.
-    #[inline]
-    pub(super) fn wake_sender(&self, parker: &Arc<Parker>) {
-        if self.may_sender_wait() {
-            self.wake_parked_sender(parker, 0);
-        }
-    }
-
     /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
     /// which the earlier head has made the lane full.
     #[inline(always)]
@@ -160,16 +130,9 @@ impl SenderWaits {
         }
     }
 
-    /// Returns the parker at which the caller has to wake the sender, after a head has moved. Runs no waker.
-    #[inline]
-    pub(super) fn sender_to_wake(&self, parker: &Arc<Parker>) -> Option<Arc<Parker>> {
-        (self.may_sender_wait() && self.is_sender_parked(parker)).then(|| parker.clone())
-    }
-
     #[inline]
     fn may_sender_wait(&self) -> bool {
-        // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we its announcement.
-        light!("lane.head.light");
+        order_head_before_check();
         self.for_slots() != NOT_PARKING
     }
 
@@ -190,4 +153,75 @@ impl SenderWaits {
             parker.wake();
         }
     }
+}
+
+impl LaneState {
+    /// Announces that the sender is about to park for free slots. True if a heavy barrier has to follow.
+    #[inline]
+    pub(crate) fn announce_slot_wait(&self, tail: u64) -> bool {
+        let waits = self.waits();
+        let (before, is_frequent) = (waits.for_slots(), waits.has_parked_lately(tail));
+        if before == NOT_PARKING {
+            self.note_wait();
+        }
+        // Relaxed, both: see their readers.
+        waits.for_slots.store(if is_frequent { OFTEN } else { SELDOM }, Relaxed);
+        waits.parked_at.store(tail, Relaxed);
+        before != OFTEN || !is_frequent
+    }
+
+    /// Asks to be woken whenever messages of this lane get their numbers. A fence has to follow.
+    pub(crate) fn announce_seq_wait(&self) {
+        self.note_wait();
+        // Relaxed: the fence orders it.
+        self.waits().for_seq.store(true, Relaxed);
+    }
+
+    fn note_wait(&self) {
+        // Relaxed: see `has_sender_waited`.
+        self.receiver.has_sender_waited.store(true, Relaxed);
+    }
+
+    #[inline(always)]
+    fn has_sender_waited(&self) -> bool {
+        // Relaxed: it is part of the announcement, so the same barriers order it.
+        self.receiver.has_sender_waited.load(Relaxed)
+    }
+
+    /// Whether the sender may wait for a sequence number. Meaningful after a fence.
+    #[inline]
+    pub(crate) fn has_seq_waiter(&self) -> bool {
+        // Relaxed: the fences of both sides order it.
+        self.has_sender_waited() && self.waits().for_seq.load(Relaxed) && self.parker.has_waiter()
+    }
+
+    /// Wakes a sender that waits for free slots, after a head has moved.
+    #[inline]
+    pub(crate) fn wake_sender(&self) {
+        if self.waits().may_sender_wait() {
+            self.waits().wake_parked_sender(&self.parker, 0);
+        }
+    }
+
+    /// The same after a single message. If the sender has never waited, this reads only the cache line of the head.
+    #[inline(always)]
+    pub(super) fn wake_sender_after_single(&self) {
+        order_head_before_check();
+        if self.has_sender_waited() {
+            self.wake_sender();
+        }
+    }
+
+    /// Returns the parker at which the caller has to wake the sender, after a head has moved. Runs no waker.
+    #[inline]
+    pub(crate) fn sender_to_wake(&self) -> Option<Arc<Parker>> {
+        let (waits, parker) = (self.waits(), &self.parker);
+        (waits.may_sender_wait() && waits.is_sender_parked(parker)).then(|| parker.clone())
+    }
+}
+
+#[inline(always)]
+fn order_head_before_check() {
+    // Pairs with the heavy barrier of a sender that finds the lane full: it sees the head, or we its announcement.
+    light!("lane.head.light");
 }

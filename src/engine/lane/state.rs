@@ -89,6 +89,8 @@ pub(super) struct ReceiverLine {
     assigned: AtomicU64,
     /// The sequence number of the last of them.
     last_seq: AtomicU64,
+    /// Whether the sender has ever announced a wait. Until then, a single message needs no look at `sender_waits`.
+    pub(super) has_sender_waited: AtomicBool,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.
@@ -439,7 +441,6 @@ impl LaneState {
     #[inline(always)]
     pub(super) fn prefetch(&self) {
         prefetch(&raw const self.receiver);
-        prefetch(&raw const self.sender_waits);
     }
 
     /// Frees the slots before `head`.
@@ -447,24 +448,6 @@ impl LaneState {
     pub(crate) fn publish_head(&self, head: u64) {
         // Release: pairs with `head`: the messages were moved out before the sender writes to their slots.
         self.receiver.head.store(head, ord!("lane.head.publish", Release));
-    }
-
-    /// Wakes a sender that waits for free slots, after a head has moved.
-    #[inline]
-    pub(crate) fn wake_sender(&self) {
-        self.waits().wake_sender(&self.parker);
-    }
-
-    /// The same, but returns the parker for the caller to wake.
-    #[inline]
-    pub(crate) fn sender_to_wake(&self) -> Option<Arc<Parker>> {
-        self.waits().sender_to_wake(&self.parker)
-    }
-
-    /// Whether the sender may wait for a sequence number. Meaningful after a fence.
-    #[inline]
-    pub(crate) fn has_seq_waiter(&self) -> bool {
-        self.waits().has_seq_waiter(&self.parker)
     }
 
     /// Returns how many messages have sequence numbers, for a caller that has synchronised with the last pass.

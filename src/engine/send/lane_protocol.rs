@@ -178,7 +178,7 @@ impl<T> Condition for FreeSlots<'_, T> {
     }
 
     fn announce(&mut self, _: &Arc<Parker>) -> bool {
-        self.0.state().waits().announce_slot_wait(self.0.tail())
+        self.0.state().announce_slot_wait(self.0.tail())
     }
 
     fn backpressure(&self) -> Option<&dyn Backpressure> {

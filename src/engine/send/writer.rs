@@ -322,7 +322,7 @@ impl Condition for SeqDecided<'_> {
     }
 
     fn announce(&mut self, _: &Arc<Parker>) -> bool {
-        self.lane.waits().announce_seq_wait();
+        self.lane.announce_seq_wait();
         false
     }
 }

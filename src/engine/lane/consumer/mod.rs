@@ -123,7 +123,7 @@ impl<T> Consumer<T> {
     #[inline(always)]
     pub(crate) fn grant_and_pop(&mut self, seq: Seq) -> Option<(Seq, T)> {
         self.grant(1);
-        self.pop_moved(|| seq)
+        self.pop_moved_and(|| seq, LaneState::wake_sender_after_single)
     }
 
     /// Returns the position after the last message that was granted.

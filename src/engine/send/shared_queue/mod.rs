@@ -209,10 +209,10 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut has_moved = state.move_to_lane(effects);
         while let Some(kind) = state.waits_for().filter(|_| !effects.run_pass) {
             let is_heavy = if kind == WaitFor::OwnSeq {
-                self.lane.waits().announce_seq_wait();
+                self.lane.announce_seq_wait();
                 false
             } else {
-                self.lane.waits().announce_slot_wait(self.lane.published().0)
+                self.lane.announce_slot_wait(self.lane.published().0)
             };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
             Shard::park_waker(parker, Waker::from(self.clone()), kind, is_heavy);
