@@ -22,6 +22,7 @@ const COLUMNS_MAX: usize = 120;
 const UNSAFE: &[&str] = &[
     "src/command/route/output/stdout.rs",
     "src/command/signal.rs",
+    "src/engine/driver/lock.rs",
     "src/engine/lane/consumer/mod.rs",
     "src/engine/lane/producer.rs",
     "src/engine/lane/ring.rs",

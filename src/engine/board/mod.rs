@@ -42,32 +42,41 @@ pub use report::{HeldUp, LaneStats, ReceiverStats};
 pub(crate) use reservations::{Backlog, Reservation};
 pub(crate) use topology::{Change, Membership, Topology, TopologyGuard};
 
+use std::num::NonZeroU64;
+
 use crossbeam_utils::CachePadded;
 
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
-use crate::engine::wait::{ReadySet, SeqWaiters};
+use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Count, Ordering::Relaxed, WATCHED_SEQS, prefetch};
 use callbacks::CallbackQueue;
 use mark_queue::PendingMarks;
-use reservations::{Reservations, Spares};
+use reservations::{Description, Reservations, Spares};
 
 /// The inputs and outputs of one shard, except lanes and inboxes. Aligned, since each claim writes the floor. What the
 /// fast path needs fills the first cache line.
 #[repr(C, align(64))]
 pub(crate) struct Board {
+    /// The shard's lock. It has the shard's last number while only the fast path has used the shard since its only
+    /// receiver found the inbox empty: see `driver/lock.rs`.
+    pub(crate) lock: CombiningLock<Option<NonZeroU64>>,
     pub(crate) floor: Floor,
-    pub(crate) passes: Count,
     /// Runs that receivers have assigned by the fast path.
     pub(crate) fast_path_runs: Count,
     pub(crate) reservations: Reservations,
     pub(crate) marks: PendingMarks,
+    pub(crate) passes: Count,
     pub(crate) topology: Topology,
     pub(crate) ready: ReadySet,
     /// Requests for a pass.
     pub(crate) requests: Count,
+    pub(crate) description: Description,
     serves_spinning: AtomicBool,
 }
+
+/// The guard of a board's [lock](Board::lock).
+pub(crate) type BoardGuard<'a> = CombiningGuard<'a, Option<NonZeroU64>>;
 
 /// What all shards of an engine share.
 pub(crate) struct Global {
@@ -132,6 +141,7 @@ impl Board {
     /// The board of an empty shard, when the clock is at `seq`.
     pub(crate) fn new(seq: u64) -> Self {
         Self {
+            lock: CombiningLock::new(None),
             floor: Floor::default(),
             reservations: Reservations::default(),
             topology: Topology::new(seq),
@@ -140,6 +150,7 @@ impl Board {
             passes: Count::default(),
             fast_path_runs: Count::default(),
             requests: Count::default(),
+            description: Description::default(),
             serves_spinning: AtomicBool::new(false),
         }
     }
@@ -162,7 +173,7 @@ impl Board {
     /// Has the processor fetch what the fast path needs.
     #[inline(always)]
     pub(crate) fn prefetch(&self) {
-        prefetch(&raw const self.floor);
+        prefetch(&raw const self.lock);
     }
 
     /// Whether no pass or sweep has claimed numbers that are not handed out.
@@ -179,7 +190,7 @@ impl Board {
     pub(crate) fn cap(&self, clock: u64, has_unassigned: impl FnOnce() -> bool) -> u64 {
         let above = self.reservations.cap(clock);
         let is_for_others =
-            above < clock && self.reservations.may_be_for_others() && !has_unassigned();
+            above < clock && self.description.may_be_for_others() && !has_unassigned();
         // The floor last: it covers the runs of a pass that has begun meanwhile.
         self.floor.cap_below(clock, if is_for_others { clock } else { above })
     }

@@ -37,11 +37,16 @@ const OPEN: u64 = NONE - 1;
 /// See the module's documentation.
 pub(crate) struct Reservations {
     above: AtomicU64,
-    /// A [`Backlog`]. Written by the holder of the shard, as is the next field.
+    list: Stack<Arc<Reservation>>,
+}
+
+/// What a sweep has to know of a shard. Written by the holder of the shard.
+#[derive(Default)]
+pub(crate) struct Description {
+    /// A [`Backlog`].
     backlog: AtomicU8,
     /// Whether a reservation may concern only some of the shard's receivers, or none.
     may_be_for_others: AtomicBool,
-    list: Stack<Arc<Reservation>>,
 }
 
 /// The memory of a few reservations, so that a sweep need not allocate.
@@ -74,12 +79,7 @@ pub(crate) enum Backlog {
 
 impl Default for Reservations {
     fn default() -> Self {
-        Self {
-            above: AtomicU64::new(NONE),
-            backlog: AtomicU8::new(Backlog::None as u8),
-            may_be_for_others: AtomicBool::new(false),
-            list: Stack::default(),
-        }
+        Self { above: AtomicU64::new(NONE), list: Stack::default() }
     }
 }
 
@@ -93,24 +93,12 @@ impl Reservations {
         if above < OPEN { clock.min(above) } else { clock }
     }
 
-    /// Whether a reservation that limits the [`cap`](Self::cap) may be for others than a given receiver.
-    pub(crate) fn may_be_for_others(&self) -> bool {
-        // Relaxed: written before the sweep found the shard free. An old value only keeps the cap.
-        self.may_be_for_others.load(Relaxed)
-    }
-
     // The sweep's side.
 
     /// Announces a sweep to the shard's next holder. The caller checks next that the shard is free.
     pub(crate) fn open(&self) {
         // Relaxed: that check releases it.
         self.above.fetch_min(OPEN, Relaxed);
-    }
-
-    pub(crate) fn backlog(&self) -> Backlog {
-        // Relaxed: the caller has found the shard free. If a pass has begun since, the commit fails.
-        [Backlog::None, Backlog::Work, Backlog::OnlyInbox, Backlog::SomeInbox]
-            [usize::from(self.backlog.load(Relaxed))]
     }
 
     /// Lists a reservation whose numbers will be above `clock`. The caller may claim them if it gets the reservation
@@ -147,9 +135,23 @@ impl Reservations {
             }
         }
     }
+}
+
+impl Description {
+    pub(crate) fn backlog(&self) -> Backlog {
+        // Relaxed: the caller has found the shard free. If a pass has begun since, the commit fails.
+        [Backlog::None, Backlog::Work, Backlog::OnlyInbox, Backlog::SomeInbox]
+            [usize::from(self.backlog.load(Relaxed))]
+    }
+
+    /// Whether a reservation that limits the [`cap`](Reservations::cap) may be for others than a given receiver.
+    pub(crate) fn may_be_for_others(&self) -> bool {
+        // Relaxed: written before the sweep found the shard free. An old value only keeps the cap.
+        self.may_be_for_others.load(Relaxed)
+    }
 
     /// Tells the sweeper what a pass has left.
-    pub(crate) fn describe_shard(&self, backlog: Backlog, may_be_for_others: bool) {
+    pub(crate) fn set(&self, backlog: Backlog, may_be_for_others: bool) {
         // Relaxed, both: the release of the shard publishes them.
         self.backlog.store(backlog as u8, Relaxed);
         self.may_be_for_others.store(may_be_for_others, Relaxed);

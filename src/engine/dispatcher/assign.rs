@@ -35,11 +35,10 @@ impl Dispatcher {
 
     /// The first step of each holder of the shard, but for the fast path.
     ///
-    /// It has the fast path look into the inbox again. It also hands out the messages whose numbers sweeps have
-    /// reserved, while the topology is as the sweeps have found it. The next pass reports the wake-ups.
+    /// It hands out the messages whose numbers sweeps have reserved, while the topology is as the sweeps have found
+    /// it. The next pass reports the wake-ups.
     #[inline]
     pub(crate) fn begin_hold(&mut self) {
-        self.is_undisturbed = false;
         if self.board.reservations.is_open() {
             self.run_reserved_turns();
         }

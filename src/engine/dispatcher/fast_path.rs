@@ -5,8 +5,9 @@
 //! little memory: the lane with the message, and the clock. All promises hold.
 //!
 //! The fast path does not touch the dispatcher's table of sources, which would cost two more cache lines. The next pass
-//! reads from the lane how far the fast path has come. The only receiver of a shard does not look into its inbox
-//! again either, until a pass has run. With thousands of channels, each of these lines is a cache miss.
+//! reads from the lane how far the fast path has come. The only receiver of a shard needs neither the dispatcher nor
+//! the entries of its inbox, until a pass has run (`driver/lock.rs`). With thousands of channels, each of these lines
+//! is a cache miss.
 //!
 //! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that
 //! wait for a free entry, and busy lanes with the flag `NEEDS_PASS`. A receiver with lanes that do not ring runs a full
@@ -14,46 +15,86 @@
 
 use super::Dispatcher;
 use super::source::Phase;
-use crate::engine::lane::{Inbox, LaneState};
+use crate::engine::board::Board;
+use crate::engine::clock::ClockCell;
+use crate::engine::lane::{Inbox, InboxReader, LaneState};
+
+/// The numbers that a receiver has assigned to the new messages of one lane.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct OwnRun {
+    pub(crate) len: u64,
+    pub(crate) first_seq: u64,
+}
+
+impl OwnRun {
+    #[inline(always)]
+    pub(crate) fn last_seq(self) -> u64 {
+        self.first_seq + (self.len - 1)
+    }
+}
+
+/// Assigns sequence numbers to the new messages of a lane. None if there are none, or they need a pass.
+///
+/// The caller holds the board's lock, and the inbox has no run. Everything up to the result of `floor` is handed out.
+#[inline(always)]
+pub(crate) fn assign_own_run(
+    lane: &LaneState,
+    inbox: &Inbox,
+    board: &Board,
+    clock: &ClockCell,
+    floor: impl FnOnce() -> u64,
+) -> Option<OwnRun> {
+    let ((tail, ended), assigned) = (lane.published(), lane.assigned_relaxed());
+    // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
+    if ended
+        || tail <= assigned
+        || lane.refuses_fast_path(tail - assigned)
+        || board.marks.has_pending()
+        || board.reservations.is_open()
+    {
+        return None;
+    }
+    let len = tail - assigned;
+    board.fast_path_runs.increment_alone();
+
+    board.floor.begin_claims(floor());
+    let run = OwnRun { len, first_seq: clock.claim_run(len) };
+    lane.set_assigned(tail, run.last_seq());
+    inbox.set_last_seq(run.last_seq());
+    board.floor.end_claims();
+    Some(run)
+}
 
 impl Dispatcher {
-    /// Assigns sequence numbers to the messages of a lane, for its receiver. `has_run` says whether a run is in the
-    /// inbox. Returns how many numbers, and the first. None if the receiver has to read its inbox, or needs a pass.
-    #[inline(always)]
+    /// Assigns sequence numbers to the messages of a lane, for its receiver. None if the receiver has to read its
+    /// inbox, or needs a pass.
+    #[inline]
     pub(crate) fn assign_own_lane(
         &mut self,
         lane: &LaneState,
-        inbox: &Inbox,
-        has_run: impl FnOnce() -> bool,
-    ) -> Option<(u64, u64)> {
-        let mut is_alone = true;
-        if !self.is_undisturbed {
-            std::hint::cold_path();
-            let has_full = self.destinations.has_full();
-            if has_run() || has_full && self.is_blocked(lane) {
-                return None;
-            }
-            is_alone = self.destinations.len() == 1;
-            self.is_undisturbed = is_alone && !has_full;
-        }
-
-        let ((tail, ended), assigned) = (lane.published(), lane.assigned_relaxed());
-        // The marks after the tail: a mark that was submitted before one of these messages has a lower number.
-        if ended
-            || tail <= assigned
-            || lane.refuses_fast_path(tail - assigned)
-            || self.board.marks.has_pending()
-            || self.board.reservations.is_open()
-        {
+        inbox: &InboxReader,
+    ) -> Option<OwnRun> {
+        if inbox.has_next() || self.destinations.has_full() && self.is_blocked(lane) {
             return None;
         }
-        let len = tail - assigned;
-        self.board.fast_path_runs.increment_alone();
-        let first_seq = self.sequencer.assign_at_once(len, is_alone, |last| {
-            lane.set_assigned(tail, last);
-            inbox.set_last_seq(last);
-        });
-        Some((len, first_seq))
+        let clock = &self.global.clock;
+        // For the shard's only receiver, an old number does as the floor. That saves a read of the clock's cache line.
+        let floor = || if self.is_receiver_alone() { self.sequencer.last() } else { clock.now() };
+        let run = assign_own_run(lane, inbox.inbox(), &self.board, clock, floor)?;
+        self.note_fast_path(run.last_seq());
+        Some(run)
+    }
+
+    /// Whether the shard has only one receiver, and no source waits at its inbox.
+    #[inline]
+    pub(crate) fn is_receiver_alone(&self) -> bool {
+        self.destinations.len() == 1 && !self.destinations.has_full()
+    }
+
+    /// Notes the last number that the fast path has assigned.
+    #[inline]
+    pub(crate) fn note_fast_path(&mut self, last: u64) {
+        self.sequencer.set_last(last);
     }
 
     #[cold]

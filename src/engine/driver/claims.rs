@@ -3,12 +3,13 @@
 //! The claiming thread may hold a lock of its own, such as that of a slot. Wakers run user code. So each claim returns
 //! what has to follow as [`Deferred`], and the thread does that when it has released its locks.
 
+use std::num::NonZeroU64;
+
 use super::Shard;
-use super::shards::Locked;
-use crate::engine::board::Global;
+use crate::engine::board::{Board, BoardGuard, Global};
 use crate::engine::clock::Seq;
-use crate::engine::lane::{Inbox, LaneState};
-use crate::sync::prefetch;
+use crate::engine::dispatcher::{OwnRun, assign_own_run};
+use crate::engine::lane::{InboxReader, LaneState};
 
 /// What a thread has to do after a claim, once it has released all its locks.
 #[derive(Clone, Copy, Default)]
@@ -38,35 +39,56 @@ pub(crate) struct SeqClaim {
 }
 
 impl Shard {
-    /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and `has_run` finds no run in
-    /// the inbox. If there are numbers, the call has passed a fence, and the caller wakes a sender that waits for one.
+    /// Assigns numbers to the messages of a lane, for its receiver, if the shard is free and the inbox has no run. If
+    /// there are numbers, the call has passed a fence, and the caller wakes a sender that waits for one.
+    ///
+    /// `board` and `global` are this shard's. With them, most calls read nothing of the shard itself.
     #[inline(always)]
     pub(crate) fn assign_own_lane(
         &self,
         lane: &LaneState,
-        inbox: &Inbox,
+        inbox: &InboxReader,
+        board: &Board,
         global: &Global,
-        has_run: impl FnOnce() -> bool,
     ) -> SeqClaim {
-        let shard = self.live();
-        let Some(dispatcher) = shard.dispatcher.try_lock_at_once() else {
-            return SeqClaim::default();
+        let (shard, board) = match board.lock.is_retired() {
+            true => {
+                let successor = self.last_successor();
+                (successor, &*successor.board)
+            }
+            false => (self, board),
         };
-        let mut held = Locked { shard, dispatcher };
-        let run = held.poison_on_panic(
-            #[inline(always)]
-            |dispatcher| dispatcher.assign_own_lane(lane, inbox, has_run),
-        );
-        let needs_pass = held.dispatcher.release();
+        let Some(mut held) = board.lock.try_lock_at_once() else { return SeqClaim::default() };
+        let (run, needs_pass) = match *held {
+            Some(last) => {
+                let run = assign_own_run(lane, inbox.inbox(), board, &global.clock, || last.get());
+                if let Some(run) = run {
+                    *held = NonZeroU64::new(run.last_seq());
+                }
+                (run, held.release())
+            }
+            None => shard.assign_by_dispatcher(held, lane, inbox),
+        };
+
         let deferred = if run.is_some() { find_waiters(global) } else { Deferred::default() };
-        let (len, first_seq) = run.unwrap_or_default();
+        let OwnRun { len, first_seq } = run.unwrap_or_default();
         SeqClaim { len, first_seq, deferred: Deferred { needs_pass, ..deferred } }
     }
 
-    /// Has the processor fetch what [`assign_own_lane`](Self::assign_own_lane) needs of the shard, but for its board.
-    #[inline(always)]
-    pub(crate) fn prefetch(&self) {
-        prefetch(&raw const self.dispatcher);
+    /// The fast path after a pass, or beside other receivers. Also returns whether a pass was requested meanwhile.
+    #[cold]
+    fn assign_by_dispatcher(
+        &self,
+        held: BoardGuard<'_>,
+        lane: &LaneState,
+        inbox: &InboxReader,
+    ) -> (Option<OwnRun>, bool) {
+        let mut held = self.open(held);
+        let run = held.poison_on_panic(|dispatcher| dispatcher.assign_own_lane(lane, inbox));
+        if let Some(run) = run.filter(|_| held.dispatcher.is_receiver_alone()) {
+            held.dispatcher.leave_to_receiver(run.last_seq());
+        }
+        (run, held.dispatcher.release())
     }
 
     /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.

@@ -95,7 +95,7 @@ impl Shard {
         }
         let mut shard = self;
         while !shard.board.marks.push(mark) {
-            if !shard.dispatcher.is_retired() {
+            if !shard.board.lock.is_retired() {
                 self.global.refuse(mark.whole());
                 return false;
             }

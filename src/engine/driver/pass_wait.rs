@@ -97,7 +97,7 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn is_settled(&self) -> bool {
         // A shard that was absorbed takes the long way, which keeps this free of calls.
-        self.dispatcher.is_in_use()
+        self.board.lock.is_in_use()
             && !self.board.topology.is_pass_due()
             && self.board.has_handed_out_all()
     }
@@ -136,7 +136,7 @@ impl Shard {
         }
         let mut shard = self.live();
         // A shard that is absorbed ends its tickets without a pass.
-        while !shard.pass_or_wait() && shard.dispatcher.is_retired() {
+        while !shard.pass_or_wait() && shard.board.lock.is_retired() {
             shard = shard.live();
         }
     }
@@ -170,7 +170,7 @@ impl Shard {
         let parker = Arc::default();
         let ticket = self.pass_tickets.take(&parker);
         self.request_pass();
-        if self.is_poisoned() || self.dispatcher.is_retired() {
+        if self.is_poisoned() || self.board.lock.is_retired() {
             // The end of a shard wakes only the callers that had their ticket before.
             return false;
         }

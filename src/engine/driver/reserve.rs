@@ -23,7 +23,7 @@ impl Shard {
             let reservations = &shard.board.reservations;
             // The source of a group with an owner waits at no inbox.
             let can_wait = source.tally.get().is_none();
-            match reservations.backlog() {
+            match shard.board.description.backlog() {
                 Backlog::Work => break,
                 Backlog::OnlyInbox if can_wait => break,
                 Backlog::SomeInbox if can_wait => return Reserved::NeedsPass,
@@ -69,10 +69,10 @@ impl Shard {
         let mut shard = self.live();
         loop {
             shard.board.reservations.open();
-            if shard.dispatcher.is_free_or_request() {
+            if shard.board.lock.is_free_or_request() {
                 return Some(shard);
             }
-            if !shard.dispatcher.is_retired() {
+            if !shard.board.lock.is_retired() {
                 return None;
             }
             shard = shard.live();

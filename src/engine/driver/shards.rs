@@ -21,16 +21,15 @@
 
 use std::sync::Arc;
 
+use super::lock::DispatcherGuard;
 use super::{EngineState, Shard};
-use crate::engine::board::TopologyGuard;
-use crate::engine::dispatcher::Dispatcher;
-use crate::engine::wait::CombiningGuard;
+use crate::engine::board::{BoardGuard, TopologyGuard};
 use crate::sync;
 
 /// A shard, and its lock.
 pub(super) struct Locked<'a> {
     pub(super) shard: &'a Shard,
-    pub(super) dispatcher: CombiningGuard<'a, Dispatcher>,
+    pub(super) dispatcher: DispatcherGuard<'a>,
 }
 
 impl Locked<'_> {
@@ -83,12 +82,12 @@ impl Shard {
     /// Returns the shard that does this one's work now: itself, or its last successor.
     #[inline]
     pub(crate) fn live(&self) -> &Self {
-        if self.dispatcher.is_retired() { self.last_successor() } else { self }
+        if self.board.lock.is_retired() { self.last_successor() } else { self }
     }
 
-    fn last_successor(&self) -> &Self {
+    pub(super) fn last_successor(&self) -> &Self {
         let mut shard = self;
-        while shard.dispatcher.is_retired() {
+        while shard.board.lock.is_retired() {
             shard = shard.successor.get().expect("it is set before the lock is retired");
         }
         shard
@@ -99,21 +98,27 @@ impl Shard {
         self.engine.shards.all()
     }
 
+    /// Lends the whole shard to the holder of its lock.
+    #[inline]
+    pub(super) fn open<'a>(&'a self, held: BoardGuard<'a>) -> Locked<'a> {
+        Locked { shard: self, dispatcher: self.dispatcher.open(held) }
+    }
+
     /// Locks the shard if it is free.
     #[inline]
     pub(super) fn try_lock(&self) -> Option<Locked<'_>> {
         let shard = self.live();
-        shard.dispatcher.try_lock().map(|dispatcher| Locked { shard, dispatcher })
+        shard.board.lock.try_lock().map(|held| shard.open(held))
     }
 
     /// Locks the shard, or asks its holder to run a pass.
     pub(super) fn lock_or_request(&self) -> Option<Locked<'_>> {
         let mut shard = self;
         loop {
-            if let Some(dispatcher) = shard.dispatcher.lock_or_request() {
-                return Some(Locked { shard, dispatcher });
+            if let Some(held) = shard.board.lock.lock_or_request() {
+                return Some(shard.open(held));
             }
-            if !shard.dispatcher.is_retired() {
+            if !shard.board.lock.is_retired() {
                 return None;
             }
             shard = shard.last_successor();
@@ -125,7 +130,7 @@ impl Shard {
         let mut shard = self;
         loop {
             let topology = shard.board.topology.lock();
-            if !shard.dispatcher.is_retired() {
+            if !shard.board.lock.is_retired() {
                 return topology;
             }
             shard = shard.last_successor();

@@ -155,6 +155,12 @@ pub struct CombiningGuard<'a, C> {
 }
 
 impl<C> CombiningGuard<'_, C> {
+    /// Whether this is the guard of that lock.
+    #[inline]
+    pub(crate) fn is_of(&self, lock: &CombiningLock<C>) -> bool {
+        std::ptr::eq(self.lock, lock)
+    }
+
     /// Unlocks the value. True if another thread has left a request meanwhile. Then the caller has to call
     /// [`lock_or_request`](CombiningLock::lock_or_request).
     #[inline]

@@ -8,8 +8,7 @@ use crate::engine::board::{Board, Global, Mark, Reservation};
 use crate::sync::Arc;
 use seq_times::SeqTimes;
 
-/// See the module's documentation. What the fast path needs comes first.
-#[repr(C)]
+/// See the module's documentation.
 pub(super) struct Sequencer {
     /// The last number that the shard has claimed. Everything up to it is handed out between two passes.
     last: u64,
@@ -81,24 +80,10 @@ impl Sequencer {
         }
     }
 
-    /// Claims `len` numbers without a pass, and calls `hand_out` with the last. Returns the first.
-    ///
-    /// If the caller is the shard's only receiver, an old number does as the floor. That saves a read of the clock's
-    /// cache line.
-    #[inline(always)]
-    pub(super) fn assign_at_once(
-        &mut self,
-        len: u64,
-        is_alone: bool,
-        hand_out: impl FnOnce(u64),
-    ) -> u64 {
-        let (floor, clock) = (&self.board.floor, &self.global.clock);
-        floor.begin_claims(if is_alone { self.last } else { clock.now() });
-        let first = clock.claim_run(len);
-        self.last = first + (len - 1);
-        hand_out(self.last);
-        floor.end_claims();
-        first
+    /// Notes that the shard has claimed and handed out the numbers up to `last` without a pass.
+    #[inline]
+    pub(super) fn set_last(&mut self, last: u64) {
+        self.last = last;
     }
 
     /// Calls `hand_out` for each reservation that has its numbers. Meanwhile [`assign`](Self::assign) returns these.

@@ -70,10 +70,10 @@ pub(super) struct RunReader<T> {
     /// Two parts of `shard`, one load closer.
     board: Arc<Board>,
     global: Arc<Global>,
+    inbox: InboxReader,
     /// The parker of the inbox, with the doorbell.
     parker: Arc<Parker>,
     rung: RungKeys,
-    inbox: InboxReader,
 
     /// The notice that comes next, and its sequence number.
     notice: Option<(u64, NextNotice)>,

@@ -45,11 +45,8 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(always)]
     pub(in crate::engine::receive) fn has_other_rung(&self) -> bool {
         // The receiver needs the inbox's cache line for each message. With one lane, it can do without the doorbell's.
-        if self.inbox().has_had_two_lanes() || self.current.is_none() {
-            self.parker.doorbell.has_rung(&self.rung)
-        } else {
-            !self.rung.is_empty()
-        }
+        let may_have_others = self.inbox().has_had_two_lanes() || self.current.is_none();
+        may_have_others && self.parker.doorbell.has_rung(&self.rung)
     }
 
     /// Whether the receiver knows no lane beside the current one.

@@ -75,7 +75,6 @@ impl<T: Send + 'static> RunReader<T> {
     /// Has the processor fetch what each claim needs, all at once. No load passes a locked instruction.
     #[inline(always)]
     pub(super) fn prefetch_for_claim(&self) {
-        self.shard.prefetch();
         self.board.prefetch();
         self.inbox.prefetch();
     }
@@ -101,8 +100,7 @@ impl<T: Send + 'static> RunReader<T> {
             return SeqClaim::default();
         }
         lane.prefetch();
-        self.shard
-            .assign_own_lane(lane.state(), self.inbox(), &self.global, || self.inbox.has_next())
+        self.shard.assign_own_lane(lane.state(), &self.inbox, &self.board, &self.global)
     }
 
     /// Whether a claim is for one message, and [`begin_own_run`](Self::begin_own_run) would only grant that.
