@@ -23,6 +23,7 @@ const UNSAFE: &[&str] = &[
     "src/command/route/output/stdout.rs",
     "src/command/signal.rs",
     "src/engine/driver/lock.rs",
+    "src/engine/driver/stock.rs",
     "src/engine/lane/consumer/mod.rs",
     "src/engine/lane/producer.rs",
     "src/engine/lane/ring.rs",

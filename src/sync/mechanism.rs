@@ -24,6 +24,8 @@ pub(crate) enum Mechanism {
     OutboxWindow,
     /// Passes do not poll lanes that were silent for long.
     IdleLanes,
+    /// A large engine allocates the busy parts of many channels at once.
+    Stock,
 }
 
 impl Mechanism {
@@ -43,6 +45,7 @@ impl Mechanism {
             "lingering" => Self::Lingering,
             "outbox-window" => Self::OutboxWindow,
             "idle-lanes" => Self::IdleLanes,
+            "stock" => Self::Stock,
             _ => return None,
         })
     }

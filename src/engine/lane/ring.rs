@@ -107,7 +107,15 @@ impl<T> Lane<T> {
         parker: Arc<Parker>,
         target_log: Option<Arc<TargetLog>>,
     ) -> Arc<Self> {
-        Self::create(capacity, parker, target_log, None)
+        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, None)
+    }
+
+    /// The same for a `Sender`. `place` allocates the lane's state.
+    pub(crate) fn placed(
+        capacity: usize,
+        place: impl FnOnce(LaneState) -> Arc<LaneState>,
+    ) -> Arc<Self> {
+        Self::create(capacity, place(LaneState::new(Arc::default())), None, None)
     }
 
     /// Makes a lane that any number of subscribers can read.
@@ -123,18 +131,18 @@ impl<T> Lane<T> {
     where
         T: Clone + Sync,
     {
-        Self::create(capacity, parker, target_log, Some(T::clone))
+        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, Some(T::clone))
     }
 
     fn create(
         capacity: usize,
-        parker: Arc<Parker>,
+        state: Arc<LaneState>,
         target_log: Option<Arc<TargetLog>>,
         clone: Option<fn(&T) -> T>,
     ) -> Arc<Self> {
         assert!((1..=CAPACITY_MAX).contains(&capacity), "lane of {capacity} slots");
         Arc::new(Self {
-            state: Arc::new(LaneState::new(parker)),
+            state,
             slots: UnsafeCell::new(Box::default()),
             capacity: capacity.next_power_of_two(),
             target_log,
@@ -145,7 +153,8 @@ impl<T> Lane<T> {
 
     /// Makes an empty lane of the same kind and capacity. None if this lane cannot have subscribers.
     pub(crate) fn new_like(&self) -> Option<Arc<Self>> {
-        Some(Self::create(self.capacity, Arc::default(), None, Some(self.clone?)))
+        let (clone, state) = (self.clone?, Arc::new(LaneState::new(Arc::default())));
+        Some(Self::create(self.capacity, state, None, Some(clone)))
     }
 
     /// Returns the indices and flags.

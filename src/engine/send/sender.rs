@@ -69,7 +69,7 @@ pub struct Sender<T: Send + 'static> {
 impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver.
     pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
-        let lane = Lane::new(endpoint.capacity, Arc::default(), None);
+        let lane = Lane::placed(endpoint.capacity, |state| shard.engine.place_lane(state));
         let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
             lane,
             inbox: endpoint.inbox.clone(),

@@ -149,10 +149,10 @@ fn entry_at(entries: &[Entry], position: u64) -> (&Entry, u64) {
 
 impl Inbox {
     /// Makes an inbox of at least `capacity` entries. With `skips`, it is that of a skipping member.
-    pub(crate) fn new(capacity: usize, skips: bool) -> Arc<Self> {
+    pub(crate) fn new(capacity: usize, skips: bool) -> Self {
         assert!((1..=ENTRIES_MAX).contains(&capacity), "inbox of {capacity} entries");
         let capacity = capacity.next_power_of_two();
-        Arc::new(Self {
+        Self {
             entries: (0..capacity.max(2)).map(|_| Entry::default()).collect(),
             capacity,
             head: LineAligned(AtomicU64::new(0)),
@@ -173,7 +173,7 @@ impl Inbox {
             parker: Arc::new(Parker::default()),
             last_seq: AtomicU64::new(0),
             has_had_two_lanes: AtomicBool::new(false),
-        })
+        }
     }
 
     /// Returns a number that no other inbox has at the same time, and that is not 0.

@@ -155,7 +155,7 @@ impl EndpointState {
 
 impl Endpoint {
     pub(crate) fn new(
-        shard: Weak<Shard>,
+        shard: &Arc<Shard>,
         name: Option<Box<str>>,
         ReceiverSpec { capacity, inbox, prefaults, skips }: ReceiverSpec,
     ) -> Arc<Self> {
@@ -170,7 +170,8 @@ impl Endpoint {
             progress: None,
             is_stage: false,
         });
-        let (inbox, forwarded) = (Inbox::new(inbox, skips), ForwardedSeqs::default());
+        let inbox = shard.engine.place_inbox(Inbox::new(inbox, skips));
+        let (shard, forwarded) = (Arc::downgrade(shard), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
         let label = Label::new(name.as_deref(), id);
         let passed_on = AtomicU64::new(NOT_SHARED);
