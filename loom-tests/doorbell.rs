@@ -26,6 +26,7 @@ models! {
     a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
     a_waiter_learns_of_a_first_message, 2, 50;
     a_single_message_of_another_lane_wakes_its_stamping_sender, 2, 50;
+    a_single_message_wakes_a_sender_in_its_first_wait, 2, 20;
     a_single_message_passes_no_notice, 2, 20;
 }
 
@@ -202,6 +203,16 @@ fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
     let (early, mut rx) = receiver.join().unwrap();
     let (seq, _tx) = sender.join().unwrap();
     assert_eq!(early.or_else(|_| rx.try_recv()), Ok((seq, 1)));
+}
+
+/// The sender has never waited before. It can park after the receiver has claimed the number, and before that has freed
+/// the slot.
+fn a_single_message_wakes_a_sender_in_its_first_wait() {
+    let ([mut tx], mut rx) = known_lanes(&engine(1, 2));
+    tx.send(1).unwrap();
+    let sender = thread::spawn(move || (tx.send(2).unwrap(), tx));
+    assert_eq!(rx.try_recv().unwrap().1, 1);
+    let _tx = sender.join().unwrap();
 }
 
 /// The notice has its number, and no pass has followed it yet. So the fast path does not look into the inbox.

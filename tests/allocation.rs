@@ -391,3 +391,22 @@ fn a_small_channel_takes_about_four_kilobytes() {
     let each = bytes / CHANNELS as isize;
     assert!(each <= 4400, "a channel takes {each} bytes");
 }
+
+#[test]
+fn only_a_large_engine_allocates_in_batches_and_it_frees_what_is_left() {
+    // The first engine of a process allocates what all of them share.
+    drop(Engine::new().channel::<usize>());
+    let kept = kept_by(|| {
+        let engine = Engine::builder().capacity(2).inbox(2).build().unwrap();
+        let mut channels = Vec::new();
+        let makes_batch = |_: &usize| asked_by(|| channels.push(engine.channel())).0 > 3 * 256;
+        // The engine's own shard is the first of 1,024.
+        assert_eq!((1..=1500).filter(makes_batch).collect::<Vec<_>>(), [1023, 1023 + 256]);
+
+        for (value, (tx, _)) in channels.iter_mut().enumerate() {
+            tx.send(value).unwrap();
+        }
+        assert!(channels.iter_mut().map(|(_, rx)| rx.try_recv().unwrap().1).eq(0..1500));
+    });
+    assert_eq!(kept, 0);
+}

@@ -28,12 +28,12 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4"), case("by-turn")]),
     ("pacing",        &[case("one-to-one"), case("polled-stream"), case("four-shared-to-one")]),
-    ("stock",         &[case("channels").setting("10000")]),
     ("prefetch",      &[case("ping-pong").per("trip p50"), case("channels").setting("10000")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("thousand-lanes").setting("beside 9992 own")]),
+    ("stock",         &[case("channels").setting("10000")]),
 ];
 
 const BARRIER: &str = "MAINSPRING_BARRIER";

@@ -1,8 +1,8 @@
 //! A shard's dispatcher, behind the lock that is on the shard's board.
 //!
-//! The lock shares its cache line with the floor, and with all else that the fast path needs of the shard. So a receiver
-//! that has a shard to itself locks only the board, and touches no memory of the dispatcher. It leaves its last number
-//! in the lock. Each other holder [opens](DispatcherCell::open) the dispatcher, which takes that number over.
+//! The lock shares its cache line with the floor, and with all else that the fast path needs of the shard. So a
+//! receiver that has a shard to itself touches no memory of the dispatcher. It leaves its last number in the lock. Each
+//! other holder [opens](DispatcherCell::open) the dispatcher, which takes that number over.
 
 use std::num::NonZeroU64;
 use std::ops::{Deref, DerefMut};

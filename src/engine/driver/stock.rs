@@ -1,6 +1,6 @@
 //! Memory for the parts of a channel that each message touches, allocated for many channels at once.
 //!
-//! A small channel takes a page of memory, of which a message touches four cache lines. An allocator such as glibc's
+//! A small channel takes a page of memory, of which a message touches five cache lines. An allocator such as glibc's
 //! places allocations in the order in which they are made. So with thousands of channels, each message would miss the
 //! processor's cache of page addresses. Parts that are allocated together share their pages.
 //!
