@@ -4,7 +4,9 @@ pub use super::board::{Floor, ReadPoints, ReadPointsView};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
 pub use super::lane::Ring;
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
-pub use crate::sync::{at_each_site, barrier_form, heavy_barriers, lane_reads, sites};
+pub use crate::sync::{
+    at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
+};
 
 use super::dispatcher::ActivityLimits;
 use super::handle::{Builder, Engine};
@@ -95,11 +97,6 @@ pub fn hold_shard<T, R>(receiver: &crate::Address<T>, work: impl FnOnce() -> R) 
 /// Has a receiver begin its next run without reading it, and then spin for more, as a wait for an event can.
 pub fn begin_run_and_spin<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
     receiver.begin_run_and_spin();
-}
-
-/// Returns whether a blocking call of a receiver may pause before it looks for the next run.
-pub fn is_pause_due<T: Send + 'static>(receiver: &crate::Receiver<T>) -> bool {
-    receiver.is_pause_due()
 }
 
 /// Returns how many changes of the topology wait for the next pass.

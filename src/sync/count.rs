@@ -70,3 +70,15 @@ pub(super) fn count_heavy_barrier() {
 pub fn heavy_barriers() -> u64 {
     HEAVY_BARRIERS.get()
 }
+
+thread_local!(static BURST_PAUSES: Cell<u64> = const { Cell::new(0) });
+
+/// Counts that the calling thread pauses after a burst from a shared sender.
+pub(crate) fn count_burst_pause() {
+    BURST_PAUSES.set(BURST_PAUSES.get() + 1);
+}
+
+/// Returns how often the calling thread has paused after a burst from a shared sender.
+pub fn burst_pauses() -> u64 {
+    BURST_PAUSES.get()
+}

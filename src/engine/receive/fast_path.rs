@@ -225,9 +225,4 @@ impl<T: Send + 'static> Receiver<T> {
         self.events.runs.find_run();
         self.events.spin_on_lane();
     }
-
-    /// Whether a blocking call may pause before it looks for the next run.
-    pub(crate) fn is_pause_due(&self) -> bool {
-        self.events.runs.is_pause_due
-    }
 }

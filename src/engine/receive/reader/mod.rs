@@ -64,7 +64,7 @@ pub(super) struct RunReader<T> {
     /// Set before the first use of `notice` or `overflow`. Most receivers never read the cache lines of those two.
     may_hold_back: bool,
     /// A blocking call [pauses](pacing) before it looks for the next run.
-    pub(super) is_pause_due: bool,
+    is_pause_due: bool,
     pub(super) pace: Pace,
     shard: Arc<Shard>,
     /// Two parts of `shard`, one load closer.

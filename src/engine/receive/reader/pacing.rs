@@ -8,7 +8,7 @@
 //! while messages come one by one, as they do with a few open requests.
 
 use super::{CurrentLane, ONE_BY_ONE_MAX, RunReader};
-use crate::sync::{Mechanism, PACING_SLOTS_MAX, SHARED_LANE_PAUSES, pause};
+use crate::sync::{Mechanism, PACING_SLOTS_MAX, SHARED_LANE_PAUSES, count_burst_pause, pause};
 
 impl<T: Send + 'static> RunReader<T> {
     /// Whether a pause should follow the burst of `len` messages that has just begun. The pause must neither let the
@@ -39,6 +39,7 @@ impl<T: Send + 'static> RunReader<T> {
         // A lane that has ended needs no pause either. Its word is higher than each position.
         let has_gathered = lane.state().tail_word() > lane.granted() + ONE_BY_ONE_MAX;
         if !has_gathered && !self.has_pending() && !self.has_other_rung() {
+            count_burst_pause();
             (0..SHARED_LANE_PAUSES).for_each(|_| pause());
         }
     }
