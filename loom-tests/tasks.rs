@@ -15,7 +15,7 @@ use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
 
 models! {
-    a_task_wakes_for_each_message, 2, 1600;
+    a_task_wakes_for_each_message, 3, 1600;
     a_task_with_another_waker_wakes, 2, 300;
     a_thread_wakes_after_a_cancelled_task, 2, 2000;
     a_task_wakes_after_a_forgotten_one, 2, 2000;

@@ -7,7 +7,7 @@ use crate::harness::models;
 use crate::promises::engine;
 
 models! {
-    a_parked_receiver_wakes_for_each_message, 2, 400;
+    a_parked_receiver_wakes_for_each_message, 3, 400;
     a_parked_receiver_wakes_for_each_lane, 2, 2800;
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;

@@ -3,8 +3,8 @@
 //! A sender with a bell passes its fence by ringing. Fences cost some nanoseconds a message, and spare the receiver a
 //! heavy barrier when it parks. So they last for a number of messages, and a park renews them.
 
-use crate::engine::lane::stall::FENCED_MESSAGES;
 use crate::engine::lane::state::LaneState;
+use crate::engine::lane::state::stall::FENCED_MESSAGES;
 
 /// See the module's documentation. In each method, `granted` is the position after the receiver's last run.
 pub(crate) struct SenderFences {

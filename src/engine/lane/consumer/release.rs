@@ -1,4 +1,4 @@
-//! How a consumer returns slots to its sender, and wakes a sender that waits for them (`lane/stall.rs`).
+//! How a consumer returns slots to its sender, and wakes a sender that waits for them (`lane/state/stall.rs`).
 
 use super::Consumer;
 

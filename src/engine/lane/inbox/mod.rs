@@ -387,7 +387,6 @@ impl InboxWriter {
 
 /// The receiver's end of an inbox.
 #[repr(C)] // a claim needs only the first field
-#[repr(C)] // the fast path needs only the first field
 pub(crate) struct InboxReader {
     inbox: Arc<Inbox>,
     /// The entries of the inbox, one load closer.

@@ -11,6 +11,10 @@
 //! `tail` and `head` only grow, but for one case: a sender that takes messages back moves its tail back.
 //!
 //! `assigned` can pass a message that is never read, since its receiver has left. `head` never passes `tail`.
+//!
+//! [`stall`] has what the sender may wait for, and wakes it.
+
+pub(super) mod stall;
 
 use std::sync::OnceLock;
 
@@ -19,12 +23,12 @@ use super::flags::{
     RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
-use super::stall::{SenderWaits, StallCount};
 use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Ordering::Relaxed, count_read, prefetch};
+use stall::{SenderWaits, StallCount};
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
 const ENDED: u64 = 1 << 63;
@@ -90,7 +94,7 @@ pub(super) struct ReceiverLine {
     /// The sequence number of the last of them.
     last_seq: AtomicU64,
     /// Whether the sender has ever announced a wait. Until then, a single message needs no look at `sender_waits`.
-    pub(super) has_sender_waited: AtomicBool,
+    has_sender_waited: AtomicBool,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.

@@ -16,13 +16,13 @@
 //! A broadcaster waits for its slowest subscribers, so only those wake it. After a wake-up by a faster one it would
 //! park again at once, and ask all of them for fences.
 
-use super::state::LaneState;
+use super::LaneState;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, Ordering::Relaxed};
 
 /// The fences for this many messages cost about as much as one heavy barrier.
-pub(super) const FENCED_MESSAGES: u64 = 256;
+pub(in crate::engine::lane) const FENCED_MESSAGES: u64 = 256;
 
 /// In `for_slots`: the sender has not parked for many messages.
 const NOT_PARKING: u8 = 0;
@@ -96,7 +96,7 @@ impl SenderWaits {
 
     /// Takes the announcement back if the sender has not parked for many messages.
     #[inline]
-    pub(super) fn withdraw_slot_wait(&self, tail: u64) {
+    pub(in crate::engine::lane) fn withdraw_slot_wait(&self, tail: u64) {
         if self.for_slots() != NOT_PARKING && !self.has_parked_lately(tail) {
             // Relaxed: a receiver that sees the old value looks once too often.
             self.for_slots.store(NOT_PARKING, Relaxed);
@@ -124,7 +124,11 @@ impl SenderWaits {
     /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
     /// which the earlier head has made the lane full.
     #[inline(always)]
-    pub(super) fn wake_broadcaster(&self, parker: &Arc<Parker>, full_at: impl FnOnce() -> u64) {
+    pub(in crate::engine::lane) fn wake_broadcaster(
+        &self,
+        parker: &Arc<Parker>,
+        full_at: impl FnOnce() -> u64,
+    ) {
         if self.may_sender_wait() {
             self.wake_parked_sender(parker, full_at());
         }
@@ -205,7 +209,7 @@ impl LaneState {
 
     /// The same after a single message. If the sender has never waited, this reads only the cache line of the head.
     #[inline(always)]
-    pub(super) fn wake_sender_after_single(&self) {
+    pub(in crate::engine::lane) fn wake_sender_after_single(&self) {
         order_head_before_check();
         if self.has_sender_waited() {
             self.wake_sender();
