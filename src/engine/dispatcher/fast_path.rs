@@ -36,6 +36,8 @@ impl OwnRun {
 /// Assigns sequence numbers to the new messages of a lane. None if there are none, or they need a pass.
 ///
 /// The caller holds the board's lock, and the inbox has no run. Everything up to the result of `floor` is handed out.
+///
+/// Nothing here may panic: a caller without the dispatcher could not end the engine, and would leave the shard locked.
 #[inline(always)]
 pub(crate) fn assign_own_run(
     lane: &LaneState,

@@ -5,6 +5,7 @@
 //!   sender         tail | ENDED, flags         per publication
 //!   receiver       head                        per message, by the receiver
 //!                  assigned, last_seq          per run, by the dispatcher: most often on the receiver's thread
+//!                  has_sender_waited           before a park, by the sender
 //! ```
 //!
 //! [`ring`](super::ring) has the slots. Positions count the messages since the lane began, and never wrap (63 bits).
