@@ -18,7 +18,7 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, Mechanism, PACING_PAUSES, PACING_SLOTS_MAX, pause};
+use crate::sync::{Arc, Mechanism, PACING_PAUSES, PACING_SLOTS_MAX, POLLED_SLOTS_MAX, pause};
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
 ///
@@ -159,7 +159,8 @@ pub(super) struct FreeSlots<'a, T>(pub(super) &'a mut Producer<T>);
 
 impl<T> Condition for FreeSlots<'_, T> {
     fn kind(&self) -> WaitFor {
-        WaitFor::FreeSlots { is_plain: self.0.lane().is_plain() }
+        let is_plain = self.0.lane().is_plain();
+        WaitFor::FreeSlots { is_plain, has_time: is_plain && self.0.capacity() > POLLED_SLOTS_MAX }
     }
 
     fn look(&mut self) -> bool {

@@ -19,6 +19,8 @@ pub(crate) enum WaitFor {
     FreeSlots {
         /// The lane has one receiver, which frees the slots without the help of the sender's passes.
         is_plain: bool,
+        /// That receiver has so much to read that it will not wait for a sender that yields.
+        has_time: bool,
     },
     /// The turn of a value in the queue of a shared sender. The queue waits for the free slots.
     Turn,
@@ -71,7 +73,7 @@ impl WaitFor {
     pub(super) fn polls(self) -> u32 {
         match self {
             Self::Message { pace: Pace::AfterPause, .. } => 1,
-            Self::FreeSlots { .. } | Self::Turn => CAPACITY_POLLS,
+            Self::FreeSlots { has_time: false, .. } | Self::Turn => CAPACITY_POLLS,
             _ => 0,
         }
     }
@@ -83,7 +85,7 @@ impl WaitFor {
 
     /// Whether a receiver ends the wait, and in a sharded engine runs the passes for that itself.
     pub(super) fn is_left_to_receiver(self) -> bool {
-        matches!(self, Self::FreeSlots { is_plain: true } | Self::Turn)
+        matches!(self, Self::FreeSlots { is_plain: true, .. } | Self::Turn)
     }
 
     /// Whether a lock or the waiter's cell orders the publication and the last look. Then no barrier is needed.

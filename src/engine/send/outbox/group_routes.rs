@@ -214,7 +214,7 @@ struct FreeMember<'a, T: Send + 'static> {
 
 impl<T: Send + 'static> Condition for FreeMember<'_, T> {
     fn kind(&self) -> WaitFor {
-        WaitFor::FreeSlots { is_plain: false }
+        WaitFor::FreeSlots { is_plain: false, has_time: false }
     }
 
     #[inline]

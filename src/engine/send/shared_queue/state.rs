@@ -85,7 +85,8 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn waits_for(&self) -> Option<WaitFor> {
         match self.awaits_seq {
             Some(_) => Some(WaitFor::OwnSeq),
-            None => (!self.queued.is_empty()).then_some(WaitFor::FreeSlots { is_plain: true }),
+            None => (!self.queued.is_empty())
+                .then_some(WaitFor::FreeSlots { is_plain: true, has_time: false }),
         }
     }
 
