@@ -65,7 +65,9 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     performance.fill("latency", &block)?;
     let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
 
-    let (engine, bytes) = (record("engine")?, record("bytes")?);
+    let engine = record("engine")?;
+    let bytes =
+        record("bytes")?.zip(engine.as_ref()).map(|(bytes, engine)| bytes.fitted_to(&engine.head));
     let records: Vec<_> = engine.iter().chain(&bytes).collect();
     let highlights = |lists: &[&'static [_]]| match engine {
         Some(_) => headline::block(lists.iter().copied().flatten(), &records),
