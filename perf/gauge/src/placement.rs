@@ -142,9 +142,9 @@ mod tests {
     fn placements_of_two_measurements_match_by_their_round_trips() {
         let one = Placements::find([260.0; 4]);
         let two = Placements::find([35.0, 35.0, 270.0, 270.0]);
-        assert_eq!(one.translate(&two, Placement::Far), Some(Placement::Only));
-        assert_eq!(one.translate(&two, Placement::Near), None);
-        assert_eq!(two.translate(&one, Placement::Only), Some(Placement::Far));
+        assert_eq!(one.translate(&two, Far), Some(Only));
+        assert_eq!(one.translate(&two, Near), None);
+        assert_eq!(two.translate(&one, Only), Some(Far));
         assert_eq!(two.translate(&one, Placement::Any), Some(Placement::Any));
     }
 
