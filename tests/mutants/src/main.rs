@@ -30,6 +30,7 @@
 //! *A new mutant* is an entry in a file of `list/` with the test that has to kill it; then run `cargo seeded NAME`. If
 //! the mutant survives, a test is missing, or the change has no effect and is no mutant.
 
+mod cache;
 mod campaign;
 mod cli;
 mod failure;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use wait_timeout::ChildExt;
 
+use crate::cache::UnfinishedBuild;
 use crate::failure::Failure;
 use crate::list::{Suite, Test};
 use crate::tree::Tree;
@@ -116,15 +117,20 @@ impl Workshop {
             }
             "tests"
         };
-        command.arg("--target-dir").arg(self.builds.join(folder)).args(["--test", test.program()]);
+        let target = self.builds.join(folder);
+        command.arg("--target-dir").arg(&target).args(["--test", test.program()]);
         // Nearly all stays the same from one mutant to the next.
         command.env("CARGO_INCREMENTAL", "1").stdin(Stdio::null());
         command.stderr(self.log(log)?);
+
+        let build = UnfinishedBuild::begin(&target)?;
         let output =
             command.output().map_err(|error| Failure::Program("cargo".to_owned(), error))?;
         if !output.status.success() {
             return Ok(None);
         }
+        build.succeed()?;
+
         let lines = output.stdout.split(|&byte| byte == b'\n');
         let (mut path, mut is_new) = (None, false);
         for line in lines {
