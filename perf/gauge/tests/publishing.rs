@@ -124,6 +124,27 @@ fn a_machine_with_one_placement_has_one_column() {
 }
 
 #[test]
+fn the_readme_takes_bytes_only_from_the_processor_and_the_distance_of_its_table() {
+    let is_in_readme = |line_ns, other_model: Option<&str>| {
+        let mut bytes = engine(&[(9, line_ns, 7.31)]);
+        bytes.head.part = "bytes".into();
+        bytes.comparisons[0].what = "20 to 275 bytes, ns".into();
+        if let Some(model) = other_model {
+            bytes.head.machine.model = model.into();
+        }
+        let repository = Repository::new();
+        repository.store(&engine(&[(9, FAR, 2.0)]));
+        repository.store(&bytes);
+        repository.write().unwrap();
+        assert!(repository.read("docs/performance.md").contains("▲7.31"));
+        repository.read("README.md").contains("▲7.31")
+    };
+    assert!(is_in_readme(FAR, None));
+    assert!(!is_in_readme(NEAR, None));
+    assert!(!is_in_readme(FAR, Some("another processor")));
+}
+
+#[test]
 fn a_figure_of_one_thread_holds_for_both_placements() {
     let mut tally = Tally::new("engine", String::new()).unwrap();
     for (contender, value) in [("mainspring", 400.0), ("peer", 800.0)].repeat(9) {
