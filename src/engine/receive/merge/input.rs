@@ -154,6 +154,8 @@ where
         self.receiver.events.has_unblocked_lane()
     }
 
+    // In `take_ready`, the code for clones and dependencies would slow down each plain message.
+    #[inline(never)]
     fn take(&mut self) -> Option<(Seq, M)> {
         if self.end.is_some() {
             return self.take_last();
@@ -166,7 +168,7 @@ where
         if self.receiver.events.runs.seq_at_hand()? > until {
             return None;
         }
-        let (seq, value) = self.receiver.events.take_from_run()?;
+        let Some((seq, value)) = self.receiver.events.take_plain() else { return self.take() };
         Some((seq, (self.map)(value)))
     }
 

@@ -135,7 +135,7 @@ impl<M: 'static> Reader for MergeReader<M> {
         if has_moved { Some(Next::Clock(clock)) } else { is_closed.then_some(Next::Closed) }
     }
 
-    #[inline]
+    #[inline(always)]
     fn take_at_hand(&mut self) -> Option<(Seq, M)> {
         self.inputs.take_ready().map(|message| self.note_returned(message))
     }
