@@ -18,7 +18,9 @@ use crate::engine::lane::{
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, Mechanism, PACING_PAUSES, PACING_SLOTS_MAX, POLLED_SLOTS_MAX, pause};
+use crate::sync::{
+    Arc, Mechanism, PACING_PAUSES, PACING_SLOTS_MAX, POLLED_SLOTS_MAX, YIELD_ROUNDS, pause,
+};
 
 /// Returns whether nothing more can be sent on the lane, and closes the producer in that case.
 ///
@@ -157,10 +159,16 @@ pub(super) const LOOKS_FOR_HALF: u32 = 10;
 /// The receiver publishes its head, and wakes the lane's parker. So does each component that closes the lane.
 pub(super) struct FreeSlots<'a, T>(pub(super) &'a mut Producer<T>);
 
+impl<T> FreeSlots<'_, T> {
+    /// See [`WaitFor::FreeSlots`].
+    fn has_time(&self) -> bool {
+        self.0.lane().is_plain() && self.0.capacity() > POLLED_SLOTS_MAX
+    }
+}
+
 impl<T> Condition for FreeSlots<'_, T> {
     fn kind(&self) -> WaitFor {
-        let is_plain = self.0.lane().is_plain();
-        WaitFor::FreeSlots { is_plain, has_time: is_plain && self.0.capacity() > POLLED_SLOTS_MAX }
+        WaitFor::FreeSlots { is_plain: self.0.lane().is_plain(), has_time: self.has_time() }
     }
 
     fn look(&mut self) -> bool {
@@ -170,7 +178,9 @@ impl<T> Condition for FreeSlots<'_, T> {
     /// At first, half of the lane must be free. With fewer slots the sender would soon find the lane full again, and
     /// each look takes the cache line of the lane's head from the receiver.
     fn look_while_spinning(&mut self, nth: u32) -> bool {
-        let free_min = if nth > LOOKS_FOR_HALF { 1 } else { self.0.lane().capacity() as u64 / 2 };
+        // A sender that only yields has fewer looks. The last one takes any slot, which spares it a park's barrier.
+        let looks_for_half = if self.has_time() { YIELD_ROUNDS } else { LOOKS_FOR_HALF };
+        let free_min = if nth > looks_for_half { 1 } else { self.0.lane().capacity() as u64 / 2 };
         self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)
     }
 

@@ -80,7 +80,16 @@ impl WaitFor {
 
     /// Whether a thread yields, and looks, before it runs the first pass.
     pub(super) fn yields_first(self) -> bool {
-        matches!(self, Self::Message { pace: Pace::AfterYield, .. })
+        matches!(
+            self,
+            Self::Message { pace: Pace::AfterYield, .. } | Self::FreeSlots { has_time: true, .. }
+        )
+    }
+
+    /// Whether a thread yields between all its looks, and never pauses. Each look takes a cache line that another
+    /// thread writes for each message: its progress, or its head.
+    pub(super) fn only_yields(self) -> bool {
+        matches!(self, Self::DependentEvent | Self::FreeSlots { has_time: true, .. })
     }
 
     /// Whether a receiver ends the wait, and in a sharded engine runs the passes for that itself.

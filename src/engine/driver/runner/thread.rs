@@ -98,8 +98,7 @@ impl Shard {
                 return true;
             }
         }
-        // A receiver that polls the progress of others takes their cache line for each message. So it yields at once.
-        let first = if kind == WaitFor::DependentEvent { SPIN_ROUNDS } else { 0 };
+        let first = if kind.only_yields() { SPIN_ROUNDS } else { 0 };
         for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
             self.try_pass_for(kind);
             if spinning.look() {
