@@ -151,7 +151,8 @@ fn to_capacity(waited: Result<(), Unfinished>, is_closed: bool) -> Result<(), Ca
     }
 }
 
-/// How many looks of a spinning sender require that half of the lane is free.
+/// How many looks of a spinning sender require that half of the lane is free. A large lane with one receiver has
+/// [`YIELD_ROUNDS`] instead.
 pub(super) const LOOKS_FOR_HALF: u32 = 10;
 
 /// A lane has free slots, or is closed.
@@ -178,7 +179,7 @@ impl<T> Condition for FreeSlots<'_, T> {
     /// At first, half of the lane must be free. With fewer slots the sender would soon find the lane full again, and
     /// each look takes the cache line of the lane's head from the receiver.
     fn look_while_spinning(&mut self, nth: u32) -> bool {
-        // A sender that only yields has fewer looks. The last one takes any slot, which spares it a park's barrier.
+        // A sender that has time makes fewer looks before it parks. The last one takes any slot, to spare the barrier.
         let looks_for_half = if self.has_time() { YIELD_ROUNDS } else { LOOKS_FOR_HALF };
         let free_min = if nth > looks_for_half { 1 } else { self.0.lane().capacity() as u64 / 2 };
         self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)
