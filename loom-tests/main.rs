@@ -46,7 +46,7 @@ mod idle_lanes;
 #[cfg(loom)]
 mod isolation;
 #[cfg(loom)]
-#[path = "../tests/journal/mod.rs"]
+#[path = "../tests/support/journal.rs"]
 mod journal;
 #[cfg(loom)]
 mod marks;

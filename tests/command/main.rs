@@ -4,12 +4,12 @@
 
 mod demo;
 mod node;
-#[path = "../ports/mod.rs"]
+#[path = "../support/ports.rs"]
 mod ports;
 mod process;
 mod route;
-#[path = "../signals/mod.rs"]
+#[path = "../support/signals.rs"]
 mod signals;
-#[path = "../skipped/mod.rs"]
+#[path = "../support/skipped.rs"]
 mod skipped;
 mod values;

@@ -22,7 +22,7 @@ mod check;
 mod coverage;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod entropy;
-#[path = "../journal/mod.rs"]
+#[path = "../support/journal.rs"]
 mod journal;
 mod log;
 mod message;

@@ -22,7 +22,7 @@ mod regressions;
 mod routes;
 mod services;
 #[cfg(target_os = "linux")]
-#[path = "../skipped/mod.rs"]
+#[path = "../support/skipped.rs"]
 mod skipped;
 #[cfg(unix)]
 mod state_folder;

@@ -15,7 +15,7 @@ mod machines;
 mod process;
 mod protocols;
 mod replies;
-#[path = "../skipped/mod.rs"]
+#[path = "../support/skipped.rs"]
 mod skipped;
 mod sockets;
 mod support;

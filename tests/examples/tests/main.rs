@@ -5,11 +5,11 @@
 mod support;
 
 #[cfg(feature = "websocket")]
-#[path = "../../ports/mod.rs"]
+#[path = "../../support/ports.rs"]
 mod ports;
 
 #[cfg(all(feature = "net", feature = "object", unix))]
-#[path = "../../signals/mod.rs"]
+#[path = "../../support/signals.rs"]
 mod signals;
 
 mod actor;

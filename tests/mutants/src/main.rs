@@ -34,7 +34,7 @@ mod cache;
 mod campaign;
 mod cli;
 mod failure;
-#[path = "../../journal/mod.rs"]
+#[path = "../../support/journal.rs"]
 mod journal;
 mod list;
 mod narrowing;
