@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use gauge::{Figure, Interval, Probe, digits};
+use mainspring::parts::HAS_SWITCHES;
 
-use crate::child::Job;
+use crate::child::{Job, WITHOUT};
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
 use crate::results::{Ablation, Document, Samples};
@@ -37,7 +38,6 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
 ];
 
 const BARRIER: &str = "MAINSPRING_BARRIER";
-const WITHOUT: &str = "MAINSPRING_WITHOUT";
 
 /// A smaller difference does not count, however certain it is.
 const MARGIN: f64 = 1.03;
@@ -72,14 +72,15 @@ pub(crate) fn run(
 
 /// Returns this program as built with the engine's switches. Cargo builds it, unless this build has them.
 fn with_switches() -> Result<PathBuf> {
-    if cfg!(feature = "ablation") {
+    if HAS_SWITCHES {
         return Ok(env::current_exe()?);
     }
     let builds = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/ablation"));
     let (profile, folder) =
-        if cfg!(debug_assertions) { ("dev", "debug") } else { ("user", "user") };
+        if cfg!(debug_assertions) { ("dev", "debug") } else { ("release", "release") };
     let status = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .env("MAINSPRING_SWITCHES", "1")
         .args(["build", "--no-default-features", "--features=ablation", "--profile", profile])
         .arg("--target-dir")
         .arg(builds)

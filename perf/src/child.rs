@@ -19,6 +19,9 @@ use crate::message::Payload;
 use crate::scenario;
 use crate::trial::Trial;
 
+/// The variable that names a mechanism of the engine which is switched off.
+pub(crate) const WITHOUT: &str = "MAINSPRING_WITHOUT";
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Job {
     scenario: String,
@@ -61,6 +64,10 @@ impl Job {
 
 /// Runs a job in this process, and prints its figures.
 pub(crate) fn serve(job: &str) -> Result<()> {
+    // The ablation would compare the whole engine with itself.
+    if std::env::var_os(WITHOUT).is_some() && !mainspring::parts::HAS_SWITCHES {
+        return Err(Failure::Child(format!("{WITHOUT} is set, but this build has no switches")));
+    }
     let Job { scenario, contender, batch, setting, spin_up, runs } =
         serde_json::from_str(job).map_err(io::Error::from)?;
     let scenario = scenario::ALL.iter().find(|known| known.name == scenario);

@@ -5,7 +5,7 @@ pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Wit
 pub use super::lane::Ring;
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
 pub use crate::sync::{
-    at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
+    HAS_SWITCHES, at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
 };
 
 use super::dispatcher::ActivityLimits;

@@ -1,10 +1,16 @@
 //! The mechanisms that serve only speed, each with a switch, so that `cargo perf ablation` can measure what it is
 //! worth.
 //!
-//! With the feature `ablation`, `MAINSPRING_WITHOUT=fast-path` in the environment switches one off. Without the feature
-//! the switches are constants. The [barrier](mod@super::barrier) has a switch of its own, in every build.
+//! In a build that [has the switches](HAS_SWITCHES), `MAINSPRING_WITHOUT=fast-path` in the environment switches one
+//! off. In any other build they are constants. The [barrier](mod@super::barrier) has a switch of its own, in every
+//! build.
 
 use std::sync::LazyLock;
+
+/// Whether this build has the switches. It needs the feature `ablation`, and `MAINSPRING_SWITCHES` in the environment
+/// of the compiler. The feature alone is not enough, so that `--all-features` builds the engine that users get.
+pub const HAS_SWITCHES: bool =
+    cfg!(feature = "ablation") && option_env!("MAINSPRING_SWITCHES").is_some();
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mechanism {
@@ -32,7 +38,7 @@ impl Mechanism {
     #[inline]
     pub(crate) fn is_on(self) -> bool {
         static OFF: LazyLock<Option<Mechanism>> = LazyLock::new(Mechanism::from_environment);
-        !cfg!(feature = "ablation") || *OFF != Some(self)
+        !HAS_SWITCHES || *OFF != Some(self)
     }
 
     fn from_environment() -> Option<Self> {

@@ -65,7 +65,8 @@ pub(crate) fn run(args: &Args, out: &mut impl Write) -> io::Result<()> {
     }
     tally.finish(out)?;
     if PEERS.is_none() {
-        let command = "cargo run --profile user -p perf --features supervise-peers -- supervise";
+        let command = "cargo run --release --manifest-path perf/Cargo.toml --target-dir target \
+                       --features supervise-peers -- supervise";
         writeln!(out, "With the peers: {command}")?;
     }
     Ok(())
