@@ -41,7 +41,7 @@
 //! Begin with the [tutorial](manual::tutorial). The [manual] lists all pages, and [`error`] has the engine's errors.
 //!
 //! # Features
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/features.md"))]
+#![cfg_attr(doc, doc = include_str!("../docs/rustdoc/features.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(doctest)]
@@ -74,6 +74,14 @@ pub mod object;
 #[cfg_attr(docsrs, doc(cfg(all(feature = "sp", unix))))]
 pub mod sp;
 pub mod supervise;
+
+// A link of the manual to a layer that this build lacks leads to this page, which lists the features.
+#[cfg(all(doc, not(feature = "net")))]
+use crate as node;
+#[cfg(all(doc, not(feature = "object")))]
+use crate as object;
+#[cfg(all(doc, not(all(feature = "sp", unix))))]
+use crate as sp;
 
 /// The errors of the engine: one type for each operation.
 ///

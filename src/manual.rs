@@ -1,54 +1,64 @@
 //! The manual: a tutorial, a page for each task, and the reference.
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/contents.md"))]
+#![cfg_attr(doc, doc = include_str!("../docs/rustdoc/contents.md"))]
+#![cfg_attr(not(doc), expect(missing_docs, reason = "only rustdoc reads the pages"))]
 
-// `docs/build.rs` prepares the pages of `docs/` for rustdoc. The `mod.rs` of each layer includes that layer's page.
+// `cargo manual` prepares the pages of `docs/` for rustdoc. The `mod.rs` of each layer includes that layer's page. Only
+// rustdoc reads them, so that a changed page builds nothing again.
+
 // The pages link to the public items by their names.
 #[cfg(doc)]
 use crate::*;
+// A link to a page that this build lacks leads to the crate's first page, which lists the features.
+#[cfg(all(doc, not(feature = "net")))]
+pub(crate) use crate as codecs;
+#[cfg(all(doc, not(feature = "net")))]
+pub(crate) use crate as services;
+#[cfg(all(doc, not(feature = "websocket")))]
+pub(crate) use crate as trees;
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/tutorial.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/tutorial.md"))]
 pub mod tutorial {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/channels.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/channels.md"))]
 pub mod channels {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/choosing.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/choosing.md"))]
 pub mod choosing {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/engine.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/engine.md"))]
 pub mod how_it_works {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/embedding.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/embedding.md"))]
 pub mod embedding {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/groups.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/groups.md"))]
 pub mod groups {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/hot_threads.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/hot_threads.md"))]
 pub mod hot_threads {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/progress.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/progress.md"))]
 pub mod progress {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/journal_first.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/journal_first.md"))]
 pub mod journal_first {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/events.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/events.md"))]
 pub mod own_events {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/states.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/states.md"))]
 pub mod states {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/route.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/route.md"))]
 pub mod route {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/commands.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/commands.md"))]
 pub mod commands {}
 
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod codecs {
-    #![doc = include_str!(concat!(env!("OUT_DIR"), "/codecs.md"))]
+    #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/codecs.md"))]
 
     #[cfg(doc)]
     use crate::node::*;
@@ -57,7 +67,7 @@ pub mod codecs {
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod services {
-    #![doc = include_str!(concat!(env!("OUT_DIR"), "/services.md"))]
+    #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/services.md"))]
 
     #[cfg(doc)]
     use crate::node::*;
@@ -66,35 +76,35 @@ pub mod services {
 #[cfg(feature = "websocket")]
 #[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
 pub mod trees {
-    #![doc = include_str!(concat!(env!("OUT_DIR"), "/trees.md"))]
+    #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/trees.md"))]
 
     #[cfg(doc)]
     use crate::object::*;
 }
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/operations.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/operations.md"))]
 pub mod operations {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/c.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/c.md"))]
 pub mod c {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/wire.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/wire.md"))]
 pub mod wire {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/releases.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/releases.md"))]
 pub mod releases {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/performance.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/performance.md"))]
 pub mod performance {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/verification.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/verification.md"))]
 pub mod verification {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/from_crossbeam.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/from_crossbeam.md"))]
 pub mod from_crossbeam {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/from_clocked_dispatch.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/from_clocked_dispatch.md"))]
 pub mod from_clocked_dispatch {}
 
-#[doc = include_str!(concat!(env!("OUT_DIR"), "/contributing.md"))]
+#[cfg_attr(doc, doc = include_str!("../docs/rustdoc/contributing.md"))]
 pub mod contributing {}

@@ -107,7 +107,6 @@ fn files() -> Vec<File> {
     for folder in ["src", "tests", "loom-tests", "benches", "perf"] {
         collect(&root().join(folder), &mut files);
     }
-    files.push(File::read("docs/build.rs"));
     assert!(files.len() > 20, "found {} files only", files.len());
     files
 }
@@ -342,4 +341,14 @@ fn words_and_names_that_say_nothing_are_absent() {
             }
         }
     });
+}
+
+/// `cargo test --workspace --all-features` is a newcomer's first command.
+#[test]
+fn the_tests_build_no_peer_and_no_switch_of_the_comparison() {
+    let locked = File::read("Cargo.lock").text;
+    for package in ["perf", "crossbeam-channel", "kanal", "foca"] {
+        assert!(!locked.contains(&format!("name = \"{package}\"")), "the workspace has {package}");
+    }
+    assert_eq!(mainspring::parts::HAS_SWITCHES, option_env!("MAINSPRING_SWITCHES").is_some());
 }

@@ -29,7 +29,7 @@
 //! | `tasks` | what a timer causes |
 //! | `receive` | what a message causes |
 //!
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/cluster.md"))]
+#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/cluster.md"))]
 
 mod config;
 mod identity;

@@ -16,7 +16,7 @@
 //! | `topic` | groups that span nodes; pools, feeds and services |
 //! | `builder` | settings, and the start |
 //!
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/node.md"))]
+#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/node.md"))]
 
 mod access;
 mod builder;

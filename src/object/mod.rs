@@ -19,7 +19,7 @@
 //! | `tree` | links between listeners and their clients, over WebSocket |
 //! -->
 //!
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/object.md"))]
+#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/object.md"))]
 #![cfg_attr(
     not(all(feature = "net", feature = "websocket")),
     allow(

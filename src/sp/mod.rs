@@ -13,7 +13,7 @@
 //! | `reactor` | the I/O thread |
 //! | `facade` | sessions, sockets, endpoints, devices, probes |
 //!
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/sp.md"))]
+#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/sp.md"))]
 
 mod core;
 mod error;

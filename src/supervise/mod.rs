@@ -8,7 +8,7 @@
 //! and time), `device` (links), `rules` (a supervisor as a state machine), `tree` (the shell around it), and
 //! `handler` and `kept` (receivers that outlive their reader).
 //!
-#![doc = include_str!(concat!(env!("OUT_DIR"), "/supervise.md"))]
+#![cfg_attr(doc, doc = include_str!("../../docs/rustdoc/supervise.md"))]
 
 mod device;
 mod handler;

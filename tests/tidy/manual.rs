@@ -7,7 +7,7 @@ use pulldown_cmark::{
     BrokenLink, CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd,
 };
 
-use super::{File, check, files, root};
+use super::{File, check, files, is_comment, root};
 
 /// The names of the pages in `docs/`, with `.md`.
 fn names_in_docs() -> Vec<String> {
@@ -160,10 +160,25 @@ fn the_readme_lists_each_page_and_rustdoc_includes_it() {
     for name in names_in_docs() {
         assert!(listed.contains(&format!("docs/{name}")), "README.md does not list {name}");
 
-        let inclusion = format!("include_str!(concat!(env!(\"OUT_DIR\"), \"/{name}\"))");
+        let inclusion = format!("/docs/rustdoc/{name}\"))]");
         let includes = |file: &File| file.is_library() && file.text.contains(&inclusion);
         assert!(files.iter().any(includes), "no module includes {name}");
     }
+}
+
+/// A build script would run for each user, and a page that the compiler reads would build the library again.
+#[test]
+fn only_rustdoc_reads_the_pages() {
+    let manifest = File::read("Cargo.toml").text;
+    assert!(!manifest.contains("\nbuild = ") && !root().join("build.rs").exists());
+    check(|file, complain| {
+        for (number, line) in file.lines().filter(|(_, line)| !is_comment(line)) {
+            let includes_page = line.contains("include_str!(") && line.contains("/docs/");
+            if file.is_library() && includes_page && !line.contains("[cfg_attr(doc, ") {
+                complain(number, "includes a page in each build");
+            }
+        }
+    });
 }
 
 /// Rustdoc checks the links to modules and items. It would pass over a link to a file.
@@ -171,10 +186,12 @@ fn the_readme_lists_each_page_and_rustdoc_includes_it() {
 fn pages_for_rustdoc_have_the_same_examples_and_no_link_to_a_file() {
     for name in names_in_docs() {
         let written = Rendered::of(&File::read(&format!("docs/{name}")).text);
-        let built = fs::read_to_string(Path::new(env!("OUT_DIR")).join(&name)).unwrap();
-        let built = Rendered::of(&built);
+        let built = Rendered::of(&File::read(&format!("docs/rustdoc/{name}")).text);
 
-        assert_eq!(built.examples, written.examples, "in {name}");
+        let shown = |example: &String| -> String {
+            example.split_inclusive('\n').filter(|line| !line.starts_with("# ")).collect()
+        };
+        assert_eq!(Vec::from_iter(built.examples.iter().map(shown)), written.examples, "in {name}");
         for target in built.targets {
             let forms = ["#", "https://", "data:", "crate::", "mod@crate::"];
             assert!(forms.iter().any(|form| target.starts_with(form)), "{name} has {target}");
