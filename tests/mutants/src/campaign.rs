@@ -12,6 +12,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::failure::Failure;
 use crate::journal::Journal;
+use crate::kills::Kills;
 use crate::list::{Mutant, Test};
 use crate::tree::Tree;
 use crate::trial::{FOREVER, Outcome, Workshop, limit};
@@ -45,6 +46,7 @@ pub(crate) fn run<'a>(
     mutants: &[&'a Mutant],
     jobs: usize,
     journal: &Journal,
+    kills: &Kills,
 ) -> Result<Vec<Judged<'a>>, Failure> {
     let folder = root.join("target/seeded");
     let logs = folder.join("logs");
@@ -72,6 +74,8 @@ pub(crate) fn run<'a>(
             let result = judge(workshop, mutant, &times, &display)?;
             display.report(mutant.name.as_str(), &result.verdict.to_string());
             if matches!(result.verdict, Verdict::Killed { .. }) {
+                // By the copy, since the source may have changed meanwhile.
+                kills.record(mutant, workshop.tree.folder())?;
                 journal.record(&mutant.name, "").map_err(Failure::Journal)?;
             }
             Ok(result)

@@ -1,11 +1,13 @@
 //! The command line: which mutants, and how many at once.
 
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand};
 
 use crate::failure::Failure;
+use crate::kills::Kills;
 use crate::list::{LAYERS, List, Mutant};
 
 const EXAMPLES: &str = "\
@@ -60,6 +62,9 @@ struct What {
     /// Run at most this many, spread evenly over the chosen mutants.
     #[arg(long, value_name = "N")]
     sample: Option<NonZeroUsize>,
+    /// Record the kills in this folder, and leave out a killed mutant until its file or its test changes.
+    #[arg(long, value_name = "FOLDER")]
+    remember: Option<PathBuf>,
 }
 
 impl Cli {
@@ -67,6 +72,10 @@ impl Cli {
         // Each job has a folder of builds, and one build keeps little more than one core busy.
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         self.what.jobs.map_or_else(|| cores.min(2), NonZeroUsize::get)
+    }
+
+    pub(crate) fn kills(&self) -> Kills {
+        Kills(self.what.remember.clone())
     }
 
     /// What is asked for, in the order of the list.

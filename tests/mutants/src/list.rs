@@ -128,6 +128,10 @@ impl List {
             for test in mutant.killed_by.iter().filter(|test| !test.exists(&self.root)) {
                 complain(format!("there is no test {test}"));
             }
+            // For the mutants of a layer, `.ci/long` watches only the tests of that layer.
+            for test in mutant.killed_by.iter().filter(|test| test.layer() != mutant.layer()) {
+                complain(format!("{test} is no test of the layer {}", mutant.layer()));
+            }
         }
         if wrong.is_empty() { Ok(()) } else { Err(Failure::List(wrong)) }
     }
@@ -142,10 +146,11 @@ fn is_name(name: &str) -> bool {
 pub(crate) const LAYERS: [&str; 5] = ["engine", "supervise", "node", "object", "sp"];
 
 impl Mutant {
-    /// The layer of its file. What stands below all layers counts as the engine's.
+    /// The layer of its file. A file below all layers counts for the layer of the mutant's first test.
     pub(crate) fn layer(&self) -> &'static str {
         let folder = self.file.split('/').nth(1);
-        LAYERS.into_iter().find(|&layer| Some(layer) == folder).unwrap_or("engine")
+        let of_file = LAYERS.into_iter().find(|&layer| Some(layer) == folder);
+        of_file.or_else(|| self.killed_by.first().map(Test::layer)).unwrap_or("engine")
     }
 
     /// The text with the mistake in it.
@@ -172,6 +177,21 @@ impl Test {
         }
     }
 
+    /// The folder of its program, from the root of the repository.
+    pub(crate) fn folder(&self) -> String {
+        if self.is_model() { "loom-tests".to_owned() } else { format!("tests/{}", self.program()) }
+    }
+
+    /// The layer that its program tests.
+    fn layer(&self) -> &'static str {
+        match self.program() {
+            "loom" => "engine",
+            "histories" => "node",
+            "tree" => "object",
+            layer => layer,
+        }
+    }
+
     pub(crate) fn is_model(&self) -> bool {
         self.suite == Suite::Loom
     }
@@ -179,10 +199,10 @@ impl Test {
     /// Whether it stands in the source.
     fn exists(&self, root: &Path) -> bool {
         if self.is_model() {
-            return has_line(&root.join("loom-tests"), &format!("fn {}()", self.name));
+            return has_line(&root.join(self.folder()), &format!("fn {}()", self.name));
         }
         let (module, test) = self.name.rsplit_once("::").unwrap_or(("main", &self.name));
-        let file = format!("tests/{}/{}.rs", self.program(), module.replace("::", "/"));
+        let file = format!("{}/{}.rs", self.folder(), module.replace("::", "/"));
         has_line(&root.join(file), &format!("fn {test}("))
     }
 }
@@ -249,12 +269,15 @@ mod tests {
     #[test]
     fn what_is_wrong_with_a_list_is_told_at_once() {
         let mut list = List::load().unwrap();
-        list.mutants.truncate(2);
+        list.mutants.truncate(3);
         list.mutants[0].from.push_str("never written");
         list.mutants[1].killed_by = vec!["promises::no_such".to_owned().try_into().unwrap()];
+        let of_nodes = "histories::every_history_keeps_the_promises".to_owned();
+        list.mutants[2].killed_by = vec![of_nodes.try_into().unwrap()];
         let Err(Failure::List(wrong)) = list.check() else { panic!("nothing is wrong") };
         assert!(wrong[0].contains("not there any more"), "{wrong:?}");
         assert!(wrong[1].contains("no test promises::no_such"), "{wrong:?}");
+        assert!(wrong[2].contains("no test of the layer engine"), "{wrong:?}");
     }
 
     #[test]

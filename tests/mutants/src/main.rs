@@ -24,8 +24,8 @@
 //! kill, since many mistakes are a missing wake-up, and the table says so. A model that reaches loom's limits does not
 //! count.
 //!
-//! *Files.* A run writes only to `target/seeded`. An interrupted run ends the processes that it has started, and the
-//! next run repairs the copy before it uses it.
+//! *Files.* A run writes only to `target/seeded`, and to the folder of `--remember`. An interrupted run ends the
+//! processes that it has started, and the next run repairs the copy before it uses it.
 //!
 //! *A new mutant* is an entry in a file of `list/` with the test that has to kill it; then run `cargo seeded NAME`. If
 //! the mutant survives, a test is missing, or the change has no effect and is no mutant.
@@ -36,7 +36,9 @@ mod cli;
 mod failure;
 #[path = "../../support/journal.rs"]
 mod journal;
+mod kills;
 mod list;
+mod modules;
 mod narrowing;
 mod table;
 mod tree;
@@ -79,7 +81,25 @@ fn perform(cli: &Cli, out: &mut impl Write) -> Result<ExitCode, Failure> {
             let mut chosen = cli.choose(&list)?;
             let journal = Journal::open(chosen.len()).map_err(Failure::Journal)?;
             chosen.retain(|mutant| journal.passed(&mutant.name).is_none());
-            let results = campaign::run(&list.root, &chosen, cli.jobs(), &journal)?;
+
+            let kills = cli.kills();
+            let mut open = Vec::new();
+            for &mutant in &chosen {
+                if kills.has(mutant, &list.root)? {
+                    journal.record(&mutant.name, "").map_err(Failure::Journal)?;
+                } else {
+                    open.push(mutant);
+                }
+            }
+            if open.len() < chosen.len() {
+                let count = chosen.len() - open.len();
+                writeln!(out, "{count} were killed earlier, with the same file and test")?;
+            }
+            if open.is_empty() {
+                return Ok(ExitCode::SUCCESS);
+            }
+
+            let results = campaign::run(&list.root, &open, cli.jobs(), &journal, &kills)?;
             return table::results(&results, out);
         }
     }

@@ -4,10 +4,10 @@
 //! time would go to tests that do not run. So the copy's `main.rs` gets an empty module in place of each such file.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 
 use crate::list::{Suite, Test};
+use crate::modules::{declared_module, used_modules};
 
 /// A program of tests that can be narrowed.
 #[derive(Clone, Copy, Debug)]
@@ -34,26 +34,12 @@ pub(crate) const PROGRAMS: [TestProgram; 2] = [
 impl TestProgram {
     /// Returns the text of `main.rs` with only the modules that have one of the tests, and those that they use.
     pub(crate) fn narrow(&self, main: &str, root: &Path, tests: &BTreeSet<&Test>) -> String {
-        let folder = root.join(self.folder);
-        let modules = Vec::from_iter(main.lines().filter_map(declared_module));
-        let has_test = |module: &str| {
-            let text = text_of(&folder, module);
-            tests.iter().any(|test| test.suite == self.suite && test.is_in(module, &text))
-        };
-        let is_root = |module: &&str| self.always.contains(module) || has_test(module);
-
-        let mut needed = BTreeSet::new();
-        let mut found = Vec::from_iter(modules.iter().copied().filter(is_root));
-        while let Some(module) = found.pop() {
-            if needed.insert(module) {
-                let text = text_of(&folder, module);
-                found
-                    .extend(modules.iter().filter(|used| text.contains(&format!("crate::{used}"))));
-            }
-        }
-
+        let needed = used_modules(main, &root.join(self.folder), |module, text| {
+            self.always.contains(&module)
+                || tests.iter().any(|test| test.suite == self.suite && test.is_in(module, text))
+        });
         let narrow_line = |line: &str| match declared_module(line) {
-            Some(module) if !needed.contains(module) => {
+            Some(module) if !needed.contains_key(module) => {
                 format!("mod {module} {}\n", self.empty_body)
             }
             _ => format!("{line}\n"),
@@ -62,36 +48,10 @@ impl TestProgram {
     }
 }
 
-impl Test {
-    /// Whether the test stands in the module with this name and this text.
-    fn is_in(&self, module: &str, text: &str) -> bool {
-        match self.name.split_once("::") {
-            Some((first, _)) => first == module,
-            None => text.contains(&format!("fn {}()", self.name)),
-        }
-    }
-}
-
-fn declared_module(line: &str) -> Option<&str> {
-    line.strip_prefix("mod ")?.strip_suffix(';')
-}
-
-/// Returns the text of all files of a module.
-fn text_of(folder: &Path, module: &str) -> String {
-    fn append(path: &Path, text: &mut String) {
-        match fs::read_dir(path) {
-            Ok(entries) => entries.flatten().for_each(|entry| append(&entry.path(), text)),
-            Err(_) => text.extend(fs::read_to_string(path)),
-        }
-    }
-    let mut text = String::new();
-    append(&folder.join(format!("{module}.rs")), &mut text);
-    append(&folder.join(module), &mut text);
-    text
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::list::List;
 

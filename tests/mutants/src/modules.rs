@@ -1,0 +1,68 @@
+//! Finds the modules of a test program that a test uses, by reading their text.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use crate::list::Test;
+
+/// Returns the text of each module that `is_wanted` by its name and text, and of each module that those use. `main` is
+/// the text of the `main.rs` in `folder`.
+pub(crate) fn used_modules<'a>(
+    main: &'a str,
+    folder: &Path,
+    is_wanted: impl Fn(&str, &str) -> bool,
+) -> BTreeMap<&'a str, String> {
+    let modules = main.lines().filter_map(declared_module);
+    let modules = modules.map(|module| (module, text_of(folder, module)));
+    let (mut found, mut others): (Vec<_>, Vec<_>) =
+        modules.partition(|(module, text)| is_wanted(module, text));
+
+    let mut used = BTreeMap::new();
+    while let Some((module, text)) = found.pop() {
+        let uses = |other: &str| {
+            ["crate", "super"].iter().any(|parent| text.contains(&format!("{parent}::{other}")))
+        };
+        found.extend(others.extract_if(.., |(other, _)| uses(other)));
+        used.insert(module, text);
+    }
+    used
+}
+
+impl Test {
+    /// Whether the test stands in the module with this name and this text.
+    pub(crate) fn is_in(&self, module: &str, text: &str) -> bool {
+        match self.name.split_once("::") {
+            Some((first, _)) => first == module,
+            None => text.contains(&format!("fn {}()", self.name)),
+        }
+    }
+
+    /// Returns the text of the test's module, and of the modules that it uses. A test in `main.rs` can use them all.
+    pub(crate) fn source(&self, root: &Path) -> Vec<String> {
+        let folder = root.join(self.folder());
+        let main = text_of(&folder, "main");
+        let is_in_main = self.is_in("main", &main);
+        let used =
+            used_modules(&main, &folder, |module, text| is_in_main || self.is_in(module, text));
+        used.into_values().chain(is_in_main.then(|| main.clone())).collect()
+    }
+}
+
+pub(crate) fn declared_module(line: &str) -> Option<&str> {
+    line.strip_prefix("mod ")?.strip_suffix(';')
+}
+
+/// Returns the text of all files of a module, in the order of their names.
+fn text_of(folder: &Path, module: &str) -> String {
+    fn append(path: &Path, text: &mut String) {
+        let Ok(entries) = fs::read_dir(path) else { return text.extend(fs::read_to_string(path)) };
+        let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
+        paths.sort();
+        paths.iter().for_each(|path| append(path, text));
+    }
+    let mut text = String::new();
+    append(&folder.join(format!("{module}.rs")), &mut text);
+    append(&folder.join(module), &mut text);
+    text
+}
