@@ -11,6 +11,8 @@ use crate::stats::Interval;
 pub const ROUNDS_MIN: usize = 9;
 /// A figure is void if the upper limit of its interval is more than this times the lower one.
 pub(crate) const WIDTH_MAX: f64 = 1.3;
+/// A smaller factor would be printed as 1.00.
+const FACTOR_MIN: f64 = 1.005;
 
 /// The result of one run.
 #[derive(Clone, Copy, Debug)]
@@ -21,13 +23,42 @@ pub struct Sample {
     pub line_ns: Option<[f64; 2]>,
 }
 
-/// Which values are better.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Which values are better, and what they measure.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Better {
-    /// Times and sizes.
+    /// Times.
+    #[default]
     Less,
     /// Rates.
     More,
+    /// Sizes, such as memory.
+    Smaller,
+}
+
+impl Better {
+    /// How many times better `ours` is than `theirs`.
+    fn ratio(self, ours: f64, theirs: f64) -> f64 {
+        match self {
+            Self::Less | Self::Smaller => theirs / ours,
+            Self::More => ours / theirs,
+        }
+    }
+
+    fn is_time(&self) -> bool {
+        *self == Self::Less
+    }
+}
+
+/// How mainspring compares with a peer. A factor is above 1.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Verdict {
+    /// Mainspring is better by this factor.
+    Ahead(f64),
+    /// The rounds show no difference, or contradict each other.
+    Even,
+    /// Mainspring is worse by this factor.
+    Behind(f64),
 }
 
 /// Mainspring beside one peer, over the rounds of one placement.
@@ -37,6 +68,9 @@ pub struct Figure {
     pub placement: Placement,
     /// The number of rounds in this placement.
     pub rounds: usize,
+    /// Which values are better. A stored figure without this field is a time.
+    #[serde(default, skip_serializing_if = "Better::is_time")]
+    pub better: Better,
     /// Mainspring's values.
     pub ours: Interval,
     /// The peer's values.
@@ -73,14 +107,12 @@ impl Figure {
     }
 
     fn of(placement: Placement, rounds: &[(f64, f64)], better: Better) -> Self {
-        let ratio = |&(ours, theirs): &(f64, f64)| match better {
-            Better::Less => theirs / ours,
-            Better::More => ours / theirs,
-        };
+        let ratio = |&(ours, theirs): &(f64, f64)| better.ratio(ours, theirs);
         let has_ratio = rounds.iter().all(|&(ours, theirs)| ours > 0.0 && theirs > 0.0);
         Self {
             placement,
             rounds: rounds.len(),
+            better,
             ours: Interval::of(rounds.iter().map(|round| round.0)),
             theirs: Interval::of(rounds.iter().map(|round| round.1)),
             ratio: has_ratio.then(|| Interval::of(rounds.iter().map(ratio))),
@@ -99,13 +131,33 @@ impl Figure {
         }
     }
 
+    /// Compares mainspring with the peer, for each table and plot. `None` without a ratio.
+    ///
+    /// The factor is the median of the ratios. The ratio of the medians can lie on the other side of 1, if the
+    /// machine's speed changes between rounds. A row would then contradict its own values, so it is even. A figure
+    /// whose interval includes 1 is even, too, unless it is void: a wide interval does not show that two are level.
+    pub fn verdict(&self) -> Option<Verdict> {
+        let Interval { low, median, high } = self.ratio?;
+        let of_medians = self.better.ratio(self.ours.median, self.theirs.median);
+        let includes_one = (low..=high).contains(&1.0);
+        Some(if includes_one && !self.is_void() {
+            Verdict::Even
+        } else if median > FACTOR_MIN && of_medians > 1.0 {
+            Verdict::Ahead(median)
+        } else if median.recip() > FACTOR_MIN && of_medians < 1.0 {
+            Verdict::Behind(median.recip())
+        } else {
+            Verdict::Even
+        })
+    }
+
     /// Whether mainspring is better (▲), worse (▼) or even (=), or the figure is void (~).
     pub fn sign(&self) -> char {
-        match self.ratio {
+        match self.verdict() {
             _ if self.is_void() => '~',
-            Some(Interval { low, .. }) if low > 1.0 => '▲',
-            Some(Interval { high, .. }) if high < 1.0 => '▼',
-            _ => '=',
+            Some(Verdict::Ahead(_)) => '▲',
+            Some(Verdict::Behind(_)) => '▼',
+            Some(Verdict::Even) | None => '=',
         }
     }
 }
@@ -172,6 +224,26 @@ mod tests {
     #[test]
     fn an_interval_around_one_is_even() {
         assert_eq!(sign(&[9.9, 11.0, 11.0].repeat(3)), '=');
+    }
+
+    #[test]
+    fn a_figure_is_even_if_the_ratio_of_its_medians_lies_on_the_other_side_of_one() {
+        // The first value is 5 % lower in most rounds, but its median is 36 and the other's is 31.5.
+        let rounds = [[(30.0, 31.5); 10], [(40.0, 42.0); 10]].concat();
+        let rounds = [&rounds[..], &[(36.0, 30.0)]].concat();
+        let swapped: Vec<_> = rounds.iter().map(|&(first, second)| (second, first)).collect();
+        for better in [Better::Less, Better::More, Better::Smaller] {
+            for rounds in [&rounds, &swapped] {
+                let figure = Figure::of(Placement::Near, rounds, better);
+                assert_eq!((figure.verdict(), figure.sign()), (Some(Verdict::Even), '='));
+                assert_ne!(Figure::of(Placement::Near, &rounds[..20], better).sign(), '=');
+            }
+        }
+    }
+
+    #[test]
+    fn a_difference_that_no_digit_shows_is_even() {
+        assert_eq!([9.94, 9.96, 10.04, 10.06].map(|it| sign(&[it; 9])), ['▼', '=', '=', '▲']);
     }
 
     #[test]

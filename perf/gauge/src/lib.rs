@@ -9,7 +9,7 @@
 //! Reading order:
 //!
 //! 1. `stats`: medians and their intervals. `machine`: its facts, and the time of a cache line.
-//! 2. `placement`: near and far cores. `figure`: the rounds of one placement, and when they are void.
+//! 2. `placement`: near and far cores. `figure`: the rounds of one placement, their verdict, and when they are void.
 //! 3. `record`: the stored figures of one part of the manual. `tally`: collects them.
 //! 4. `text`, `table`, `headline`, `plot` and `latency`: the output. `manual`: where it stands.
 
@@ -26,7 +26,7 @@ mod table;
 mod tally;
 mod text;
 
-pub use figure::{Better, Figure, ROUNDS_MIN, Sample};
+pub use figure::{Better, Figure, ROUNDS_MIN, Sample, Verdict};
 pub use headline::{HANDLES, HIGHLIGHTS, Highlight};
 pub use latency::{RATES, latency_measure};
 pub use machine::{Facts, Probe, facts, load, locked_version, package_version};

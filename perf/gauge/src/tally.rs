@@ -130,6 +130,7 @@ impl Tally {
         let figure = Figure {
             placement: Placement::Simulated,
             rounds: self.head.rounds,
+            better: Better::default(),
             ours: Interval::of([ours]),
             theirs: Interval::of([theirs]),
             ratio: None,
@@ -147,6 +148,7 @@ impl Tally {
         let figure = Figure {
             placement: Placement::All,
             rounds: values.len(),
+            better: Better::default(),
             ours: range,
             theirs: range,
             ratio: None,

@@ -29,7 +29,7 @@ impl Trial {
     }
 
     const fn memory(what: &'static str, run: fn() -> f64) -> Self {
-        Self { is_timed: false, ..Self::timed(what, Better::Less, run) }
+        Self { is_timed: false, ..Self::timed(what, Better::Smaller, run) }
     }
 }
 
