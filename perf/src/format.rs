@@ -1,6 +1,6 @@
 //! Names and numbers, as the tables and the report write them.
 
-use gauge::{Figure, digits};
+use gauge::{Figure, Verdict, digits};
 
 use crate::scenario::{ALONE, MESSAGE};
 
@@ -18,7 +18,7 @@ pub(crate) fn sent(batch: usize) -> String {
     if batch == 1 { "single".into() } else { format!("in {batch}s") }
 }
 
-/// Formats a ratio with its sign, such as `▲ 1.79 ×`.
+/// Formats a plain ratio with its sign, such as `▲ 1.79 ×`, for a table that compares it with a limit.
 pub(crate) fn signed(figure: &Figure) -> String {
     figure.ratio.map_or_else(String::new, |it| format!("{} {} ×", figure.sign(), digits(it.median)))
 }
@@ -26,6 +26,14 @@ pub(crate) fn signed(figure: &Figure) -> String {
 /// Formats the 95 % interval of a ratio.
 pub(crate) fn interval(figure: &Figure) -> String {
     figure.ratio.map_or_else(String::new, |it| range(it.low, it.high))
+}
+
+/// Formats the 95 % interval of the factor that [`gauge::in_words`] shows.
+pub(crate) fn factor_interval(figure: &Figure) -> String {
+    match (figure.verdict(), figure.ratio) {
+        (Some(Verdict::Behind(_)), Some(ratio)) => range(ratio.high.recip(), ratio.low.recip()),
+        _ => interval(figure),
+    }
 }
 
 pub(crate) fn range(low: f64, high: f64) -> String {

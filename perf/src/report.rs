@@ -10,7 +10,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use gauge::{Figure, Placement, Quartiles, digits, markdown as table};
+use gauge::{Figure, Placement, Quartiles, digits, in_words, markdown as table};
 
 use crate::message::Payload;
 use crate::results::{Comparison, Document, Row};
@@ -157,7 +157,7 @@ fn label(trial: &Comparison, row: &Row) -> String {
 
 /// The placement, the ratio and its interval.
 fn cells(figure: &Figure) -> [String; 3] {
-    [figure.placement.name().into(), format::signed(figure), format::interval(figure)]
+    [figure.placement.name().into(), in_words(figure), format::factor_interval(figure)]
 }
 
 fn ratios(document: &Document) -> String {

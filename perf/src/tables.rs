@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use gauge::{Figure, digits, markdown};
+use gauge::{Figure, digits, in_words, markdown};
 
 use crate::contenders::ContenderId;
 use crate::results::{Comparison, Document, Row};
@@ -11,9 +11,9 @@ use crate::{ablation, format, targets};
 
 const LEGEND: &str = "\
 ns: the median of all rounds and, in brackets, their middle half; k and M are thousands and millions.
-Ratio: the peer's time divided by mainspring's; above 1, mainspring is faster. Rate to alone: the
-contender's rate in this setting divided by its rate alone. Both are medians of the rounds with near or
-with far cores. ~: void, because the rounds are too few or too far apart; --runs gives more.
+Ratio: how much faster or slower mainspring is than the peer of that row. Rate to alone: how much faster or
+slower the contender is in this setting than alone. Both are medians of the rounds with near or with far
+cores. ~: void, because the rounds are too few or too far apart; --runs gives more.
 Compare figures only within one form of one scenario.";
 
 pub(crate) const QUICK: &str =
@@ -70,7 +70,7 @@ pub(crate) fn verdicts(document: &Document, out: &mut impl Write) -> io::Result<
 
 fn cells(trial: &Comparison, row: &Row) -> [String; 8] {
     let placed =
-        |it: &Figure| format!("{} {}", it.placement.name(), format::signed(it)).trim().to_owned();
+        |it: &Figure| format!("{} {}", it.placement.name(), in_words(it)).trim().to_owned();
     let ratios = |figures: &[Figure]| figures.iter().map(placed).collect::<Vec<_>>().join(", ");
     let batch = if trial.batch == 1 { String::new() } else { format!(" ×{}", trial.batch) };
     let ns = row.samples.ns;

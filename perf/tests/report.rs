@@ -105,12 +105,21 @@ fn the_ratios_in_the_markdown_are_those_of_the_results() {
             let start = format!("{label} | {} | ", word(row, "contender"));
             let line = markdown.lines().find_map(|line| line.strip_prefix(&start));
             let line = line.unwrap_or_else(|| panic!("no line {start} in\n{markdown}"));
-            let shown = line.split_once(' ').and_then(|(_, rest)| rest.split_once(' '));
-            let shown: f64 = shown.expect("a sign and a ratio").0.parse().expect("a ratio");
-            assert!(
-                (shown - ratio).abs() <= 0.006 * ratio.max(1.0),
-                "{shown}, not {ratio}: {line}"
-            );
+            let is_near = |factor: &str, wanted: f64| {
+                (factor.parse::<f64>().expect("a factor") / wanted - 1.0).abs() <= 0.03
+            };
+            let median = |side: &str| row["peer_over_ours"][0][side][1].as_f64().expect(side);
+            let of_medians = median("theirs") / median("ours");
+            // Three rounds give a void figure, so its interval does not make it even.
+            let is_right = match line.split(' ').collect::<Vec<_>>()[..] {
+                ["~", factor, "×", "faster", ..] => is_near(factor, ratio),
+                ["~", factor, "×", "slower", ..] => is_near(factor, ratio.recip()),
+                ["~", "even", ..] => {
+                    (ratio - 1.0).abs() < 0.01 || (ratio - 1.0) * (of_medians - 1.0) <= 0.0
+                }
+                _ => false,
+            };
+            assert!(is_right, "the ratio is {ratio}: {line}");
             found += 1;
         }
     }

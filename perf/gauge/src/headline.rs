@@ -2,7 +2,7 @@
 
 use crate::record::{Comparison, Record};
 use crate::table::{self, ABSENT};
-use crate::text::{page_table, wrap};
+use crate::text::{in_words, page_table, wrap};
 
 /// One comparison of a record.
 #[derive(Debug)]
@@ -80,18 +80,18 @@ pub(crate) fn block<'a>(
     let (found, engine) = (found(highlights, records), records[0]);
     let placements = table::placements(found.iter().map(|(_, comparison)| *comparison));
     let mut header = vec!["use".to_owned(), "beside".to_owned()];
-    header.extend(placements.iter().map(|placement| table::title("ratio", placement)));
+    header.extend(placements.iter().map(|placement| table::title("mainspring", placement)));
 
     let row = |(highlight, comparison): &(&Highlight, &Comparison)| {
         let figures = placements.iter().map(|placement| table::figure(comparison, placement));
-        let ratios = figures.map(|figure| figure.map_or_else(|| ABSENT.into(), table::ratio));
+        let ratios = figures.map(|figure| figure.map_or_else(|| ABSENT.into(), in_words));
         [highlight.about.into(), highlight.peer.into()].into_iter().chain(ratios).collect()
     };
     let rows: Vec<Vec<String>> = found.iter().map(row).collect();
     let has_dash = rows.iter().flatten().any(|cell| cell == ABSENT);
     let dash = if has_dash { " A dash stands for a figure that was too noisy." } else { "" };
     let method = format!(
-        "The peer's time divided by ours (▲ faster, ▼ slower), as the median of rounds, by `perf/figures` on {}. \
+        "Each factor is the median of the ratios of the rounds, by `perf/figures` on {}. \
          A message has 8 bytes unless its row names a size.{dash} A cache line's round trip between the cores: {}.",
         table::machine(&engine.head),
         engine.head.placements,

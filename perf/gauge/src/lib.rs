@@ -35,4 +35,4 @@ pub use placement::{Placement, Placements};
 pub use record::{Comparison, Head, Record};
 pub use stats::{Interval, Quartiles, median};
 pub use tally::{Measure, Tally, in_turn};
-pub use text::{digits, escape, markdown};
+pub use text::{digits, escape, in_words, markdown};

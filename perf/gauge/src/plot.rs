@@ -4,17 +4,18 @@
 
 use std::ops::RangeInclusive;
 
+use crate::figure::{Figure, Verdict};
 use crate::record::Record;
 use crate::stats::Interval;
-use crate::text::{digits, escape};
+use crate::text::{escape, in_words};
 use crate::{headline, table};
 
 const TITLE: &str = "The speed of mainspring beside other channels";
 
 const WIDTH: f64 = 760.0;
-/// The ends of the axis. The margins hold the labels and the numbers.
-const LEFT: f64 = 250.0;
-const RIGHT: f64 = 705.0;
+/// The ends of the axis. The margins hold the labels and the verdicts.
+const LEFT: f64 = 290.0;
+const RIGHT: f64 = 665.0;
 /// The top of the first row.
 const TOP: f64 = 76.0;
 const ROW: f64 = 38.0;
@@ -43,21 +44,29 @@ impl Axis {
         let line = |power: i32| {
             let ratio = 2.0_f64.powi(power);
             let (x, colour) = (self.x(ratio), if power == 0 { INK } else { GRID });
+            let label = if power == 0 {
+                "even".into()
+            } else {
+                format!("{} ×", 2_u64.pow(power.unsigned_abs()))
+            };
             format!("<path d=\"M{x:.1} {TOP}V{bottom}\" stroke=\"{colour}\"/>\n")
-                + &text(x, bottom + 16.0, "middle", PALE, &format!("{ratio} ×"))
+                + &text(x, bottom + 16.0, "middle", PALE, &label)
         };
         self.0.clone().map(line).collect()
     }
 
-    /// A bar from 1 to the median, a line for the interval, and the number.
-    fn bar(&self, ratio: Interval, top: f64, colour: &str) -> String {
-        let [one, low, median, high] =
-            [1.0, ratio.low, ratio.median, ratio.high].map(|it| self.x(it));
-        let (x, anchor) = if median < one { (low - 5.0, "end") } else { (high + 5.0, "start") };
+    /// A bar from 1 to the median, a line for the interval, and the verdict. An even figure has no bar.
+    fn bar(&self, figure: &Figure, top: f64, colour: &str) -> String {
+        let Some(ratio) = figure.ratio else { return String::new() };
+        let is_even = figure.verdict() == Some(Verdict::Even);
+        let end = if is_even { 1.0 } else { ratio.median };
+        let [one, low, end, high] = [1.0, ratio.low, end, ratio.high].map(|it| self.x(it));
+        let (x, anchor) =
+            if end < one { (low - 5.0, "end") } else { (high.max(one) + 5.0, "start") };
         let middle = top + BAR / 2.0;
-        rectangle(one.min(median), top, (median - one).abs(), colour)
+        rectangle(one.min(end), top, (end - one).abs(), colour)
             + &format!("<path d=\"M{low:.1} {middle}H{high:.1}\" stroke=\"{INK}\"/>\n")
-            + &text(x, top + BAR - 2.0, anchor, INK, &digits(ratio.median))
+            + &text(x, top + BAR - 2.0, anchor, INK, &in_words(figure))
     }
 }
 
@@ -76,7 +85,7 @@ pub(crate) fn svg(engine: Option<&Record>) -> String {
     let bottom = TOP + ROW * found.len() as f64;
 
     let mut body = String::from("<text x=\"20\" y=\"30\" font-size=\"16\" font-weight=\"bold\">");
-    body += "mainspring beside other channels: the peer's time divided by ours</text>\n";
+    body += &format!("{TITLE}</text>\n");
     body += &text(axis.x(1.0) - 8.0, TOP - 8.0, "end", PALE, "← slower");
     body += &text(axis.x(1.0) + 8.0, TOP - 8.0, "start", PALE, "faster →");
     body += &axis.grid(bottom);
@@ -92,8 +101,8 @@ pub(crate) fn svg(engine: Option<&Record>) -> String {
         body += &text(20.0, middle + 12.0, "start", PALE, &format!("beside {}", highlight.peer));
         for (nth, placement) in placements.iter().enumerate() {
             let top = middle + (BAR + 1.0) * (nth as f64 - placements.len() as f64 / 2.0);
-            if let Some(ratio) = table::figure(comparison, placement).and_then(|it| it.ratio) {
-                body += &axis.bar(ratio, top, colour(placement));
+            if let Some(figure) = table::figure(comparison, placement) {
+                body += &axis.bar(figure, top, colour(placement));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::figure::{Figure, ROUNDS_MIN, WIDTH_MAX};
 use crate::placement::Placement;
 use crate::record::{Comparison, Head, Record};
-use crate::text::{digits, markdown, page_table, wrap};
+use crate::text::{digits, in_words, markdown, page_table, wrap};
 
 /// Stands in place of a figure that is void or was not measured.
 pub(crate) const ABSENT: &str = "–";
@@ -22,8 +22,8 @@ pub(crate) fn for_terminal(record: &Record) -> String {
     let legend = match has_ranges(&record.comparisons) {
         true => "Every round counts.".into(),
         false => format!(
-            "A ratio above 1 favours mainspring. ~: void, because it has fewer than {ROUNDS_MIN} rounds in this \
-             placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
+            "A ratio says how mainspring compares with the peer. ~: void, because it has fewer than {ROUNDS_MIN} \
+             rounds in this placement, or the limits of its 95 % interval differ by more than a factor of {WIDTH_MAX}."
         ),
     };
     format!("{}\n\n{}\n{}{quick}", markdown(header, rows), method(&record.head), wrap(&legend))
@@ -91,15 +91,6 @@ pub(crate) fn title(column: &str, placement: &str) -> String {
     if placement.is_empty() { column.into() } else { format!("{column}, {placement}") }
 }
 
-/// The ratio with its sign, such as `▲1.79`.
-pub(crate) fn ratio(figure: &Figure) -> String {
-    match figure.ratio {
-        Some(ratio) => format!("{}{}", figure.sign(), digits(ratio.median)),
-        None if figure.is_void() => "~".into(),
-        None => String::new(),
-    }
-}
-
 fn has_ranges<'a>(comparisons: impl IntoIterator<Item = &'a Comparison>) -> bool {
     let mut figures = comparisons.into_iter().flat_map(|comparison| &comparison.figures);
     figures.any(|figure| figure.placement == Placement::All)
@@ -136,7 +127,7 @@ fn cells(comparisons: &[&Comparison]) -> (Vec<String>, Vec<Vec<String>>) {
                 }
                 Some(figure) => {
                     let theirs = peer.as_ref().map(|_| digits(figure.theirs.median));
-                    vec![digits(figure.ours.median), theirs.unwrap_or_default(), ratio(figure)]
+                    vec![digits(figure.ours.median), theirs.unwrap_or_default(), in_words(figure)]
                 }
                 None => vec![ABSENT.into(); columns.len()],
             });

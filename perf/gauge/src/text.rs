@@ -2,6 +2,8 @@
 
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 
+use crate::figure::{Better, Figure, Verdict};
+
 /// Formats a number with three significant digits, or with two if it is below 1.
 pub fn digits(value: f64) -> String {
     let (value, unit) = match value {
@@ -17,6 +19,28 @@ pub fn digits(value: f64) -> String {
         _ => 0,
     };
     format!("{value:.digits$}{unit}")
+}
+
+/// Says how mainspring compares, such as `11.7 × faster`, `34 × slower`, `5.17 × smaller` or `even`.
+///
+/// The text of a void figure begins with `~`. A figure without a ratio has no other text.
+pub fn in_words(figure: &Figure) -> String {
+    let (ahead, behind) = match figure.better {
+        Better::Less | Better::More => ("faster", "slower"),
+        Better::Smaller => ("smaller", "larger"),
+    };
+    let words = match figure.verdict() {
+        Some(Verdict::Ahead(times)) => format!("{} × {ahead}", factor(times)),
+        Some(Verdict::Behind(times)) => format!("{} × {behind}", factor(times)),
+        Some(Verdict::Even) => "even".into(),
+        None => String::new(),
+    };
+    if figure.is_void() { format!("~ {words}").trim_end().into() } else { words }
+}
+
+/// Formats a factor. From 20 on, a tenth is less than the noise.
+fn factor(times: f64) -> String {
+    if (19.95..100.0).contains(&times) { format!("{times:.0}") } else { digits(times) }
 }
 
 /// A table in Markdown, aligned for a terminal, without its empty columns.
@@ -64,6 +88,35 @@ pub fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::figure::Sample;
+    use crate::placement::Placements;
+
+    fn words(ours: f64, theirs: f64, better: Better, rounds: usize) -> String {
+        let [ours, theirs] =
+            [ours, theirs].map(|value| vec![Sample { value, line_ns: None }; rounds]);
+        in_words(&Figure::by_placement(&ours, &theirs, better, &Placements::default())[0])
+    }
+
+    #[test]
+    fn a_loss_is_a_factor_above_one_like_a_win() {
+        assert_eq!(words(10.0, 117.0, Better::Less, 9), "11.7 × faster");
+        assert_eq!(words(1600.0, 46.7, Better::Less, 9), "34 × slower");
+        assert_eq!(words(10.0, 10.0, Better::Less, 9), "even");
+    }
+
+    #[test]
+    fn a_rate_is_faster_or_slower_and_a_size_is_smaller_or_larger() {
+        assert_eq!(words(2.0, 1.0, Better::More, 9), "2.00 × faster");
+        assert_eq!(words(1.0, 2.0, Better::More, 9), "2.00 × slower");
+        assert_eq!(words(1.0, 2.0, Better::Smaller, 9), "2.00 × smaller");
+        assert_eq!(words(2.0, 1.0, Better::Smaller, 9), "2.00 × larger");
+    }
+
+    #[test]
+    fn a_void_figure_has_a_mark_and_a_zero_has_no_factor() {
+        assert_eq!(words(1.0, 2.0, Better::Less, 8), "~ 2.00 × faster");
+        assert_eq!([8, 9].map(|rounds| words(0.0, 2.0, Better::Smaller, rounds)), ["~", ""]);
+    }
 
     #[test]
     fn three_digits_are_shown() {

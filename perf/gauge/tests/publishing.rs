@@ -98,19 +98,47 @@ fn published(record: &Record) -> [String; 3] {
 fn near_and_far_stand_apart_on_each_page() {
     let [readme, page, plot] = published(&engine(&[(9, NEAR, 7.31), (9, FAR, 0.43)]));
     assert!(
-        readme.contains("|ratio, near|ratio, far|") && readme.contains("|▲7.31|▼0.43|"),
+        readme.contains("|mainspring, near|mainspring, far|")
+            && readme.contains("|7.31 × faster|2.33 × slower|"),
         "{readme}"
     );
-    assert!(page.contains("|crossbeam-channel|10.0|73.1|▲7.31|10.0|4.30|▼0.43|"), "{page}");
+    assert!(
+        page.contains("|crossbeam-channel|10.0|73.1|7.31 × faster|10.0|4.30|2.33 × slower|"),
+        "{page}"
+    );
     assert!(page.contains("A method.") && page.contains("`perf/figures node` measures"), "{page}");
-    assert!(plot.contains(">7.31<") && plot.contains(">0.43<"), "{plot}");
+    assert!(plot.contains(">7.31 × faster<") && plot.contains(">2.33 × slower<"), "{plot}");
+    assert!(plot.contains(">4 ×<") && !plot.contains(">0."), "the axis has a fraction: {plot}");
+}
+
+#[test]
+fn a_row_whose_medians_contradict_its_ratio_is_even_on_each_page() {
+    let mut record = engine(&[(9, FAR, 1.05)]);
+    record.comparisons[0].figures[0].theirs = [8.0, 8.4, 9.0].into();
+    let [readme, page, plot] = published(&record);
+    assert!(readme.contains("|crossbeam-channel|even|"), "{readme}");
+    assert!(page.contains("|10.0|8.40|even|"), "{page}");
+    assert!(plot.contains("width=\"0.0\"") && !plot.contains("× faster"), "{plot}");
+}
+
+#[test]
+fn a_stored_rate_is_still_a_rate() {
+    let mut tally = Tally::new("node", String::new()).unwrap();
+    for (contender, value) in [("mainspring", 3.0), ("peer", 1.0)].repeat(9) {
+        let measure = Measure { what: "million/s", better: Better::More };
+        tally.add(measure, contender, Sample { value, line_ns: None });
+    }
+    let mut record = tally.into_record();
+    record.head.is_quick = false;
+    let [_, page, _] = published(&record);
+    assert!(page.contains("|3.00|1.00|3.00 × faster|"), "{page}");
 }
 
 #[test]
 fn a_void_figure_stands_on_no_page() {
     for page in published(&engine(&[(9, NEAR, 7.31), (8, FAR, 0.43)])) {
         assert!(
-            page.contains("7.31") && !page.contains("0.43") && !page.contains("4.30"),
+            page.contains("7.31") && !page.contains("2.33") && !page.contains("4.30"),
             "{page}"
         );
     }
@@ -120,7 +148,7 @@ fn a_void_figure_stands_on_no_page() {
 fn a_machine_with_one_placement_has_one_column() {
     let [readme, ..] = published(&engine(&[(9, FAR, 2.0)]));
     assert!(readme.replace('\n', " ").contains("400 ns, one placement"), "{readme}");
-    assert!(readme.contains("|beside|ratio|\n"), "{readme}");
+    assert!(readme.contains("|beside|mainspring|\n"), "{readme}");
 }
 
 #[test]
@@ -136,8 +164,8 @@ fn the_readme_takes_bytes_only_from_the_processor_and_the_distance_of_its_table(
         repository.store(&engine(&[(9, FAR, 2.0)]));
         repository.store(&bytes);
         repository.write().unwrap();
-        assert!(repository.read("docs/performance.md").contains("▲7.31"));
-        repository.read("README.md").contains("▲7.31")
+        assert!(repository.read("docs/performance.md").contains("7.31 × faster"));
+        repository.read("README.md").contains("7.31 × faster")
     };
     assert!(is_in_readme(FAR, None));
     assert!(!is_in_readme(NEAR, None));
@@ -149,7 +177,7 @@ fn a_figure_of_one_thread_holds_for_both_placements() {
     let mut tally = Tally::new("engine", String::new()).unwrap();
     for (contender, value) in [("mainspring", 400.0), ("peer", 800.0)].repeat(9) {
         tally.add(
-            Measure { what: "bytes", better: Better::Less },
+            Measure { what: "bytes", better: Better::Smaller },
             contender,
             Sample { value, line_ns: None },
         );
@@ -157,7 +185,10 @@ fn a_figure_of_one_thread_holds_for_both_placements() {
     let mut record = engine(&[(9, NEAR, 7.31), (9, FAR, 0.43)]);
     record.comparisons.extend(tally.into_record().comparisons);
     let [_, page, _] = published(&record);
-    assert!(page.contains("|bytes|peer|400|800|▲2.00|400|800|▲2.00|\n"), "{page}");
+    assert!(
+        page.contains("|bytes|peer|400|800|2.00 × smaller|400|800|2.00 × smaller|\n"),
+        "{page}"
+    );
 }
 
 #[test]
