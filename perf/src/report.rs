@@ -23,8 +23,6 @@ const PICTURES: &str = "pictures";
 /// The next `results.json`, until it is complete.
 const PARTIAL: &str = ".results.json.partial";
 
-/// The heading of the only section that is edited and not generated.
-const REASONS: &str = "## Why targets are missed\n";
 /// Measures that the data has, and the table of ratios omits.
 const DETAILS: [&str; 4] = ["interval", "latency p90", "latency p99.9", "latency p99.99"];
 
@@ -63,21 +61,9 @@ impl Folder {
     pub(crate) fn write(&self, document: &Document) -> io::Result<PathBuf> {
         self.save(document)?;
         fs::write(self.0.join(CSV), csv(document))?;
-        fs::write(self.0.join(MARKDOWN), markdown(document, &self.reasons()))?;
+        fs::write(self.0.join(MARKDOWN), markdown(document))?;
         pictures::write(document, &self.0.join(PICTURES))?;
         Ok(self.0.join(MARKDOWN))
-    }
-
-    /// The edited section, from `perf/TARGETS.md` or from this folder's report, whichever is newer.
-    fn reasons(&self) -> String {
-        let files =
-            [Path::new(env!("CARGO_MANIFEST_DIR")).join("TARGETS.md"), self.0.join(MARKDOWN)];
-        let sections = files.iter().filter_map(|file| {
-            let text = fs::read_to_string(file).ok()?;
-            let section = text.split_once(REASONS)?.1.split("\n## ").next()?;
-            Some((file.metadata().ok()?.modified().ok()?, section.to_owned()))
-        });
-        sections.max().map(|(_, section)| section).unwrap_or_default()
     }
 }
 
@@ -113,7 +99,7 @@ fn csv(document: &Document) -> String {
     csv
 }
 
-fn markdown(document: &Document, reasons: &str) -> String {
+fn markdown(document: &Document) -> String {
     let section = |legend, table: Option<String>| {
         table.map_or_else(|| "Not measured.".into(), |table| format!("{legend}\n\n{table}"))
     };
@@ -121,7 +107,6 @@ fn markdown(document: &Document, reasons: &str) -> String {
         include_str!("report.md"),
         facts = facts(document).join("\n- "),
         targets = section(targets::LEGEND, targets::table(document)),
-        reasons = reasons,
         ablation = section(ablation::LEGEND, ablation::table(document)),
         ratios = ratios(document),
         rates = rates(document),

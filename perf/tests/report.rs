@@ -70,19 +70,6 @@ fn each_row_is_in_the_data_and_in_a_picture() {
 }
 
 #[test]
-fn a_new_report_keeps_the_edited_section() {
-    let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
-    let file = report(&results, &dir).join("RESULTS.md");
-    let heading = "## Why targets are missed\n";
-    let edited =
-        read(file.clone()).replace(heading, &format!("{heading}\n### keyed\n\nA reason.\n"));
-    fs::write(&file, &edited).expect("the file is written");
-    report(&results, &dir);
-    assert!(edited.contains("A reason."));
-    assert_eq!(read(file), edited);
-}
-
-#[test]
 fn the_ratios_in_the_markdown_are_those_of_the_results() {
     let (results, dir) = (measured(), tempfile::tempdir().expect("a folder"));
     let markdown = read(report(&results, &dir).join("RESULTS.md"));

@@ -26,7 +26,8 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
-    /// Each message is handled when `f` has returned.
+    /// Each message is handled when `f` has returned. To publish the progress once a batch would be faster, but would
+    /// break that promise.
     fn lend_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
         let mut taken = 0;
         while taken < max && self.find_run() {

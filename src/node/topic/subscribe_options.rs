@@ -11,7 +11,8 @@ use crate::node::identity::{NodeId, is_name};
 use crate::node::wire::PoolTerms;
 use crate::{Receiver, Seq};
 
-/// The default of how many jobs a worker holds.
+/// The default of how many jobs a worker holds. A pool takes a round trip for so many jobs, so more would speed up
+/// short jobs. But programs rely on the default as the limit of what a worker holds.
 const PREFETCH: usize = 64;
 
 /// The settings of a new subscription. [`Topic::subscribe_options`] returns them.

@@ -2,6 +2,8 @@
 //!
 //! A stream fetches only granted messages. The sender may still write to other lines, and would have to get them back.
 //! A subscriber fetches none, because its time goes to its cursor.
+//!
+//! A stream's sender does not prefetch its slots for writing: that needs inline assembly, and slows polling loops.
 
 use super::Consumer;
 

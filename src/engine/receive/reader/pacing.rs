@@ -36,6 +36,7 @@ impl<T: Send + 'static> RunReader<T> {
     fn let_burst_gather(&mut self) {
         self.is_pause_due = false;
         let Some(CurrentLane { lane, .. }) = &self.current else { return };
+        // Without this look, a thread that sends bursts to itself would pause after each of them.
         // A lane that has ended needs no pause either. Its word is higher than each position.
         let has_gathered = lane.state().tail_word() > lane.granted() + ONE_BY_ONE_MAX;
         if !has_gathered && !self.has_pending() && !self.has_other_rung() {

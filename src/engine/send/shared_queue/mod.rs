@@ -42,6 +42,7 @@ pub(super) struct SharedQueue<T: Send + 'static> {
     address: Address<T>,
     pub(super) lane: Arc<LaneState>,
     pub(super) capacity: u64,
+    /// A spin lock would unlock faster, with a plain store, but its waiters can starve.
     state: Mutex<QueueState<T>>,
     /// A copy of [`QueueState::served`] as of the last flush, so that a call need not lock to look.
     served: AtomicU64,
