@@ -24,7 +24,8 @@ pub struct ReceiverStats {
     pub closed: bool,
     /// How many messages the receiver has received.
     pub received: u64,
-    /// How many messages the receiver lost because it was removed from a group. Counted when the receiver notices.
+    /// How many messages the receiver lost by skipping, by its removal from a group, or in the gaps of a topic. Counted
+    /// when the receiver notices.
     pub missed: u64,
     /// How many messages were sent to the receiver and not received yet.
     pub depth: u64,

@@ -57,7 +57,8 @@ pub enum Drive {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::{Drive, Engine, TryRecvError};
+    /// use mainspring::error::TryRecvError;
+    /// use mainspring::{Drive, Engine};
     /// let engine = Engine::builder().drive(Drive::manual(|| {})).build()?;
     /// let (mut tx, mut rx) = engine.channel();
     /// tx.send("later")?;

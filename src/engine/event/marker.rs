@@ -215,7 +215,7 @@ impl Marker {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::Reason;
+    /// use mainspring::error::Reason;
     /// let engine = mainspring::Engine::new();
     /// let (mut tx, mut rx) = engine.channel();
     /// tx.send("in time")?;
@@ -294,7 +294,8 @@ impl Marker {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::{Event, Notice, RecvError};
+    /// use mainspring::error::RecvError;
+    /// use mainspring::{Event, Notice};
     /// let engine = mainspring::Engine::new();
     /// let (mut tx, mut rx) = engine.channel();
     /// tx.send_stamped("before")?;

@@ -70,7 +70,7 @@ pub struct Reply<R> {
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # smol::block_on(async {
-/// use mainspring::AnswerError;
+/// use mainspring::error::AnswerError;
 /// let engine = mainspring::Engine::new();
 /// let (reply, answer) = engine.reply();
 /// reply.send("yes").unwrap();

@@ -14,7 +14,8 @@ use crate::engine::receive::Receiver;
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use mainspring::{Follower, ForwardReason, Seq};
+/// use mainspring::error::ForwardReason;
+/// use mainspring::{Follower, Seq};
 /// let follower = Follower::builder().capacity(64).start_after(Seq::new(41)).build()?;
 /// let (mut forwarder, _rx) = follower.channel();
 /// let late = forwarder.forward(Seq::new(41), "late").unwrap_err();

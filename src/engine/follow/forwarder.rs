@@ -41,7 +41,8 @@ use crate::sync::Arc;
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use mainspring::{Follower, TryRecvError};
+/// use mainspring::Follower;
+/// use mainspring::error::TryRecvError;
 /// let follower = Follower::new();
 /// let (mut first, mut rx) = follower.channel();
 /// let mut second = first.clone();

@@ -21,7 +21,8 @@ use crate::sync::Arc;
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use mainspring::{Follower, ForwardReason};
+/// use mainspring::Follower;
+/// use mainspring::error::ForwardReason;
 /// let follower = Follower::new();
 /// let quotes = follower.group::<&str>();
 /// let (mut first, mut second) = (quotes.subscribe(), quotes.subscribe());

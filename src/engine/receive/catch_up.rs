@@ -15,7 +15,8 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::{Engine, Progress, RecvError, Receiver, Sender};
+    /// use mainspring::error::RecvError;
+    /// use mainspring::{Engine, Progress, Receiver, Sender};
     ///
     /// /// Sends to the other thread, and goes on when that one has handled everything before.
     /// fn meet(mut tx: Sender<u32>, mut rx: Receiver<u32>, other: Progress) -> Result<u32, RecvError> {

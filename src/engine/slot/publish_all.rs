@@ -56,7 +56,8 @@ trait BatchPublisher: Send {
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use mainspring::{PublishReason, publish_all};
+/// use mainspring::error::PublishReason;
+/// use mainspring::publish_all;
 /// let engine = mainspring::Engine::new();
 /// let (from, to) = (engine.slot(), engine.slot());
 /// let (mut a, mut b) = (from.publisher(), to.publisher());

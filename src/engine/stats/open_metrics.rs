@@ -24,7 +24,7 @@ type Metric<T> = (Family, fn(&T) -> Option<Value>);
 
 const RECEIVER_METRICS: &[Metric<ReceiverStats>] = &[
     (counter("receiver_received", "Messages received."), |rx| Some(rx.received.into())),
-    (counter("receiver_missed", "Messages not received because the receiver was removed."), |rx| {
+    (counter("receiver_missed", "Messages lost by skipping, by removal or in gaps."), |rx| {
         Some(rx.missed.into())
     }),
     (gauge("receiver_depth", "Messages sent and not received."), |rx| Some(rx.depth.into())),
@@ -93,7 +93,7 @@ impl Stats {
         seconds("clock_age_seconds", "Time since that was published.")
             .write(out, self.clock_age.into_iter().flat_map(|age| one(age.into())))?;
         counter("passes", "Full passes of the dispatcher.").write(out, one(self.passes.into()))?;
-        counter("short_ways", "Numberings by a receiver, without a pass.")
+        counter("short_ways", "Claims of sequence numbers by a receiver, without a pass.")
             .write(out, one(self.short_ways.into()))?;
         counter("kicks", "Calls for a pass.").write(out, one(self.kicks.into()))?;
         counter("discarded", "Messages not received by receivers that have gone.")

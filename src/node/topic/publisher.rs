@@ -166,7 +166,7 @@ impl<T: Message> Publisher<T> {
     /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
     /// let mut publisher = node.topic::<u32>("orders")?.publisher();
     /// let sent = publisher.send_timeout(7, std::time::Duration::from_millis(1)); // no subscriber
-    /// assert_eq!(sent, Err(mainspring::SendTimeoutError::Timeout(7)));
+    /// assert_eq!(sent, Err(mainspring::error::SendTimeoutError::Timeout(7)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
@@ -224,7 +224,7 @@ impl<T: Message> Publisher<T> {
     /// # let node = mainspring::node::Node::builder().state_dir(folder.path()).start(&mainspring::Engine::new())?;
     /// let topic = node.topic::<u32>("orders")?;
     /// let mut publisher = topic.publisher();
-    /// assert_eq!(publisher.try_send(7), Err(mainspring::TrySendError::NoMember(7)));
+    /// assert_eq!(publisher.try_send(7), Err(mainspring::error::TrySendError::NoMember(7)));
     ///
     /// let mut orders = topic.subscribe()?;
     /// publisher.try_send(8)?;

@@ -37,7 +37,7 @@ impl Line {
     /// let ended = worker.ended();
     /// drop(worker);
     /// assert!(ended.wait().seq > Some(last));
-    /// assert_eq!(sender.send("too late").unwrap_err().reason, mainspring::Reason::Fenced);
+    /// assert_eq!(sender.send("too late").unwrap_err().reason, mainspring::error::Reason::Fenced);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///

@@ -81,7 +81,7 @@ pub(crate) struct Endpoint {
     state: Mutex<EndpointState>,
     /// How often a lane or a notice has come or gone. Written under the lock.
     generation: AtomicU64,
-    /// Messages that the receiver lost in gaps, or because it was removed from a group.
+    /// Messages that the receiver lost by skipping, in gaps, or because it was removed from a group.
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
     passed_on: AtomicU64,

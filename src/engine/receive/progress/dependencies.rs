@@ -401,7 +401,8 @@ impl<T: Send + 'static> Receiver<T> {
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use mainspring::{Engine, TryRecvError};
+    /// use mainspring::Engine;
+    /// use mainspring::error::TryRecvError;
     /// let engine = Engine::new();
     /// let (mut to_journal, mut journal) = engine.channel();
     /// let (mut to_desk, mut desk) = engine.channel();

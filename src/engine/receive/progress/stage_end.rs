@@ -15,7 +15,8 @@ use crate::engine::lane::Notice;
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use mainspring::{Engine, Event, RecvError, StageEnded};
+/// use mainspring::error::RecvError;
+/// use mainspring::{Engine, Event, StageEnded};
 /// let engine = Engine::new();
 /// let orders = engine.group::<&str>();
 /// let (mut journal, mut desk) = (orders.subscribe(), orders.subscribe());

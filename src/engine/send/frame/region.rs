@@ -45,7 +45,9 @@ const START_BITS: u32 = 20;
 /// A frame is an ordinary message of two words. Each sender, group, outbox, merge and stage carries it as it is, and a
 /// clone shares the bytes. It can outlive its arena. The bytes begin at a multiple of 8.
 ///
-/// A frame keeps the memory around it in use, usually 32 KiB. To store a few frames for long, copy their bytes.
+/// A frame keeps its arena from reusing the memory around it, usually 32 KiB. Once the arena is dropped, a single frame
+/// keeps the whole allocation that it lies in, usually the arena's capacity. To store a few frames for long, copy their
+/// bytes.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
