@@ -4,10 +4,17 @@
 # The scripts install nothing on a machine that has not asked for it.
 may_install() { [ "${CI:-}" = true ]; }
 
-# Names a check that is left out. `.ci/run` lists the lines of the file MAINSPRING_SKIPPED at its end.
+# Names a check that is left out. `.ci/run` and `.ci/long` list the lines of the file MAINSPRING_SKIPPED.
 skip() {
     printf 'SKIPPED: %s\n' "$1"
     printf '%s\n' "$1" >>"${MAINSPRING_SKIPPED:-/dev/null}"
+}
+
+# Prints the checks that such a file names, in one line.
+list_skipped() {
+    local skipped
+    skipped=$(sort -u "$1")
+    echo "${skipped//$'\n'/; }"
 }
 
 # conda_tool FOLDER PROGRAM PACKAGE...: succeeds if FOLDER/bin/PROGRAM runs. With CI=true, micromamba installs a missing
@@ -28,6 +35,13 @@ conda_tool() {
 
 has_nightly() { cargo +nightly --version >/dev/null 2>&1; }
 has_semver_checks() { cargo semver-checks --version >/dev/null 2>&1; }
+
+# sanitized ALIAS ARGUMENT...: runs `tsan` or `asan`. The tests do less than usual, since a sanitized run is ten to
+# fifty times slower. They hardly wait, so one runs on each core. The suppressions need the names of inlined calls.
+sanitized() {
+    MAINSPRING_SOAK=100000 MAINSPRING_EFFORT=10 MAINSPRING_CASES=40 PROPTEST_RNG_SEED=1 RUST_TEST_THREADS=$(nproc) \
+        CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo +nightly "$@"
+}
 
 # Prints the whole name of a commit. A shallow clone lacks the releases.
 commit_of() {

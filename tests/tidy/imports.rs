@@ -217,6 +217,24 @@ fn assert_no_circles(top: &str, folders_min: usize) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
+/// `.ci/long` keeps the results of a layer after a change in a layer that it does not list as below it.
+#[test]
+fn a_layer_uses_only_the_layers_below_it() {
+    let script = File::read(".ci/long").text;
+    let lines = script.lines().filter_map(|line| line.strip_prefix("layer "));
+    let layers = Vec::from_iter(lines.map(|line| Vec::from_iter(line.split(' '))));
+    let below = |layer: &str| layers.iter().find(|line| line[0] == layer).map(|line| &line[1..]);
+    assert!(below("node").is_some_and(|below| below.contains(&"engine")), "{layers:?}");
+
+    for ((from, to), place) in &Imports::read("src/").by_folder()[&Module::new()] {
+        // The manual imports names only for its links.
+        let is_allowed = from == "manual"
+            || below(to).is_none()
+            || below(from).is_some_and(|below| below.contains(&to.as_str()));
+        assert!(is_allowed, "{place}, but .ci/long does not have {to} below {from}");
+    }
+}
+
 #[test]
 fn the_rooms_of_the_engine_stand_in_one_order() {
     let order = |room: &str| {
