@@ -452,3 +452,39 @@ fn a_slow_subscriber_of_an_earlier_release_has_to_begin_anew() {
         matches!(it, Event::Unsubscribed { reason: Ended::Down, .. })
     });
 }
+
+#[test]
+fn the_version_of_a_peer_is_safe_to_print_whatever_it_states() {
+    let credentials = Credentials::new();
+    let here = credentials.builder("here").start(&Engine::new()).unwrap();
+    let stranger = Stranger::connect(&credentials, here.address(), 1 << 20);
+    wait_for(&mut here.events(), |it| matches!(it, Event::Connected { .. }));
+
+    // The statistics end with two empty lists, of peers and topics. Each release has appended to them.
+    let status = postcard::to_stdvec(&(("stranger", 1_u64), here.address(), [0_u8; 2])).unwrap();
+    let stated = |version: &str| postcard::to_stdvec(&([0_u8; 3], version)).unwrap();
+    let longest = "1".repeat(64);
+    for (appended, expected) in [
+        (vec![], "0.1.0"),
+        (vec![0; 2], "0.1.0"),
+        (vec![0; 3], "0.1.0"),
+        (stated("1.20.3-rc.1+a"), "1.20.3-rc.1+a"),
+        ([stated("0.2.0"), vec![7]].concat(), "0.2.0"),
+        (stated(&longest), &longest),
+        (stated(&"1".repeat(65)), "unknown"),
+        (stated(""), "unknown"),
+        (stated("0.2.0\x1b[2J"), "unknown"),
+        (stated("0.2 0"), "unknown"),
+        (vec![0, 0, 0, 1, 0xff], "unknown"), // no UTF-8
+        (vec![0, 0, 0, 5, b'1'], "unknown"), // cut short
+    ] {
+        let (connection, answer) = (stranger.connection.clone(), [&status[..], &appended].concat());
+        stranger.runtime.spawn(async move {
+            let (mut send, mut recv) = connection.accept_bi().await.unwrap();
+            recv.read_exact(&mut [0]).await.unwrap();
+            send.write_all(&answer).await.unwrap();
+        });
+        let versions = done(here.cluster_stats()).into_iter().map(|it| it.version);
+        assert_eq!(Vec::from_iter(versions), [env!("CARGO_PKG_VERSION"), expected], "{appended:?}");
+    }
+}

@@ -142,6 +142,7 @@ impl Core {
             address: self.address.get(),
             peers: self.peers.all().into_iter().map(peer).collect(),
             topics: self.topics.stats(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
         }
     }
 }

@@ -31,6 +31,17 @@ pub struct NodeStats {
     pub peers: Vec<PeerStats>,
     /// Its topics, by name.
     pub topics: Vec<TopicStats>,
+    /// The version of mainspring that it runs, such as `0.1.1`.
+    ///
+    /// It has 1 to 64 ASCII letters, digits and `.+-`, so it is safe to print. It is `0.1.0` for a node that states no
+    /// version, and `unknown` for a node that states a text of another form.
+    #[serde(default = "unstated_version")]
+    pub version: String,
+}
+
+/// Returns the version of all releases whose statistics have none.
+fn unstated_version() -> String {
+    "0.1.0".to_owned()
 }
 
 impl NodeStats {

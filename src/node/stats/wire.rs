@@ -5,8 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats};
+use super::{
+    NodeStats, PeerStats, PoolStats, SubscriberStats, TopicStats, WorkerStats, unstated_version,
+};
 use crate::node::identity::NodeId;
+
+/// The longest version that another node may state, in bytes.
+const VERSION_MAX: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 struct Status {
@@ -87,7 +92,7 @@ impl NodeStats {
         let peers = self.peers.into_iter().map(peer).collect();
         let topics = self.topics.into_iter().map(topic).collect();
         let status = Status { id: self.id, address: self.address, peers, topics };
-        postcard::to_stdvec(&(status, unheard, sent_earlier, pools))
+        postcard::to_stdvec(&(status, unheard, sent_earlier, pools, self.version))
             .expect("postcard encodes numbers, texts and lists")
     }
 
@@ -96,7 +101,9 @@ impl NodeStats {
         let (unheard, rest): (Vec<u64>, _) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (sent_earlier, rest): (Vec<u64>, _) =
             postcard::take_from_bytes(rest).unwrap_or_default();
-        let pools: Vec<Vec<PoolStatus>> = postcard::from_bytes(rest).unwrap_or_default();
+        let (pools, rest): (Vec<Vec<PoolStatus>>, _) =
+            postcard::take_from_bytes(rest).unwrap_or_default();
+        let version = read_version(rest);
         let mut pools = pools.into_iter();
         let (mut unheard, mut sent_earlier) = (unheard.into_iter(), sent_earlier.into_iter());
 
@@ -119,6 +126,18 @@ impl NodeStats {
         };
         let peers = status.peers.into_iter().map(peer).collect();
         let topics = status.topics.into_iter().map(topic).collect();
-        Some(Self { id: status.id, address: status.address, peers, topics })
+        Some(Self { id: status.id, address: status.address, peers, topics, version })
     }
+}
+
+/// Reads the version behind the lists. Programs print it, so only the characters of a semantic version pass.
+fn read_version(rest: &[u8]) -> String {
+    if rest.is_empty() {
+        return unstated_version();
+    }
+
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".+-".contains(&byte);
+    let is_valid =
+        |text: &&str| (1..=VERSION_MAX).contains(&text.len()) && text.bytes().all(is_allowed);
+    postcard::from_bytes(rest).ok().filter(is_valid).unwrap_or("unknown").to_owned()
 }
