@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long the first node may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Show the nodes of the cluster, their topics, the broken links, and which subscriber is behind.
+/// Show the nodes of the cluster, their topics and versions, the broken links, and which subscriber is behind.
 ///
 /// In a terminal the tables stay, with new figures every second. Elsewhere they are printed once.
 #[derive(Debug, clap::Args)]
@@ -42,6 +42,7 @@ pub(crate) struct Args {
 }
 
 const AFTER_HELP: &str = r#"Columns:
+  version   the version of mainspring that a node runs; all releases before 0.1.1 are 0.1.0
   sent      messages that have left for the subscriber
   a second  the same, in the last second
   behind    messages that the subscriber has not handled, sent or not. A subscriber that stays
@@ -51,7 +52,7 @@ const AFTER_HELP: &str = r#"Columns:
   no link   the nodes to which a node has no connection; shown only if there are any
 
 With --json, in one line:
-  {"nodes":[{"node":"a","address":"10.0.0.2:7001",
+  {"nodes":[{"node":"a","address":"10.0.0.2:7001","version":"0.1.1",
              "topics":[{"topic":"jobs","subscribers":[{"node":"b","sent":12,"behind":2}],
                         "pools":[{"pool":"p","waiting":3,"oldest_seconds":0.5,
                                   "workers":[{"node":"b","id":"w1","held":2}]}]}]}],
@@ -188,7 +189,12 @@ fn node_json(node: &NodeStats) -> Value {
         let pools = Value::from_iter(topic.pools.iter().map(pool_json));
         json!({"topic": topic.name, "subscribers": Value::from_iter(subscribers), "pools": pools})
     });
-    json!({"node": node.id.name(), "address": node.address, "topics": Value::from_iter(topics)})
+    json!({
+        "node": node.id.name(),
+        "address": node.address,
+        "topics": Value::from_iter(topics),
+        "version": node.version,
+    })
 }
 
 fn pool_json(pool: &PoolStats) -> Value {
@@ -230,16 +236,23 @@ type Sent = HashMap<(String, String, String), u64>;
 
 fn tables(stats: &[NodeStats], me: &NodeId, sent: &mut Sent, passed: Duration) -> String {
     let broken = broken_links(stats, me);
-    let columns = if broken.is_empty() { 3 } else { 4 };
-    let mut nodes = Table::new(&["node", "address", "topics", "no link"][..columns], 0..0);
+    // Scripts find the first three columns from the left, and `no link` at the end of a line.
+    let header = ["node", "address", "topics", "version", "no link"];
+    let columns = header.len() - usize::from(broken.is_empty());
+    let mut nodes = Table::new(&header[..columns], 0..0);
     let mut links = Table::new(&["topic", "from", "to", "sent", "a second", "behind"], 3..6);
     let is_first = sent.is_empty();
     for node in stats {
         let topics: Vec<_> = node.topics.iter().map(|topic| topic.name.as_str()).collect();
         let cut_off = broken.iter().filter(|(from, _)| **from == node.id);
         let cut_off: Vec<_> = cut_off.map(|(_, to)| to.name()).collect();
-        let cells =
-            [node.id.name(), &node.address.to_string(), &topics.join(", "), &cut_off.join(", ")];
+        let cells = [
+            node.id.name(),
+            &node.address.to_string(),
+            &topics.join(", "),
+            &node.version,
+            &cut_off.join(", "),
+        ];
         nodes.add_row(&cells[..columns]);
         for topic in &node.topics {
             for to in served(topic) {

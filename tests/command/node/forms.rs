@@ -47,6 +47,24 @@ fn members_as_json_has_the_nodes_and_what_they_have_sent() {
 }
 
 #[test]
+fn members_shows_the_version_that_the_command_prints() {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+    let user = User::new();
+    assert_eq!(text(&user.run(&["--version"]).stdout), format!("mainspring {VERSION}\n"));
+
+    let _subscriber = Running(user.start(&["subscribe", "jobs", "--name", "b"], "out"));
+    let members = json_when(&user, "members", |it| it["nodes"][0]["topics"][0].is_object());
+    let node = &members["nodes"][0];
+    assert_eq!(node["version"], VERSION);
+
+    let table = user.run(&["members"]);
+    let rows = text(&table.stdout).lines().map(|row| Vec::from_iter(row.split_whitespace()));
+    let address = node["address"].as_str().unwrap();
+    let expected = [["node", "address", "topics", "version"], ["b", address, "jobs", VERSION]];
+    assert_eq!(Vec::from_iter(rows), expected);
+}
+
+#[test]
 fn objects_as_json_has_the_objects_and_tags() {
     let user = User::new();
     fs::write(user.path("state"), "21.5").unwrap();
