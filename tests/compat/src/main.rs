@@ -1,12 +1,13 @@
 //! Do two builds work together? `tests/compat/run` builds this program in both trees, and starts it.
 //!
-//! `trials`, `services` and `routers` list what is tried, and `process` runs the programs. `typed` has programs that
-//! use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the feature
-//! `websocket`; so that feature tells the two apart.
+//! `trials`, `services`, `routers` and `recalls` list what is tried, and `process` runs the programs. `typed` has
+//! programs that use only what the first release has. `typed_services` needs commit cbebb1c, which also brought the
+//! feature `websocket`; so that feature tells the two apart.
 
 #![allow(clippy::print_stdout, reason = "the program reports, and its parts talk through pipes")]
 
 mod process;
+mod recalls;
 mod routers;
 mod services;
 mod trials;
@@ -24,8 +25,12 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["try", "first", old, new] => try_all(&trials::ALL, Path::new(old), Path::new(new)),
-        ["try", "all", old, new] => {
+        ["try", "services", old, new] => {
             let trials = [&trials::ALL[..], &services::ALL, &routers::ALL].concat();
+            try_all(&trials, Path::new(old), Path::new(new))
+        }
+        ["try", "recalls", old, new] => {
+            let trials = [&trials::ALL[..], &services::ALL, &routers::ALL, &recalls::ALL].concat();
             try_all(&trials, Path::new(old), Path::new(new))
         }
         #[cfg(feature = "websocket")]

@@ -8,7 +8,8 @@ use crate::process::{Build, Outcome, Process, expect};
 
 pub(crate) type Trial = fn(&Build<'_>, &Build<'_>) -> Outcome;
 
-pub(crate) const ALL: [(&str, Trial); 11] = [
+pub(crate) const ALL: [(&str, Trial); 12] = [
+    ("`members` shows the nodes of both builds, and their versions if it can", members),
     ("lines reach a running subscriber", running_subscriber),
     ("lines reach a later subscriber", later_subscriber),
     ("a secret file admits a node", secret_file),
@@ -32,6 +33,46 @@ pub(crate) fn write_lines(build: &Build<'_>, count: usize) -> Outcome<Vec<String
 
 pub(crate) fn read_lines(build: &Build<'_>, name: &str) -> Outcome<Vec<String>> {
     Ok(fs::read_to_string(build.file(name))?.lines().map(str::to_owned).collect())
+}
+
+/// Returns what `--version` prints behind the name of the command.
+fn version_of(build: &Build<'_>) -> Outcome<String> {
+    let line = build.command("--version")?.succeed()?.concat();
+    Ok(line.strip_prefix("mainspring ").ok_or("no version")?.to_owned())
+}
+
+/// The first build lists a node of each build.
+fn members(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let versions = [version_of(from)?, version_of(to)?];
+    let _nodes =
+        [from.command("subscribe first --name a")?, to.command("subscribe second --name b")?];
+
+    // The nodes need a moment to open their topics, and to meet.
+    let is_shown = (0..20).any(|_| expect_members(from, &versions).is_ok());
+    if is_shown { Ok(()) } else { expect_members(from, &versions) }
+}
+
+/// Checks what `members` shows of the node `a`, which is of the same build, and of the node `b`.
+fn expect_members(build: &Build<'_>, [own, other]: &[String; 2]) -> Outcome {
+    let shows_versions = own != "0.1.0";
+    let columns = if shows_versions { 3 } else { 2 };
+    let expected = [["node", "topics", "version"], ["a", "first", own], ["b", "second", other]];
+    let expected = expected.iter().map(|row| row[..columns].join(" "));
+
+    let without_address = |row: &String| {
+        let words = row.split_whitespace().enumerate().filter(|&(column, _)| column != 1);
+        Vec::from_iter(words.map(|(_, word)| word)).join(" ")
+    };
+    let table = build.command("members")?.succeed()?;
+    expect(Vec::from_iter(table.iter().map(without_address)), expected.collect())?;
+
+    if shows_versions {
+        let all: serde_json::Value =
+            build.command("members --json")?.succeed()?.concat().parse()?;
+        let shown = [0, 1].map(|node| all["nodes"][node]["version"].as_str());
+        expect(shown, [Some(own.as_str()), Some(other.as_str())])?;
+    }
+    Ok(())
 }
 
 fn running_subscriber(from: &Build<'_>, to: &Build<'_>) -> Outcome {

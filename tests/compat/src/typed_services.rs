@@ -13,7 +13,8 @@ pub(crate) fn run(program: &str) -> Outcome {
     match program {
         "request" => request(),
         "serve" => serve(),
-        "hold" => hold(),
+        "hold" => hold(1),
+        "hold-many" => hold(64),
         "pause" => pause(),
         _ => Err(format!("there is no program {program}").into()),
     }
@@ -74,10 +75,11 @@ fn serve() -> Outcome {
 }
 
 /// A worker that prints one job. After a line of input, it drops its receiver, and has not finished the job.
-fn hold() -> Outcome {
+fn hold(prefetch: usize) -> Outcome {
     let node = Node::builder().start(&Engine::new())?;
     let topic = node.topic::<Bytes>("t")?;
-    let mut worker = topic.subscribe_options().pool("workers").prefetch(1).open_deliveries()?;
+    let mut worker =
+        topic.subscribe_options().pool("workers").prefetch(prefetch).open_deliveries()?;
     println!("{}", String::from_utf8_lossy(&worker.recv_timeout(LONG)?.1.message));
     read_line()?;
     drop(worker);
