@@ -1,4 +1,4 @@
-/* Calls each function of released.h, with right and with wrong arguments. It is built with both headers. */
+/* Calls each function of commit cbebb1c, with right and with wrong arguments. It is also built with released.h. */
 
 #include "check.h"
 

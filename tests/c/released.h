@@ -1,4 +1,5 @@
-/* The header of commit cbebb1c, without its comments. tests/header.rs checks that mainspring.h keeps all of it. */
+/* The header of commit 9444def8, without its comments and its version. It has all of the earlier releases.
+ * tests/header.rs checks that mainspring.h keeps all of it. */
 #ifndef MAINSPRING_H
 #define MAINSPRING_H
 #include <stddef.h>
@@ -28,12 +29,23 @@ typedef enum mainspring_event_kind {
   MAINSPRING_CLOCK = 1,
   MAINSPRING_GAP = 2,
 } mainspring_event_kind;
+typedef enum mainspring_ask_error {
+  MAINSPRING_ASK_NO_SERVER = 0,
+  MAINSPRING_ASK_BUSY = 1,
+  MAINSPRING_ASK_LEFT = 2,
+  MAINSPRING_ASK_UNDELIVERABLE = 3,
+  MAINSPRING_ASK_EXPIRED = 4,
+  MAINSPRING_ASK_SERVER_LOST = 5,
+  MAINSPRING_ASK_UNANSWERED = 6,
+  MAINSPRING_ASK_BAD_ANSWER = 7,
+} mainspring_ask_error;
 typedef enum mainspring_freshness {
   MAINSPRING_LIVE = 0,
   MAINSPRING_EXPOSER_LOST = 1,
   MAINSPRING_HOME_LOST = 2,
   MAINSPRING_NO_QUORUM = 3,
 } mainspring_freshness;
+typedef struct mainspring_ask mainspring_ask;
 typedef struct mainspring_connector mainspring_connector;
 typedef struct mainspring_descriptor mainspring_descriptor;
 typedef struct mainspring_engine mainspring_engine;
@@ -44,7 +56,10 @@ typedef struct mainspring_node mainspring_node;
 typedef struct mainspring_observer mainspring_observer;
 typedef struct mainspring_pending mainspring_pending;
 typedef struct mainspring_receiver mainspring_receiver;
+typedef struct mainspring_request mainspring_request;
 typedef struct mainspring_sender mainspring_sender;
+typedef struct mainspring_server mainspring_server;
+typedef struct mainspring_service mainspring_service;
 typedef struct mainspring_sink mainspring_sink;
 typedef struct mainspring_state mainspring_state;
 typedef struct mainspring_stream mainspring_stream;
@@ -167,6 +182,10 @@ enum mainspring_status mainspring_node_events(const struct mainspring_node *node
 enum mainspring_status mainspring_node_topic(const struct mainspring_node *node,
                                              mainspring_text name,
                                              struct mainspring_topic **out);
+enum mainspring_status mainspring_node_topic_with(const struct mainspring_node *node,
+                                                  mainspring_text name,
+                                                  mainspring_texts settings,
+                                                  struct mainspring_topic **out);
 enum mainspring_status mainspring_node_leave(const struct mainspring_node *node,
                                              uint64_t within_ms,
                                              struct mainspring_pending **out);
@@ -174,6 +193,9 @@ enum mainspring_status mainspring_node_free(struct mainspring_node *node);
 enum mainspring_status mainspring_topic_publisher(const struct mainspring_topic *topic, struct mainspring_sender **out);
 enum mainspring_status mainspring_topic_subscribe(const struct mainspring_topic *topic,
                                                   struct mainspring_receiver **out);
+enum mainspring_status mainspring_topic_subscribe_with(const struct mainspring_topic *topic,
+                                                       mainspring_texts settings,
+                                                       struct mainspring_receiver **out);
 enum mainspring_status mainspring_topic_undelivered(const struct mainspring_topic *topic,
                                                     struct mainspring_receiver **out);
 enum mainspring_status mainspring_topic_subscribers(const struct mainspring_topic *topic,
@@ -205,24 +227,91 @@ enum mainspring_status mainspring_receiver_recv_batch(const struct mainspring_re
                                                       const struct mainspring_waiter *waiter,
                                                       size_t *count);
 enum mainspring_status mainspring_receiver_missed(const struct mainspring_receiver *receiver, uint64_t *out);
+enum mainspring_status mainspring_receiver_handled(const struct mainspring_receiver *receiver);
+enum mainspring_status mainspring_receiver_repeats(const struct mainspring_receiver *receiver, uint32_t *out);
+enum mainspring_status mainspring_receiver_give_back(const struct mainspring_receiver *receiver, uint64_t seq);
+enum mainspring_status mainspring_receiver_attached(const struct mainspring_receiver *receiver,
+                                                    uint64_t within_ms,
+                                                    struct mainspring_pending **out);
+enum mainspring_status mainspring_receiver_drain(const struct mainspring_receiver *receiver,
+                                                 struct mainspring_pending **out);
 enum mainspring_status mainspring_receiver_free(struct mainspring_receiver *receiver);
 enum mainspring_status mainspring_sender_send(const struct mainspring_sender *sender,
                                               const void *data,
                                               size_t len,
                                               int64_t timeout_ms,
                                               const struct mainspring_waiter *waiter);
+enum mainspring_status mainspring_sender_send_keyed(const struct mainspring_sender *sender,
+                                                    const void *key,
+                                                    size_t key_len,
+                                                    const void *data,
+                                                    size_t len,
+                                                    int64_t timeout_ms,
+                                                    const struct mainspring_waiter *waiter);
 enum mainspring_status mainspring_sender_send_batch(const struct mainspring_sender *sender,
                                                     const struct mainspring_bytes *messages,
                                                     size_t count,
                                                     int64_t timeout_ms,
                                                     const struct mainspring_waiter *waiter,
                                                     size_t *sent);
+enum mainspring_status mainspring_sender_claim(const struct mainspring_sender *sender, size_t len, void **out);
+enum mainspring_status mainspring_sender_commit(const struct mainspring_sender *sender,
+                                                size_t len,
+                                                int64_t timeout_ms,
+                                                const struct mainspring_waiter *waiter);
 enum mainspring_status mainspring_sender_stamped(const struct mainspring_sender *sender,
                                                  int64_t timeout_ms,
                                                  const struct mainspring_waiter *waiter,
                                                  uint64_t *out);
 enum mainspring_status mainspring_sender_clone(const struct mainspring_sender *sender, struct mainspring_sender **out);
 enum mainspring_status mainspring_sender_free(struct mainspring_sender *sender);
+enum mainspring_status mainspring_node_service(const struct mainspring_node *node,
+                                               mainspring_text name,
+                                               mainspring_texts settings,
+                                               struct mainspring_service **out);
+enum mainspring_status mainspring_service_servers(const struct mainspring_service *service,
+                                                  size_t count,
+                                                  struct mainspring_pending **out);
+enum mainspring_status mainspring_service_running_servers(const struct mainspring_service *service,
+                                                          uint64_t within_ms,
+                                                          struct mainspring_pending **out);
+enum mainspring_status mainspring_service_ask(const struct mainspring_service *service,
+                                              const void *data,
+                                              size_t len,
+                                              int64_t within_ms,
+                                              struct mainspring_ask **out);
+enum mainspring_status mainspring_service_ask_keyed(const struct mainspring_service *service,
+                                                    const void *key,
+                                                    size_t key_len,
+                                                    const void *data,
+                                                    size_t len,
+                                                    int64_t within_ms,
+                                                    struct mainspring_ask **out);
+enum mainspring_status mainspring_service_serve(const struct mainspring_service *service,
+                                                mainspring_texts settings,
+                                                struct mainspring_server **out);
+enum mainspring_status mainspring_service_free(struct mainspring_service *service);
+enum mainspring_status mainspring_ask_wait(const struct mainspring_ask *ask,
+                                           int64_t timeout_ms,
+                                           const struct mainspring_waiter *waiter,
+                                           struct mainspring_bytes *out);
+enum mainspring_status mainspring_ask_failure(const struct mainspring_ask *ask, enum mainspring_ask_error *out);
+enum mainspring_status mainspring_ask_free(struct mainspring_ask *ask);
+enum mainspring_status mainspring_server_next(const struct mainspring_server *server,
+                                              int64_t timeout_ms,
+                                              const struct mainspring_waiter *waiter,
+                                              struct mainspring_request **out);
+enum mainspring_status mainspring_server_attached(const struct mainspring_server *server,
+                                                  uint64_t within_ms,
+                                                  struct mainspring_pending **out);
+enum mainspring_status mainspring_server_drain(const struct mainspring_server *server, struct mainspring_pending **out);
+enum mainspring_status mainspring_server_free(struct mainspring_server *server);
+enum mainspring_status mainspring_request_read(const struct mainspring_request *request, struct mainspring_bytes *out);
+enum mainspring_status mainspring_request_reply(const struct mainspring_request *request, const void *data, size_t len);
+enum mainspring_status mainspring_request_wait_abandoned(const struct mainspring_request *request,
+                                                         int64_t timeout_ms,
+                                                         const struct mainspring_waiter *waiter);
+enum mainspring_status mainspring_request_free(struct mainspring_request *request);
 enum mainspring_status mainspring_state_read(const struct mainspring_state *state, struct mainspring_state_view *out);
 enum mainspring_status mainspring_state_free(struct mainspring_state *state);
 const char *mainspring_status_text(int status);
