@@ -56,8 +56,8 @@ pub mod route {}
 pub mod commands {}
 
 #[cfg(feature = "net")]
-#[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod codecs {
+    #![cfg_attr(docsrs, doc(cfg(feature = "net")))]
     #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/codecs.md"))]
 
     #[cfg(doc)]
@@ -65,8 +65,8 @@ pub mod codecs {
 }
 
 #[cfg(feature = "net")]
-#[cfg_attr(docsrs, doc(cfg(feature = "net")))]
 pub mod services {
+    #![cfg_attr(docsrs, doc(cfg(feature = "net")))]
     #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/services.md"))]
 
     #[cfg(doc)]
@@ -74,8 +74,8 @@ pub mod services {
 }
 
 #[cfg(feature = "websocket")]
-#[cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
 pub mod trees {
+    #![cfg_attr(docsrs, doc(cfg(feature = "websocket")))]
     #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/trees.md"))]
 
     #[cfg(doc)]

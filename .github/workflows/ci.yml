@@ -20,13 +20,13 @@ env:
 jobs:
   everything:
     runs-on: ubuntu-24.04
-    # `.ci/run` installs Debian's packages, as root. Ubuntu has Chromium only as a snap.
+    # The scripts install Debian's packages, as root. Ubuntu has Chromium only as a snap.
     container:
       image: rust:1.95-bookworm
       # An init process collects the processes that tests kill. Some tests make network namespaces, and the thread
       # sanitizer switches address randomization off.
       options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
@@ -41,6 +41,8 @@ jobs:
           rustup toolchain install nightly --profile minimal --component miri,rust-src
           cargo install --locked cargo-deny --version '~0.19'
       - run: .ci/run
+      - name: Run the long checks that take minutes
+        run: .ci/long --verbose features targets package c browser benches perf large-cluster asan user-model
 
   engine:
     strategy:
