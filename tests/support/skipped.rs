@@ -3,7 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
-/// Names what is left out, on standard error and in the file `MAINSPRING_SKIPPED`, which `.ci/run` lists at its end.
+/// Names what is left out, on standard error and in the file `MAINSPRING_SKIPPED`, which the scripts of `.ci` list.
 pub(crate) fn skip(what: &str) {
     // The harness would hide what `eprintln` writes. Each line is one write, because tests run side by side.
     io::stderr().write_all(format!("SKIPPED: {what}\n").as_bytes()).unwrap();

@@ -18,6 +18,7 @@ Examples:
   cargo seeded gate slot            the mutants with one of these words in their names
   cargo seeded --layer node         the mutants in the files of one layer
   cargo seeded --sample 6           six of them, from all over the engine
+  cargo seeded --remember target/k  only those whose file or test has changed since the last such run
   cargo seeded --jobs 4             four at once, each in a copy of its own
 
 What a test has said is in target/seeded/logs afterwards.
