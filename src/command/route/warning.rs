@@ -27,6 +27,8 @@ pub(super) enum Warning {
     Padded { name: String, line: u64, key: Excerpt },
     /// The first record of a TSV with tabs and line breaks inside quotes.
     JoinedRows { name: String, line: u64 },
+    /// An input that begins with NUL bytes, and has text behind them.
+    Hole { name: String, bytes: u64 },
     /// An input that begins as text and has NUL bytes later.
     LateNul { name: String },
     /// A byte order mark inside an input has become part of a key.
@@ -93,6 +95,11 @@ impl fmt::Display for Warning {
                 f,
                 "{name}: line {line}: quotes join several rows into one record. If quotes are \
                  ordinary text here, give --no-quotes"
+            ),
+            Self::Hole { name, bytes } => write!(
+                f,
+                "{name}: begins with a hole of {bytes} NUL byte(s), which is skipped: logrotate's \
+                 copytruncate leaves one if the writer does not append"
             ),
             Self::LateNul { name } => write!(
                 f,

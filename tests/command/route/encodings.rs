@@ -6,7 +6,7 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
-use super::workspace::{AssertStatus, Workspace, lines, start};
+use super::workspace::{AssertStatus, Workspace, lines, rows_in, start};
 
 const CRLF: &str = "anna 1\r\nanna 2\r\nben 3\r\n";
 
@@ -24,6 +24,10 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }
 
+fn behind_zeros(zeros: usize, bytes: impl AsRef<[u8]>) -> Vec<u8> {
+    [&vec![0; zeros], bytes.as_ref()].concat()
+}
+
 #[test]
 fn marks_utf16_and_compression_change_no_output() {
     let workspace = Workspace::new();
@@ -39,6 +43,9 @@ fn marks_utf16_and_compression_change_no_output() {
             gzip(clean.as_bytes()),
             gzip(&utf16(&marked, u16::to_le_bytes)),
             [gzip(front), gzip(back)].concat(),
+            [gzip(clean.as_bytes()), vec![0]].concat(),
+            [gzip(front), vec![0; 512], gzip(back), vec![0; 200_000]].concat(),
+            [zstd(front), vec![0; 3], zstd(back), vec![0; 512]].concat(),
             [zstd(front), b"\x50\x2a\x4d\x18\x01\0\0\0x".to_vec(), zstd(back)].concat(),
         ];
         let expected = workspace.parts("-n 8 -k 1", &clean);
@@ -69,6 +76,9 @@ fn damaged_data_is_an_error_that_names_the_file() {
     *changed.last_mut().unwrap() ^= 1;
     for (bytes, message) in [
         (&gzip(text)[..20], "in: cannot be read as gzip"),
+        (&[&gzip(text)[..20], &[0; 512]].concat(), "in: cannot be read as gzip"),
+        (&[gzip(text), behind_zeros(512, CRLF)].concat(), "in: cannot be read as gzip"),
+        (&[&zstd(text)[..20], &[0; 512]].concat(), "in: cannot be read as zstd"),
         (&zstd(text)[..20], "in: cannot be read as zstd"),
         (&changed, "the checksum is wrong"),
         (b"\xff\xfea\0\n\0b", "in: cannot be read as UTF-16LE"),
@@ -126,4 +136,79 @@ fn joined_files_are_not_misread_silently() {
     workspace.shell("cat in in | route --csv -k b").warns("line 3 repeats the header");
     workspace.write("in", [lines("a", 1000).into_bytes(), utf16(CRLF, u16::to_le_bytes)].concat());
     workspace.shell("route --format plain -k 1 in").warns("in: begins as text, but has NUL");
+}
+
+#[test]
+fn a_hole_at_the_start_changes_no_output() {
+    let workspace = Workspace::new();
+    let clean = lines("Köln😀", 400);
+    let expected = workspace.parts("-n 8 -k 1,2", &clean);
+    let plain = [1, 2, 5, 4090, 4096, 70_001].map(|hole| (hole, behind_zeros(hole, &clean)));
+    let encoded = [
+        (5000, behind_zeros(5000, utf16(&clean, u16::to_le_bytes))),
+        (5000, behind_zeros(5000, utf16(&clean, u16::to_be_bytes))),
+        (4095, behind_zeros(4095, format!("\u{feff}{clean}"))),
+        (4095, behind_zeros(4095, gzip(clean.as_bytes()))),
+        (70_001, gzip(&behind_zeros(70_001, &clean))),
+    ];
+    for (nth, (hole, form)) in plain.into_iter().chain(encoded).enumerate() {
+        workspace.write("in", form);
+        let warning = format!("in: begins with a hole of {hole} NUL");
+        workspace.shell("route -f -o out -n 8 -k 1,2 --max-line 1KiB in").warns(&warning);
+        assert!(workspace.texts("out") == expected, "form {nth}");
+        let piped = workspace.shell("cat in | route --format plain").succeeds();
+        assert!(piped.stdout == clean.as_bytes(), "form {nth}");
+    }
+
+    for (options, text) in [("--csv -k id", "id,n\n1,2\n"), ("--jsonl -k id", "{\"id\":1}")] {
+        workspace.write("in", behind_zeros(5000, text));
+        let printed = workspace.shell(&format!("route {options} in")).succeeds().stdout;
+        assert_eq!(printed.trim_ascii_end(), text.trim_end().as_bytes());
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_hole_larger_than_the_memory_is_skipped() {
+    use std::fs::File;
+    use std::os::unix::fs::FileExt;
+
+    let workspace = Workspace::new();
+    File::create(workspace.path("in")).unwrap().write_all_at(CRLF.as_bytes(), 1 << 40).unwrap();
+    let run = workspace.shell("route --format plain in").warns("a hole of 1099511627776 NUL");
+    assert_eq!(run.stdout, CRLF.as_bytes());
+}
+
+#[test]
+fn a_line_behind_a_hole_does_not_wait_for_more_input() {
+    let workspace = Workspace::new();
+    let mut child = start(&mut workspace.script("route --format plain"));
+    let mut stdin = child.stdin.take().unwrap();
+    let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    stdin.write_all(&behind_zeros(20 << 20, "first\n")).unwrap();
+    assert_eq!(stdout.next().unwrap(), "first");
+    drop(stdin);
+    assert!(child.wait().unwrap().success());
+}
+
+#[test]
+fn binary_data_that_begins_with_nul_bytes_is_not_text_and_keeps_them() {
+    let workspace = Workspace::new();
+    for bytes in [
+        behind_zeros(10_000, ""),
+        behind_zeros(3, b"\x18ftypmp42\0\0\0\0\n"),
+        behind_zeros(3, b"\x06hello\n"),
+        behind_zeros(3, b"a\0\0\0\n"),
+        behind_zeros(2, b"\xfe\xff\0\0\0a"),
+        behind_zeros(510, b"\x55\xaa"),
+        behind_zeros(4090, b"disk\nimage\0\x02"),
+        behind_zeros(100_001, b"\x01CD001\x01\0"),
+    ] {
+        workspace.write("in", &bytes);
+        workspace.shell("route --format plain in").fails(1, "in: is not text");
+        let rows = rows_in(&workspace.shell("route in").warns("in: is not text").stdout, 1);
+        let read = Vec::from_iter(rows.into_iter().map(|row| row.text)).join(&b'\n');
+        assert!(read == bytes.strip_suffix(b"\n").unwrap_or(&bytes));
+    }
+    workspace.shell("route --format plain /dev/zero").fails(1, "is not text");
 }

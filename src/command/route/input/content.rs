@@ -2,7 +2,7 @@
 
 use encoding_rs::{UTF_16BE, UTF_16LE};
 
-use super::decode::Codec;
+use super::decode::{Codec, leading_zeros};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Content {
@@ -37,14 +37,38 @@ static SIGNATURES: [(&[u8], Content); 13] = [
 impl Content {
     /// Returns `None` if more bytes have to decide. That delays no line: `head` then has no line end.
     pub(super) fn of(head: &[u8], is_complete: bool) -> Option<Self> {
-        let known = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
         let has_line = head.contains(&b'\n') || head.contains(&b'\r');
-        match known {
+        match Self::by_signature(head) {
             // Four bytes tell UTF-16 from UTF-32.
-            Some((_, content)) if is_complete || head.len() >= 4 => Some(*content),
+            Some(content) if is_complete || head.len() >= 4 => Some(content),
             _ if is_complete || has_line => Some(Self::without_signature(head)),
             _ => None,
         }
+    }
+
+    /// Returns the length of the hole with which `head` begins, and what follows it.
+    ///
+    /// Many binary formats begin with NUL bytes, too. So these are a hole only if text follows, or packed data.
+    pub(super) fn behind_hole(head: &[u8]) -> Option<(usize, Self)> {
+        let zeros = leading_zeros(head);
+        if zeros == 0 || Self::by_signature(head).is_some() {
+            return None;
+        }
+        if let Some(content) = Self::by_signature(&head[zeros..]) {
+            return (!matches!(content, Self::NotText(_))).then_some((zeros, content));
+        }
+
+        // UTF-16 begins at an even offset, and the last NUL byte may be half of its first character.
+        let even = zeros - zeros % 2;
+        if let utf16 @ Self::Encoded(_) = Self::without_signature(&head[even..]) {
+            return (even > 0).then_some((even, utf16));
+        }
+        is_plain_text(&head[zeros..]).then_some((zeros, Self::Text { mark: 0 }))
+    }
+
+    fn by_signature(head: &[u8]) -> Option<Self> {
+        let known = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
+        known.map(|(_, content)| *content)
     }
 
     fn without_signature(head: &[u8]) -> Self {
@@ -61,6 +85,18 @@ impl Content {
             Self::Text { mark: 0 }
         }
     }
+}
+
+/// Whether the bytes are lines with few control characters, or the start of one line in printable UTF-8.
+fn is_plain_text(bytes: &[u8]) -> bool {
+    let unusual = if bytes.contains(&b'\n') {
+        bytes.iter().filter(|&&byte| is_control(byte.into())).count()
+    } else {
+        let is_unusual =
+            |c: &char| *c == char::REPLACEMENT_CHARACTER || (c.is_control() && !c.is_whitespace());
+        String::from_utf8_lossy(bytes).chars().filter(is_unusual).count()
+    };
+    !bytes.is_empty() && !bytes.contains(&0) && unusual * 20 <= bytes.len()
 }
 
 /// Whether the bytes, read in pairs, are lines with a good part of ASCII and without control characters.

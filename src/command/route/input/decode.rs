@@ -1,10 +1,13 @@
 //! Unpacks gzip and zstd, and converts UTF-16 to UTF-8. Data that is damaged or cut off is an error.
+//!
+//! Tapes and `dd conv=sync` fill the last block of a file with zeros. That padding is skipped behind a checksum, which
+//! proves that the zeros replace no data.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use encoding_rs::{DecoderResult, Encoding};
-use flate2::bufread::MultiGzDecoder;
+use flate2::bufread::GzDecoder;
 use ruzstd::decoding::StreamingDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 
@@ -23,7 +26,7 @@ impl Codec {
     pub(super) fn decode(self, from: impl Read, mut to: impl Write) -> io::Result<()> {
         let from = BufReader::with_capacity(PIECE, from);
         let decoded = match self {
-            Self::Gzip => copy(MultiGzDecoder::new(from), &mut to),
+            Self::Gzip => gzip(from, &mut to),
             Self::Zstd => zstd(from, &mut to),
             Self::Utf16(encoding) => utf16(encoding, from, &mut to),
         };
@@ -45,6 +48,32 @@ fn copy(from: impl Read, to: &mut impl Write) -> io::Result<()> {
     io::copy(&mut BufReader::with_capacity(PIECE, from), to).map(drop)
 }
 
+/// A file has any number of members. Padded files may have been joined, so a member can follow the padding.
+fn gzip(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
+    while !from.fill_buf()?.is_empty() {
+        copy(GzDecoder::new(&mut from), to)?;
+        skip_padding(&mut from)?;
+    }
+    Ok(())
+}
+
+fn skip_padding(from: &mut impl BufRead) -> io::Result<()> {
+    loop {
+        match leading_zeros(from.fill_buf()?) {
+            0 => return Ok(()),
+            zeros => from.consume(zeros),
+        }
+    }
+}
+
+/// Compares whole blocks first, because a hole can have gigabytes.
+pub(super) fn leading_zeros(bytes: &[u8]) -> usize {
+    const BLOCK: [u8; 256] = [0; 256];
+    let blocks = bytes.as_chunks().0.iter().take_while(|&block| *block == BLOCK).count();
+    let start = blocks * BLOCK.len();
+    start + bytes[start..].iter().take_while(|&&byte| byte == 0).count()
+}
+
 /// A file has any number of frames. Parallel compressors put frames without text between them.
 fn zstd(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
     use ReadFrameHeaderError::SkipFrame;
@@ -52,10 +81,11 @@ fn zstd(mut from: impl BufRead, to: &mut impl Write) -> io::Result<()> {
         match StreamingDecoder::new(&mut from) {
             Ok(mut frame) => {
                 copy(&mut frame, to)?;
-                let stored = frame.decoder.get_checksum_from_data();
-                if stored.is_some() && stored != frame.decoder.get_calculated_checksum() {
+                let Some(stored) = frame.decoder.get_checksum_from_data() else { continue };
+                if Some(stored) != frame.decoder.get_calculated_checksum() {
                     return Err(io::Error::other("the checksum is wrong"));
                 }
+                skip_padding(&mut from)?;
             }
             Err(FrameDecoderError::ReadFrameHeaderError(SkipFrame { length, .. })) => {
                 let length = u64::from(length);

@@ -214,9 +214,13 @@ impl OpenInput {
                 }
                 Ok(read)
             }
-            Piece::NotText(read, why) => {
+            Piece::Hole(bytes) => {
+                splitter.warnings.print(&Warning::Hole { name: at.source.name.clone(), bytes });
+                Ok(0)
+            }
+            Piece::NotText(why) => {
                 self.is_text = false;
-                splitter.not_text(&at.source, why).map(|()| read)
+                splitter.not_text(&at.source, why).map(|()| 0)
             }
             Piece::End => {
                 at.is_at_end = true;
@@ -231,7 +235,7 @@ fn first_ready<'a>(
     inputs: impl Iterator<Item = &'a OpenInput> + Clone,
     stop: &'a StopListener,
 ) -> Result<Option<usize>, Error> {
-    let file = inputs.clone().position(|input| !input.stream.may_block);
+    let file = inputs.clone().position(|input| !input.stream.may_block());
     let blocking = if file.is_some() { Blocking::No } else { Blocking::Yes };
     let pipes = inputs.take(file.unwrap_or(usize::MAX)).map(|input| input.stream.as_fd());
     Ok(stop.poll(pipes, blocking)?.or(file))
