@@ -45,10 +45,21 @@ impl JsonKey {
     }
 }
 
-/// Finds a field by its name, or else by a path such as `customer.id`.
+/// Finds a field by its name or path. A leading dot, as in jq, is left out unless a field has it in its name.
 fn find<'a>(object: &Object<'a>, path: &str) -> Option<&'a RawValue> {
+    descend(object, path)
+        .or_else(|| descend(object, path.strip_prefix('.').filter(|rest| !rest.is_empty())?))
+}
+
+/// Finds a field by its name, or else by a path such as `customer.id`. Any name in the path may have dots.
+///
+/// The order decides the key of a line with several matches, so it must not change: the whole name, and then the
+/// shortest name of an inner object first. One sequence of names leads to each object, so none is searched twice.
+fn descend<'a>(object: &Object<'a>, path: &str) -> Option<&'a RawValue> {
     object.get(path).copied().or_else(|| {
-        let (outer, rest) = path.split_once('.')?;
-        find(&serde_json::from_str(object.get(outer)?.get()).ok()?, rest)
+        path.match_indices('.').find_map(|(dot, _)| {
+            let inner = serde_json::from_str(object.get(&path[..dot])?.get()).ok()?;
+            descend(&inner, &path[dot + 1..])
+        })
     })
 }
