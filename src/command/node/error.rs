@@ -41,6 +41,8 @@ pub(crate) enum Error {
     Undelivered { lines: u64, reason: String },
     /// An input cannot be read as it is meant.
     Input(route::Error),
+    /// An argument of this command names no file. It may be the text that the user wants to send.
+    NoFile { command: &'static str, source: route::Error },
     /// The command has ended before its input: after this line of this file, or before the first.
     Unread { after: Option<(String, u64)> },
     /// No subscriber has come, or moved, in this time.
@@ -53,8 +55,8 @@ pub(crate) enum Error {
     Removed,
     /// So many requests have failed. The `doubtful` ones among them may have run.
     Unanswered { asked: u64, failed: u64, doubtful: u64 },
-    /// The servers to wait for have not come in time.
-    TooFewServers { wanted: usize },
+    /// The servers to wait for have not come in time. `found` says what the service has.
+    TooFewServers { wanted: usize, found: String },
     /// The last state has not reached the observers, for this reason.
     StateLost(&'static str),
     /// There is no other node.
@@ -68,6 +70,19 @@ pub(crate) enum Error {
 }
 
 impl Error {
+    /// The error for inputs of `command` that cannot be opened.
+    pub(super) fn of_inputs(command: &'static str, error: route::Error) -> Self {
+        use io::ErrorKind::{InvalidFilename, NotADirectory, NotFound};
+        match &error {
+            route::Error::Open { source, .. }
+                if matches!(source.kind(), NotFound | NotADirectory | InvalidFilename) =>
+            {
+                Self::NoFile { command, source: error }
+            }
+            _ => Self::Input(error),
+        }
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) | Self::Secret { .. } | Self::Start(_) | Self::Topic(_) => 2,
@@ -76,7 +91,7 @@ impl Error {
             Self::Refused { .. } | Self::Replaced | Self::Denied(_) => 3,
             Self::Upstream { source, .. } if source.is_refusal() => 3,
             Self::Unanswered { doubtful: 0, .. } | Self::TooFewServers { .. } => 4,
-            Self::Input(error) => error.exit_code(),
+            Self::Input(error) | Self::NoFile { source: error, .. } => error.exit_code(),
             Self::Signal(signal) => signal.exit_code(),
             Self::Output(source) if source.kind() == io::ErrorKind::BrokenPipe => 141,
             _ => 1,
@@ -125,6 +140,11 @@ impl fmt::Display for Error {
                 write!(f, "{name}: line {line} is longer than {limit} bytes")
             }
             Self::Input(error) => error.fmt(f),
+            Self::NoFile { command, source } => write!(
+                f,
+                "{source}; {command} reads files or standard input. To send a text, write \
+                 `echo TEXT | mainspring {command} ...`"
+            ),
             Self::Unread { after: Some((name, line)) } => {
                 write!(f, "{name}: nothing after line {line} is sent or listed")
             }
@@ -141,12 +161,11 @@ impl fmt::Display for Error {
                     "no answer to {failed} of {asked} requests; {doubtful} of these may have run"
                 )
             }
-            Self::TooFewServers { wanted } => {
-                write!(
-                    f,
-                    "no request has run: the servers of --wait-for {wanted} have not come in time"
-                )
-            }
+            Self::TooFewServers { wanted, found } => write!(
+                f,
+                "no request has run: {found}; the servers of --wait-for {wanted} have not come in \
+                 time"
+            ),
             Self::StateLost(why) => write!(f, "the last state has not arrived: {why}"),
             Self::NoHome => f.write_str("no node with objects was found"),
             Self::Alone => f.write_str("no other node was found"),
@@ -168,7 +187,7 @@ impl std::error::Error for Error {
             Self::Denied(denial) => Some(denial),
             Self::State(error) => Some(error),
             Self::Unreached(error) => Some(error),
-            Self::Input(error) => Some(error),
+            Self::Input(error) | Self::NoFile { source: error, .. } => Some(error),
             Self::File { source, .. } | Self::Output(source) | Self::System(source) => Some(source),
             _ => None,
         }

@@ -37,6 +37,33 @@ fn a_publisher_decodes_its_input_unless_it_is_raw() {
 }
 
 #[test]
+fn a_publisher_skips_a_hole_and_padding_unless_it_is_raw() {
+    let user = User::new();
+    let _subscriber = Running(user.start(&["subscribe", "t"], "out"));
+    let log = format!("{}one\n", "\0".repeat(5000));
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(log.as_bytes()).unwrap();
+    fs::write(user.path("log.gz"), [gzip.finish().unwrap(), vec![0; 512]].concat()).unwrap();
+    fs::write(user.path("log"), &log).unwrap();
+    assert_ended(&user.run(&["publish", "t", "-q", "log", "log.gz"]), 0, "");
+    assert_ended(&user.run(&["publish", "t", "-q", "log", "--raw"]), 0, "");
+    assert_eq!(user.lines("out"), ["one", "one", log.trim_end()]);
+}
+
+#[test]
+fn a_text_in_place_of_a_file_is_explained() {
+    let user = User::new();
+    for (command, subject) in [("publish", "t"), ("expose", "1")] {
+        for argument in ["hello", &"long ".repeat(100)] {
+            let output = user.run(&[command, subject, argument]);
+            assert_eq!(output.status.code(), Some(1));
+            let advice = format!("{command} reads files or standard input");
+            assert!(text(&output.stderr).contains(&advice), "{output:?}");
+        }
+    }
+}
+
+#[test]
 fn a_key_selects_one_subscriber_from_each_format_and_from_a_program() {
     let user = User::new();
     let outputs = ["one", "two", "three"];

@@ -228,6 +228,32 @@ fn requests_that_have_not_run_end_with_4() {
 }
 
 #[test]
+fn an_unknown_service_is_named_with_those_that_exist() {
+    let user = User::new();
+    let alone = r#""s" has no server (no other service was found); the request has not run"#;
+    assert_failed(&user.ask(&["hello"], ""), 4, alone);
+
+    // Neither a topic's pool nor a service without a server is named.
+    let (node, topic) = user.node();
+    let _worker = topic.subscribe_options().pool("p").open().unwrap();
+    let services = ["upper", "lower", "idle"].map(|name| node.service::<u8, u8>(name).unwrap());
+    let _servers = [&services[0], &services[1]].map(|service| service.serve().unwrap());
+    let named = r#"the service "s" has no server (other services: "lower", "upper")"#;
+    let expected = format!(
+        "error: request 1: {named}{HAS_NOT_RUN}\n\
+         error: request 2: the service \"s\" has no server{HAS_NOT_RUN}\n\
+         error: no answer to 2 of 2 requests; 0 of these may have run\n"
+    );
+    assert_ended(&user.ask(&[], "a\nb\n"), 4, &expected);
+
+    let mut waiting = user.piped("ask s hello -w1");
+    let ending = format!("{named}; the servers of --wait-for 1 have not come in time");
+    assert_failed(&user.ask(&["hello", "-w1", "-t3"], ""), 4, &ending);
+    let note = said(&mut waiting).find(|line| line.contains("has no server"));
+    assert_eq!(note, Some(format!("note: {named}")));
+}
+
+#[test]
 fn a_key_selects_the_same_server_in_each_form_and_after_a_restart() {
     let user = User::new();
     let start = |id| user.serve(&["--id", id], &["echo", id]);

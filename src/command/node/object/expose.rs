@@ -95,7 +95,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         protected: ProtectedFiles::default(),
         bar: (!args.raw).then(ProgressBar::hidden),
     });
-    let records = records.map_err(Error::Input)?;
+    let records = records.map_err(|error| Error::of_inputs("expose", error))?;
     let states = States { records, is_whole: args.whole, is_raw: args.raw, state_max };
     let command = async |exchange: &_, _: &_| expose(args, subject, states, exchange).await;
     match args.exchange.run_and_leave(HomeOffer::IfAlone, args.timeout, command)? {

@@ -202,7 +202,7 @@ fn publish(args: &Args) -> Result<Vec<Error>, Error> {
         protected: protected.map_err(Error::Input)?,
         bar: warnings.clone(),
     });
-    let records = records.map_err(Error::Input)?;
+    let records = records.map_err(|error| Error::of_inputs("publish", error))?;
     let undelivered = &Arc::new(List::open(args.undelivered.as_deref(), warnings)?);
 
     let engine = Engine::new();

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::OptionFuture;
 use mainspring::Engine;
-use mainspring::node::{Ask, Service};
+use mainspring::node::{Ask, AskError, Node, Service};
 use tokio::task::unconstrained;
 use tokio::time::timeout;
 
+use super::others::other_services;
 use super::outcomes::Outcomes;
 use super::requests::{Request, RequestArgs, Requests};
 use crate::command::node::connection::{ConnectionArgs, MEMBERS_TIMEOUT, PATIENCE, runtime};
@@ -91,13 +92,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let connection = args.connection.start(&engine, OnEarlyEnd::CloseThenPrint, Vec::new())?;
     let service = connection.node.service(&args.service).map_err(Error::Topic)?;
 
-    let asking = Asking { args, service, early_end: &connection.early_end };
+    let asking = Asking { args, node: &connection.node, service, early_end: &connection.early_end };
     let asked = runtime()?.block_on(asking.run(requests));
     connection.end(FAREWELL).and(asked)
 }
 
 struct Asking<'a> {
     args: &'a Args,
+    node: &'a Node,
     service: Service<Bytes, Bytes>,
     early_end: &'a EarlyEnd,
 }
@@ -117,7 +119,14 @@ impl Asking<'_> {
     async fn find_servers(&self, has_keys: bool) -> Result<(), Error> {
         let Args { wait_for, timeout: limit, .. } = *self.args;
         let enough = timeout(limit.unwrap_or(Duration::MAX), self.wait_for_servers(wait_for));
-        enough.await.map_err(|_| Error::TooFewServers { wanted: wait_for })?;
+        if enough.await.is_err() {
+            let found = match self.service.servers().len() {
+                0 => format!("no server{}", self.other_services().await),
+                servers => format!("{servers} server(s)"),
+            };
+            let found = format!("the service {:?} has {found}", self.args.service);
+            return Err(Error::TooFewServers { wanted: wait_for, found });
+        }
 
         // A key selects among all servers. Without keys, one server is enough, and a dead member delays nothing.
         let running = self.service.wait_for_running_servers(limit.unwrap_or(MEMBERS_TIMEOUT));
@@ -131,15 +140,37 @@ impl Asking<'_> {
     }
 
     async fn wait_for_servers(&self, count: usize) {
-        if timeout(PATIENCE, self.service.wait_for_servers(count)).await.is_err() {
-            say(format_args!("note: waiting for a server of {:?}", self.args.service));
-            // It fails only after an early end.
-            self.service.wait_for_servers(count).await.ok();
+        // It fails only after an early end.
+        let mut enough = pin!(self.service.wait_for_servers(count));
+        if timeout(PATIENCE, &mut enough).await.is_ok() {
+            return;
+        }
+        say(format_args!("note: waiting for a server of {:?}", self.args.service));
+
+        if self.service.servers().is_empty() {
+            // The search must not delay the first request.
+            let others = tokio::select! {
+                _ = &mut enough => return,
+                others = self.other_services() => others,
+            };
+            say(format_args!("note: the service {:?} has no server{others}", self.args.service));
+        }
+        enough.await.ok();
+    }
+
+    /// Returns a remark that names the other services, or nothing after an early end.
+    async fn other_services(&self) -> String {
+        tokio::select! {
+            biased;
+            () = self.early_end.wait() => String::new(),
+            remark = other_services(self.node, &self.service, self.args.timeout) => remark,
         }
     }
 
     async fn ask_all(&self, mut requests: Requests) -> Result<(), Error> {
-        let mut outcomes = Outcomes::new(self.args.json, requests.is_binary(), self.early_end);
+        let Args { service, json, .. } = self.args;
+        let mut outcomes = Outcomes::new(service, *json, requests.is_binary(), self.early_end);
+        let mut has_named_others = false;
         let mut open = VecDeque::new();
         let mut reader_gone = pin!(reader_gone());
         // How the input has ended. The open requests get their outcomes also after an error.
@@ -150,7 +181,12 @@ impl Asking<'_> {
                 biased;
                 Some(outcome) = OptionFuture::from(open.front_mut()) => {
                     open.pop_front();
-                    outcomes.add(outcome)?;
+                    if outcome == Err(AskError::NoServer) && !has_named_others {
+                        has_named_others = true;
+                        outcomes.add_no_server(&self.other_services().await)?;
+                    } else {
+                        outcomes.add(outcome)?;
+                    }
                 }
                 () = self.early_end.wait() => break,
                 next = requests.next(), if may_ask => match next {

@@ -17,6 +17,7 @@ use crate::command::terminal::{Escapes, say};
 const PIECE: usize = 4096;
 
 pub(super) struct Outcomes<'a> {
+    service: &'a str,
     early_end: &'a EarlyEnd,
     is_json: bool,
     /// The only answer is printed as it is, without a line feed.
@@ -29,16 +30,29 @@ pub(super) struct Outcomes<'a> {
 }
 
 impl<'a> Outcomes<'a> {
-    pub(super) fn new(is_json: bool, is_binary: bool, early_end: &'a EarlyEnd) -> Self {
-        Self { early_end, is_json, is_binary, last: 0, failed: 0, doubtful: 0 }
+    pub(super) fn new(
+        service: &'a str,
+        is_json: bool,
+        is_binary: bool,
+        early_end: &'a EarlyEnd,
+    ) -> Self {
+        Self { service, early_end, is_json, is_binary, last: 0, failed: 0, doubtful: 0 }
     }
 
     /// Prints the outcome of the next request.
     pub(super) fn add(&mut self, outcome: Result<Bytes, AskError>) -> Result<(), Error> {
         match outcome {
             Ok(answer) => self.add_answer(&answer),
+            Err(AskError::NoServer) => self.add_no_server(""),
             Err(error) => self.add_failure(&error, error.may_have_run()),
         }
+    }
+
+    /// Prints that the next request has found no server, with a remark on that.
+    pub(super) fn add_no_server(&mut self, remark: &str) -> Result<(), Error> {
+        let name = self.service;
+        let cause = format!("the service {name:?} has no server{remark}; the request has not run");
+        self.add_failure(&cause, false)
     }
 
     fn add_answer(&mut self, answer: &[u8]) -> Result<(), Error> {
