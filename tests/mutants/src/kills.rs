@@ -47,12 +47,16 @@ fn name_of_kill(mutant: &Mutant, root: &Path) -> Result<String, Failure> {
 mod tests {
     use super::*;
 
-    const FILES: [(&str, &str); 9] = [
+    const FILES: [(&str, &str); 10] = [
         ("src/engine/lane.rs", "a + 1"),
         ("src/engine/clock.rs", ""),
-        ("tests/engine/main.rs", "mod lanes;\nmod slots;\nmod support;\n"),
+        (
+            "tests/engine/main.rs",
+            "mod lanes;\n#[path = \"../ports.rs\"]\nmod ports;\nmod slots;\nmod support;",
+        ),
         ("tests/engine/lanes.rs", "use crate::support::until;\nfn keeps_order() {}"),
-        ("tests/engine/lanes/full.rs", ""),
+        ("tests/engine/lanes/full.rs", "use crate::{lanes, ports};"),
+        ("tests/ports.rs", ""),
         ("tests/engine/slots.rs", ""),
         ("tests/engine/support/mod.rs", ""),
         ("tests/histories/main.rs", "mod check;\nfn all() {}"),
@@ -92,6 +96,7 @@ mod tests {
             "src/engine/lane.rs",
             "tests/engine/lanes.rs",
             "tests/engine/lanes/full.rs",
+            "tests/ports.rs",
             "tests/engine/support/mod.rs",
         ];
         assert_eq!(files_that_reopen("lanes::keeps_order"), expected);

@@ -13,20 +13,30 @@ pub(crate) fn used_modules<'a>(
     folder: &Path,
     is_wanted: impl Fn(&str, &str) -> bool,
 ) -> BTreeMap<&'a str, String> {
-    let modules = main.lines().filter_map(declared_module);
-    let modules = modules.map(|module| (module, text_of(folder, module)));
+    let lines_above = [""].into_iter().chain(main.lines());
+    let modules = main.lines().zip(lines_above).filter_map(|(line, above)| {
+        let module = declared_module(line)?;
+        Some((module, text_of(folder, declared_path(above).unwrap_or(module))))
+    });
     let (mut found, mut others): (Vec<_>, Vec<_>) =
         modules.partition(|(module, text)| is_wanted(module, text));
 
     let mut used = BTreeMap::new();
     while let Some((module, text)) = found.pop() {
-        let uses = |other: &str| {
-            ["crate", "super"].iter().any(|parent| text.contains(&format!("{parent}::{other}")))
-        };
-        found.extend(others.extract_if(.., |(other, _)| uses(other)));
+        found.extend(others.extract_if(.., |(other, _)| uses(&text, other)));
         used.insert(module, text);
     }
     used
+}
+
+/// Whether a text has a path such as `crate::module`, `super::module` or `crate::{other, module}`.
+fn uses(text: &str, module: &str) -> bool {
+    let mut paths = ["crate::", "super::"].iter().flat_map(|parent| text.split(parent).skip(1));
+    paths.any(|path| {
+        let names = path.strip_prefix('{').and_then(|list| list.split(';').next());
+        let names = names.into_iter().flat_map(|list| list.split(',')).map(str::trim_start);
+        names.chain([path]).any(|name| name.starts_with(module))
+    })
 }
 
 impl Test {
@@ -51,6 +61,12 @@ impl Test {
 
 pub(crate) fn declared_module(line: &str) -> Option<&str> {
     line.strip_prefix("mod ")?.strip_suffix(';')
+}
+
+/// Returns the path of a `#[path]` attribute, without `.rs` or `/mod.rs`.
+fn declared_path(line: &str) -> Option<&str> {
+    let path = line.strip_prefix("#[path = \"")?.strip_suffix(".rs\"]")?;
+    Some(path.trim_end_matches("/mod"))
 }
 
 /// Returns the text of all files of a module, in the order of their names.
