@@ -1,4 +1,7 @@
 //! The manual: a tutorial, a page for each task, and the reference.
+//!
+//! A link to the page of a feature that this build lacks leads to the crate's first page. `cargo doc --all-features`
+//! has all pages.
 #![cfg_attr(doc, doc = include_str!("../docs/rustdoc/contents.md"))]
 #![cfg_attr(not(doc), expect(missing_docs, reason = "only rustdoc reads the pages"))]
 
