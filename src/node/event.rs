@@ -159,11 +159,16 @@ pub(super) struct Feed {
     engine: Engine,
     /// The name of the node, since a process may have several.
     node: Name,
-    /// None after the end.
-    senders: Mutex<Option<Vec<SharedSender<Event>>>>,
-    /// The first receiver, until a caller of `subscribe` takes it. It has what came before.
-    first: Mutex<Option<Receiver<Event>>>,
+    listeners: Mutex<Listeners>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
+}
+
+struct Listeners {
+    /// None after the end.
+    senders: Option<Vec<SharedSender<Event>>>,
+    /// The events for the first receiver, until there is one. A channel of the engine would count as a backlog of the
+    /// program, and `Engine::close` would wait for it.
+    early: Option<Vec<Event>>,
 }
 
 /// How many events a receiver of a feed holds.
@@ -172,27 +177,31 @@ const FEED_CAPACITY: usize = 1 << 16;
 impl Feed {
     /// The first receiver will have everything from now on, too.
     pub(super) fn remembering(engine: &Engine, node: Name) -> Self {
-        let feed = Self {
+        let listeners = Listeners { senders: Some(Vec::new()), early: Some(Vec::new()) };
+        Self {
             engine: engine.clone(),
             node,
-            senders: Mutex::new(Some(Vec::new())),
-            first: Mutex::default(),
+            listeners: Mutex::new(listeners),
             counts: Mutex::default(),
-        };
-        let first = feed.subscribe();
-        *feed.first.lock() = Some(first);
-        feed
+        }
     }
 
     pub(super) fn subscribe(&self) -> Receiver<Event> {
-        if let Some(first) = self.first.lock().take() {
-            return first;
-        }
-        let channel = self.engine.options().capacity(FEED_CAPACITY).channel();
+        // A closed engine would refuse the early events.
+        let engine = if self.engine.is_closed() { &Engine::new() } else { &self.engine };
+        let options = engine.options().name(format!("events of {}", self.node));
+        let channel = options.capacity(FEED_CAPACITY).channel();
         let (sender, receiver) = channel.expect("the capacity is valid");
+        let sender = sender.into_shared();
+
+        let mut listeners = self.listeners.lock();
+        for event in listeners.early.take().into_iter().flatten() {
+            // They all fit. Only an engine that closes at this moment refuses them.
+            sender.try_send(event).ok();
+        }
         // After the end, the sender is dropped, and the receiver closes.
-        if let Some(senders) = &mut *self.senders.lock() {
-            senders.push(sender.into_shared());
+        if let Some(senders) = &mut listeners.senders {
+            senders.push(sender);
         }
         receiver
     }
@@ -207,8 +216,12 @@ impl Feed {
         }
         *self.counts.lock().entry(kind).or_default() += 1;
 
-        if let Some(senders) = &mut *self.senders.lock() {
-            senders.retain(|sender| sender.try_send(event.clone()).is_ok() || !sender.is_closed());
+        let Listeners { senders: Some(senders), early } = &mut *self.listeners.lock() else {
+            return;
+        };
+        senders.retain(|sender| sender.try_send(event.clone()).is_ok() || !sender.is_closed());
+        if let Some(early) = early.as_mut().filter(|early| early.len() < FEED_CAPACITY) {
+            early.push(event.clone());
         }
     }
 
@@ -220,6 +233,7 @@ impl Feed {
 
     /// The receivers close after what they have.
     pub(super) fn end(&self) {
-        self.senders.lock().take();
+        // The senders are dropped after the lock is released, since that wakes the receivers.
+        let _senders = self.listeners.lock().senders.take();
     }
 }

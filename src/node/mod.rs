@@ -195,7 +195,7 @@ impl Node {
 
     /// Creates a receiver of what happens to this node. The first one also has what has happened since the start.
     ///
-    /// A receiver that is full misses events.
+    /// The earlier events get their sequence numbers after this call. A receiver that is full misses events.
     ///
     /// ```
     /// # let folder = tempfile::tempdir()?;
