@@ -11,7 +11,10 @@ use mainspring::Engine;
 use mainspring::node::{Down, Event, Node};
 use tokio::runtime::{self, Runtime};
 
-use crate::support::{CHILDREN, LONG, Nodes, connect, done, pair, start, wait_for};
+use crate::budget::assert_yields;
+use crate::support::{
+    CHILDREN, LONG, Nodes, connect, done, pair, read_to_end, start, until, wait_for,
+};
 
 fn one_thread() -> Runtime {
     runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -148,4 +151,39 @@ fn a_leave_waits_for_a_link_whose_task_is_about_to_start() {
     assert_eq!(receiver.recv_timeout(LONG).unwrap().1, 7);
     receiver.try_recv().unwrap_err();
     assert!(done(leaving));
+}
+
+#[test]
+fn a_task_whose_waits_are_always_over_yields() {
+    let node = Nodes::new().start("alone", &[]);
+    let topic = node.topic::<u32>("news").unwrap();
+    let _subscriber = topic.subscribe().unwrap();
+    assert_yields(async || topic.wait_for_subscribers(1).await.unwrap());
+    assert_yields(async || topic.flush().await);
+
+    let service = node.service::<u32, u32>("squares").unwrap();
+    assert!(done(node.leave(LONG)));
+    assert_yields(async || assert!(service.ask(1).await.is_err()));
+}
+
+#[test]
+fn events_that_the_program_has_not_asked_for_are_no_backlog_and_delay_no_close() {
+    let (here, there) = pair();
+    let engine = here.engine();
+    until(|| here.members() == [there.id().clone()]);
+    assert!(done(here.leave(LONG)));
+    assert_eq!(engine.stats().receivers.len(), 0);
+
+    let closing = engine.close(Duration::ZERO);
+    assert!(closing.is_clean(), "{closing}");
+    let events = read_to_end(&mut here.events());
+    assert!(events.contains(&Event::MemberUp(there.id().clone())), "{events:?}");
+}
+
+#[test]
+fn a_receiver_of_events_has_a_name() {
+    let node = Nodes::new().start("alone", &[]);
+    let _events = node.events();
+    let names = node.engine().stats().receivers.into_iter().map(|receiver| receiver.name);
+    assert_eq!(Vec::from_iter(names), [Some("events of alone".into())]);
 }

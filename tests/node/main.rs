@@ -2,6 +2,8 @@
 
 mod account;
 mod basics;
+#[path = "../support/budget.rs"]
+mod budget;
 mod codecs;
 mod embedding;
 mod ends;

@@ -2,6 +2,8 @@
 
 mod arrival;
 mod backlog;
+#[path = "../support/budget.rs"]
+mod budget;
 mod contracts;
 mod election;
 mod homes;
@@ -12,5 +14,6 @@ mod registry;
 mod sites;
 mod states;
 mod support;
+mod tasks;
 mod threads;
 mod values;

@@ -14,8 +14,8 @@ use super::ticket::Ticket;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::{AnswerError, AnswerTimeoutError, SendError, TryAnswerError};
-use crate::engine::wait::{Deadline, ThreadBudget, WaiterId};
-use crate::sync::Arc;
+use crate::engine::wait::{Deadline, WaiterId};
+use crate::sync::{Arc, ThreadBudget};
 
 /// Answers a question, once. It travels in the request.
 ///

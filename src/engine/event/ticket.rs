@@ -11,8 +11,8 @@ use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::{Shard, TaskWait, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::lane::TargetLog;
-use crate::engine::wait::{Deadline, ThreadBudget};
-use crate::sync::Arc;
+use crate::engine::wait::Deadline;
+use crate::sync::{Arc, ThreadBudget};
 
 /// A mark that is not submitted yet. [`Marker::prepare`](super::Marker::prepare) and its siblings create one.
 ///

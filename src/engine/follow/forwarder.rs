@@ -24,8 +24,8 @@ use crate::engine::send::{
     CapacityError, Group, detect_close, finish_publish, poll_free_slots, wait_for_free_slots,
 };
 use crate::engine::trace::{self, Participant};
-use crate::engine::wait::{Deadline, ThreadBudget};
-use crate::sync::Arc;
+use crate::engine::wait::Deadline;
+use crate::sync::{Arc, ThreadBudget};
 
 /// Forwards messages, with the sequence numbers that they have, to a receiver of a [`Follower`](crate::Follower) or to
 /// a [group](crate::FollowerGroup).

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, TaskWait, Unfinished};
 use crate::engine::error::{WaitError, WaitTimeoutError};
-use crate::engine::wait::{Deadline, ThreadBudget};
-use crate::sync::Arc;
+use crate::engine::wait::Deadline;
+use crate::sync::{Arc, ThreadBudget};
 
 /// Tells the last sequence number that was assigned, and waits for a number.
 ///

@@ -2,7 +2,7 @@
 //!
 //! Any runtime will do. A task can use a receiver now and a thread later; the last of them is woken. A future that is
 //! dropped before it is ready has received nothing, since a message leaves its lane only when it is returned. A future
-//! that is always ready gives way now and then ([`Budget`](crate::engine::wait::Budget)).
+//! that is always ready gives way now and then ([`Budget`](crate::sync::Budget)).
 
 use std::future::poll_fn;
 use std::pin::Pin;

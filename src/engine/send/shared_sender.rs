@@ -15,8 +15,8 @@ use crate::engine::driver::{Condition, TaskWait, Unfinished};
 use crate::engine::error::{SendError, SendTimeoutError, TrySendError};
 use crate::engine::event::Source;
 use crate::engine::receive::Address;
-use crate::engine::wait::{Deadline, ThreadBudget};
-use crate::sync::Arc;
+use crate::engine::wait::Deadline;
+use crate::sync::{Arc, ThreadBudget};
 
 /// Sends to one receiver from several threads or tasks, by `&self`.
 ///

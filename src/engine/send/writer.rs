@@ -22,8 +22,8 @@ use crate::engine::error::{
 };
 use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
-use crate::engine::wait::{Budget, Deadline, Parker};
-use crate::sync::Arc;
+use crate::engine::wait::{Deadline, Parker};
+use crate::sync::{Arc, Budget};
 
 /// The write end of one lane. [`Sender`](crate::Sender) documents what the methods promise.
 #[repr(C)] // the budget follows what each message needs of the producer

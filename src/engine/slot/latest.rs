@@ -9,8 +9,8 @@ use super::version::Snapshot;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, TaskWait, WaitFor};
 use crate::engine::error::{WaitError, WaitTimeoutError};
-use crate::engine::wait::{Deadline, Notify, Parker, ThreadBudget};
-use crate::sync::{Arc, Ordering::Relaxed};
+use crate::engine::wait::{Deadline, Notify, Parker};
+use crate::sync::{Arc, Ordering::Relaxed, ThreadBudget};
 
 /// Reads the newest state of a [`Slot`](crate::Slot).
 ///

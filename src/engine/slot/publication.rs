@@ -10,8 +10,7 @@ use crate::engine::clock::{Seq, Withdrawal};
 use crate::engine::driver::Shard;
 use crate::engine::error::{PublicationError, WaitTimeoutError};
 use crate::engine::event::Ticket;
-use crate::engine::wait::ThreadBudget;
-use crate::sync::Arc;
+use crate::sync::{Arc, ThreadBudget};
 
 /// A published state, or several with one number, which may have no number yet.
 ///

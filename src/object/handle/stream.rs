@@ -14,11 +14,9 @@ use crate::object::cell::{Numbering, Written};
 use crate::object::descriptor::ObjectDescriptor;
 use crate::object::error::Denial;
 use crate::object::state::ObjectState;
-use crate::sync::{block_on, give_way};
+use crate::sync::{Budget, block_on, give_way};
 use crate::{RecvTimeoutError, Snapshot};
 
-/// After so many states in a row, the stream lets the executor run its other tasks.
-const BUDGET: u8 = 128;
 /// A stream that has passed over so many states has an exposer that writes without pause.
 const OUTPACED: u64 = 4;
 /// Such a stream yields its processor so often before it parks. Each wake-up would cost the exposer a system call.
@@ -65,7 +63,7 @@ pub struct ObjectStateStream {
     skipped: u64,
     has_new_home: bool,
     is_repeat: bool,
-    budget: u8,
+    budget: Budget,
     yields: u8,
 }
 
@@ -86,7 +84,7 @@ impl ObjectStateStream {
             skipped: 0,
             has_new_home: false,
             is_repeat: false,
-            budget: BUDGET,
+            budget: Budget::default(),
             yields: 0,
         }
     }
@@ -248,14 +246,12 @@ impl Stream for ObjectStateStream {
         if yields {
             self.yields -= 1;
             give_way();
-        }
-        if yields || self.budget == 0 {
-            self.budget = BUDGET;
             cx.waker().wake_by_ref();
-            return Poll::Pending;
+            return self.budget.record(Poll::Pending);
         }
+        ready!(self.budget.poll_proceed(cx));
         let next = self.poll_state(cx);
-        self.budget = if next.is_ready() { self.budget - 1 } else { BUDGET };
+        let next = self.budget.record(next);
         if next.is_ready() && self.skipped >= OUTPACED {
             self.yields = YIELDS;
         }

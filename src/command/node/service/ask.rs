@@ -197,9 +197,10 @@ impl Asking<'_> {
             }
         }
 
-        // Answers may wait behind a request that is still open. The task's cooperative budget must not hide them.
-        for ask in open {
-            match unconstrained(ask).now_or_never() {
+        // Answers may wait behind a request that is still open. No cooperative budget may hide them: tokio's is
+        // switched off, and an ask yields once at most for its own.
+        for mut ask in open {
+            match (0..2).find_map(|_| unconstrained(&mut ask).now_or_never()) {
                 Some(outcome) => outcomes.add(outcome)?,
                 None => outcomes.add_abandoned()?,
             }

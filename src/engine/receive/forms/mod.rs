@@ -28,8 +28,8 @@ use std::task::{Context, Poll};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, Condition, Shard, TaskWait, WaitFor};
 use crate::engine::lane::Notice;
-use crate::engine::wait::{Budget, Parker};
-use crate::sync::Arc;
+use crate::engine::wait::Parker;
+use crate::sync::{Arc, Budget};
 
 /// Finds and takes the events of a receiver, or of a merge.
 pub(super) trait Reader {

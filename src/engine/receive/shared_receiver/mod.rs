@@ -14,8 +14,8 @@ use super::{Address, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::driver::TaskWait;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
-use crate::engine::wait::{Deadline, ThreadBudget};
-use crate::sync::Arc;
+use crate::engine::wait::Deadline;
+use crate::sync::{Arc, ThreadBudget};
 use state::{CallKind, HasOutcome, Outcome, RecvCall};
 use work_queue::{WorkQueue, to_outcome};
 

@@ -15,7 +15,7 @@ use crate::engine::now;
 use crate::node::codec::{Format, Message};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyMessage, AskError, Job, Pool, Responded, Response, Tag};
-use crate::sync::{Sleep, block_on};
+use crate::sync::{Sleep, ThreadBudget, block_on};
 
 /// An open request: a thread [waits](Self::wait) for its answer, a task awaits it.
 ///
@@ -31,6 +31,7 @@ pub struct Ask<A> {
     /// None when the request has ended.
     open: Option<(Arc<Pool>, Tag)>,
     limit: Option<Limit>,
+    budget: ThreadBudget,
     answer: PhantomData<fn() -> A>,
 }
 
@@ -94,7 +95,13 @@ impl<A> Ask<A> {
                 None
             }
         };
-        Self { outcome: Arc::new(Mutex::new(outcome)), open, limit: None, answer: PhantomData }
+        Self {
+            outcome: Arc::new(Mutex::new(outcome)),
+            open,
+            limit: None,
+            budget: ThreadBudget::default(),
+            answer: PhantomData,
+        }
     }
 
     /// Ends the request with [`Timeout`](AskError::Timeout) if there is no answer so long after this call.
@@ -138,6 +145,7 @@ impl<A: Message> Future for Ask<A> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let ask = self.get_mut();
+        ready!(ask.budget.poll_proceed(cx));
         let mut polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
         if polled.is_pending()
             && let Some(limit) = &mut ask.limit

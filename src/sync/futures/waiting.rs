@@ -18,7 +18,7 @@ pub struct Waiting<R>(Awaitable<R>);
 impl<R> Waiting<R> {
     pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
         // tokio's channels are pending once a task has used up its cooperative budget, even if they are ready. A
-        // blocking wait inside that task would never renew the budget.
+        // blocking wait inside that task would never renew the budget. `Awaitable` has a budget for the task instead.
         Self(Awaitable::new(unconstrained(future)))
     }
 

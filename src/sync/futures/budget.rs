@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::task::{Context, Poll};
 
-use crate::sync::TASK_BUDGET;
+use crate::sync::tuning::TASK_BUDGET;
 
 /// The budget that is left to the task that uses an end.
 pub(crate) struct Budget(u32);

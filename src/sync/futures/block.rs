@@ -3,31 +3,40 @@
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker, ready};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use super::timer::now;
+use super::budget::ThreadBudget;
+use crate::sync::timer::now;
+
+/// A future that yields by a cooperative budget asks for another poll, although its result may be there. It gets so
+/// many polls after its time is up: one for each kind of budget.
+const LATE_POLLS: u32 = 2;
 
 /// The result of an operation that has begun: the implementation of `Waiting` and of `Completion`.
-pub(crate) struct Awaitable<T>(Pin<Box<dyn Future<Output = T> + Send>>);
+pub(crate) struct Awaitable<T> {
+    result: Pin<Box<dyn Future<Output = T> + Send>>,
+    budget: ThreadBudget,
+}
 
 impl<T> Awaitable<T> {
     pub(crate) fn new(result: impl Future<Output = T> + Send + 'static) -> Self {
-        Self(Box::pin(result))
+        Self { result: Box::pin(result), budget: ThreadBudget::default() }
     }
 
     pub(crate) fn wait(self) -> T {
-        block_on(self.0)
+        block_on(self.result)
     }
 
     /// Returns none if the time is up. Another wait may follow.
     pub(crate) fn wait_timeout(&mut self, timeout: Duration) -> Option<T> {
-        block_on_timeout(timeout, &mut self.0)
+        block_on_timeout(timeout, &mut self.result)
     }
 
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        self.0.as_mut().poll(cx)
+        ready!(self.budget.poll_proceed(cx));
+        self.result.as_mut().poll(cx)
     }
 }
 
@@ -46,12 +55,15 @@ fn run<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
     let waiter = Arc::new(Waiter { thread: thread::current(), is_woken: AtomicBool::new(false) });
     let waker = Waker::from(waiter.clone());
     let mut future = pin!(future);
+    let mut late_polls = 0..LATE_POLLS;
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return Some(output);
         }
         match deadline.map(|deadline| deadline.saturating_duration_since(now())) {
-            Some(Duration::ZERO) => return None,
+            Some(Duration::ZERO) if !waiter.is_woken() || late_polls.next().is_none() => {
+                return None;
+            }
             time_left => waiter.park(time_left),
         }
     }
@@ -64,10 +76,14 @@ struct Waiter {
 }
 
 impl Waiter {
+    fn is_woken(&self) -> bool {
+        // Relaxed: a call that has used up the token has synchronized with `unpark`, which follows the store.
+        self.is_woken.load(Ordering::Relaxed)
+    }
+
     /// Returns after a wake-up, after the time, or spuriously.
     fn park(&self, time: Option<Duration>) {
-        // Relaxed: a call that has used up the token has synchronized with `unpark`, which follows the store.
-        if !self.is_woken.load(Ordering::Relaxed) {
+        if !self.is_woken() {
             time.map_or_else(thread::park, thread::park_timeout);
         }
         // Acquire, paired with `wake_by_ref`: the next poll sees the cause of each wake-up that is cleared here.
@@ -95,7 +111,7 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use super::{block_on_timeout, now};
+    use super::{Awaitable, block_on_timeout, now};
 
     #[test]
     fn a_blocking_call_inside_the_future_loses_no_wake_up() {
@@ -119,6 +135,23 @@ mod tests {
     fn a_ready_future_wins_against_any_timeout() {
         assert_eq!(block_on_timeout(Duration::ZERO, ready(1)), Some(1));
         assert_eq!(block_on_timeout(Duration::MAX, ready(1)), Some(1));
+    }
+
+    #[test]
+    fn a_result_that_is_there_wins_against_the_budget() {
+        for _ in 0..1000 {
+            let mut result = Awaitable::new(ready(1));
+            assert_eq!(block_on_timeout(Duration::ZERO, poll_fn(|cx| result.poll(cx))), Some(1));
+        }
+    }
+
+    #[test]
+    fn a_future_that_always_wakes_itself_times_out() {
+        let busy = poll_fn(|cx| {
+            cx.waker().wake_by_ref();
+            Poll::<()>::Pending
+        });
+        assert_eq!(block_on_timeout(Duration::ZERO, busy), None);
     }
 
     #[test]
