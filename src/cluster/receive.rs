@@ -78,6 +78,13 @@ impl<T: Identity> Membership<T> {
         Ok(())
     }
 
+    /// Returns the identity and the life of a message's sender. None if the message would not be applied.
+    #[cfg(feature = "net")]
+    pub(crate) fn sender_of(&self, data: &[u8]) -> Option<(T, u64)> {
+        let (header, _) = self.read(data).ok()??;
+        Some((header.from.id, header.from.life))
+    }
+
     /// Checks a message, and changes nothing. None if its purpose is one of a later version.
     fn read<'a>(&self, data: &'a [u8]) -> Result<Option<Message<'a, T>>, DataError> {
         if data.len() > DATAGRAM_MAX + (self.members.len() + UNKNOWN_MAX) * MEMBER_BYTES {

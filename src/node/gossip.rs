@@ -5,8 +5,13 @@
 //!
 //! The membership has only the short forms of names. So the event of a new member with a long name waits for the
 //! handshake with it, or for the failure of the first dial.
+//!
+//! A run of a node keeps its id, but its membership [raises its life](crate::cluster) if the cluster knows a later run
+//! of that name. Raised lives do not leave this module: all other parts of a node know a member by the id of its
+//! handshake. Each message of the membership states its sender's life, and arrives over the connection of one run. That
+//! shows which run has a raised life, whatever its release.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +23,7 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::event::{Event, Feed};
 use super::identity::{Contact, Name, NodeId, may_be_shortened};
-use super::peers::Peers;
+use super::peers::{Peers, remember};
 use super::reason::{Down, Ended};
 use super::time::now;
 use crate::base::{Deadlines, log};
@@ -55,15 +60,34 @@ struct Shortened {
     is_told: bool,
 }
 
+/// A run whose life in the membership is not that of its id.
+struct Raised {
+    run: NodeId,
+    life: u64,
+}
+
 struct State {
     members: Membership<Contact>,
     timers: Deadlines<Instant, Timer<Contact>>,
     shortened: HashMap<Name, Shortened>,
+    /// The latest last. An entry outlasts its member, which may return.
+    raised: VecDeque<Raised>,
     /// This node has said that it leaves.
     is_leaving: bool,
 }
 
 impl State {
+    /// Returns the id of the run that has this life in the membership, as far as this node knows.
+    fn run_with(&self, name: &Name, life: u64) -> NodeId {
+        let raised = self.raised.iter().rfind(|it| it.life == life && it.run.name == *name);
+        NodeId::new(name, raised.map_or(life, |it| it.run.life))
+    }
+
+    /// Returns the id of the run that the membership knows under this name, also if it is down.
+    fn run_of(&self, contact: &Contact) -> Option<NodeId> {
+        self.members.get(contact).map(|member| self.run_with(&contact.name, member.life()))
+    }
+
     fn named(&self, id: NodeId) -> NodeId {
         match self.shortened.get(&id.name) {
             Some(member) => id.with_name(member.id.name()),
@@ -139,6 +163,7 @@ impl Gossip {
                 members,
                 timers: Deadlines::new(),
                 shortened: HashMap::new(),
+                raised: VecDeque::new(),
                 is_leaving: false,
             }),
             timers_changed: Notify::new(),
@@ -154,7 +179,7 @@ impl Gossip {
     pub(super) fn members(&self) -> Vec<NodeId> {
         let state = self.state.lock();
         let members = state.members.members();
-        members.map(|it| state.named(NodeId::new(&it.id().name, it.life()))).collect()
+        members.map(|it| state.named(state.run_with(&it.id().name, it.life()))).collect()
     }
 
     /// Adds the full name to the id of a member, if it is known.
@@ -195,10 +220,20 @@ impl Gossip {
         if let Some(data) = self.peers.take_datagram(&other.name) {
             self.send(contact, data);
         }
+        self.exchange_if_unknown(other, contact);
+    }
+
+    /// Begins an exchange with a peer, unless the membership knows this run of it.
+    fn exchange_if_unknown(&self, peer: &NodeId, contact: &Contact) {
+        if self.state.lock().run_of(contact).as_ref() == Some(peer) {
+            return;
+        }
         self.call(|members, wishes| {
-            if members.get(contact).is_none_or(|member| member.life() != other.life) {
-                members.announce(contact.clone(), wishes);
+            // The peer has raised its life, or has to. Only its answer shows that, so it is asked once more.
+            if members.get(contact).is_some_and(|member| member.life() > peer.life) {
+                members.forget_contact(contact);
             }
+            members.announce(contact.clone(), wishes);
         });
     }
 
@@ -209,8 +244,8 @@ impl Gossip {
 
     /// Whether the run of a node that the membership knows is over. The membership may not have heard of that.
     pub(super) fn has_left(&self, contact: &Contact) -> bool {
-        let life = self.state.lock().members.get(contact).map(|member| member.life());
-        life.is_some_and(|life| self.peers.is_past(&NodeId::new(&contact.name, life)))
+        let run = self.state.lock().run_of(contact);
+        run.is_some_and(|run| self.peers.is_past(&run))
     }
 
     /// The connection to this node has broken: probes it at once.
@@ -218,14 +253,35 @@ impl Gossip {
         self.call(|members, _| members.check(contact));
     }
 
-    /// Handles a datagram, or a message that came as a stream.
-    pub(super) fn handle_data(&self, data: &[u8]) {
+    /// Handles a datagram of a peer, or a message that came as a stream.
+    pub(super) fn handle_data(&self, from: &NodeId, data: &[u8]) {
+        self.note_life(from, data);
         self.call(|members, wishes| {
             // What is refused is as good as lost.
             if let Err(error) = members.handle_data(data, wishes) {
                 log!(DEBUG, cause = error; "a message of the membership is refused");
             }
         });
+    }
+
+    /// Learns from a message of a peer whether it has raised its life.
+    fn note_life(&self, from: &NodeId, data: &[u8]) {
+        let mut state = self.state.lock();
+        let Some((contact, life)) = state.members.sender_of(data) else { return };
+        let assumed = state.run_with(&contact.name, life);
+        if contact.name != from.name || assumed == *from {
+            return;
+        }
+        remember(&mut state.raised, Raised { run: from.clone(), life });
+        let is_member = state.members.members().any(|it| *it.id() == contact && it.life() == life);
+        drop(state);
+
+        // Another member has told of this life first, so the program knows the node under a wrong id.
+        if is_member {
+            let node = self.take_name(assumed);
+            self.events.send(&Event::MemberDown { node, cause: Down::Replaced });
+            self.tell_up(&contact);
+        }
     }
 
     /// Leaves the cluster. Waits until members have confirmed it, but not for long: the end of the connections tells
@@ -315,7 +371,7 @@ impl Gossip {
         let mut state = self.state.lock();
         let life = state.members.get(contact).map_or(0, |member| member.life());
         let is_newcomer = life > state.members.me().life();
-        let id = NodeId::new(&contact.name, life);
+        let id = state.run_with(&contact.name, life);
         let is_shortened = may_be_shortened(&contact.name);
         if is_shortened {
             state
@@ -325,32 +381,52 @@ impl Gossip {
         drop(state);
 
         self.want(contact, is_newcomer);
+        let peer = self.peers.get(&contact.name);
         if !is_shortened {
             self.events.send(&Event::MemberUp(id));
-        } else if self.peers.get(&contact.name).is_some() {
+        } else if peer.is_some() {
             self.note_dialled(&contact.name);
         }
+        if let Some(peer) = peer.filter(|peer| peer.id.life < life) {
+            self.exchange_if_unknown(&peer.id, contact);
+        }
+    }
+
+    fn tell_down(&self, contact: &Contact, life: u64, cause: Cause) {
+        if cause == Cause::Left {
+            self.forget_contact(contact);
+        }
+        let (cause, ended) = match cause {
+            Cause::Left => (Down::Left, Ended::Left),
+            Cause::Replaced => (Down::Replaced, Ended::Down),
+            _ => (Down::Failed, Ended::Down),
+        };
+        let state = self.state.lock();
+        let run = state.run_with(&contact.name, life);
+        let successor = state.run_of(contact).filter(|_| cause == Down::Replaced);
+        drop(state);
+
+        // A successor with a raised life has an earlier id than the run that it replaces, and must not end with it.
+        let node = self.take_name(run);
+        if self.peers.get(&node.name).is_none_or(|peer| Some(&peer.id) != successor.as_ref()) {
+            self.peers.end(&node.name, node.life, ended);
+        }
+        self.events.send(&Event::MemberDown { node, cause });
+    }
+
+    /// Adds the full name to the id of a member that ends, and forgets it. Sends the event that has waited for it.
+    fn take_name(&self, id: NodeId) -> NodeId {
+        self.note_dialled(&id.name);
+        let mut state = self.state.lock();
+        let id = state.named(id);
+        state.shortened.remove(&id.name);
+        id
     }
 
     fn tell(&self, news: News) {
         match news {
             News::Up(contact) => self.tell_up(&contact),
-            News::Ended { contact, life, cause } => {
-                if cause == Cause::Left {
-                    self.forget_contact(&contact);
-                }
-                let name = contact.name;
-                let (cause, ended) = match cause {
-                    Cause::Left => (Down::Left, Ended::Left),
-                    Cause::Replaced => (Down::Replaced, Ended::Down),
-                    _ => (Down::Failed, Ended::Down),
-                };
-                self.note_dialled(&name);
-                let node = self.named(NodeId::new(&name, life));
-                self.state.lock().shortened.remove(&name);
-                self.peers.end(&name, life, ended);
-                self.events.send(&Event::MemberDown { node, cause });
-            }
+            News::Ended { contact, life, cause } => self.tell_down(&contact, life, cause),
             News::Left => {
                 self.left.send_replace(true);
             }

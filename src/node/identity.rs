@@ -71,6 +71,8 @@ impl NodeId {
     }
 
     /// Returns the number of this run: the time at which it began, in microseconds since 1970.
+    ///
+    /// It never changes, also if the run [follows one with a later life](crate::operations#two-runs-of-one-name).
     pub fn life(&self) -> u64 {
         self.life
     }

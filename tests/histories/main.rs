@@ -11,7 +11,7 @@
 //! | `world`, `script` | all nodes and their time; the choice of the steps |
 //! | `services` | a second family of histories, with requests, pools and feeds |
 //! | `check` | the promises |
-//! | `written` | histories with fixed steps |
+//! | `written`, `raised_lives` | histories with fixed steps |
 //! | `coverage`, `campaign` | many histories, each in a process of its own |
 
 #![cfg(not(loom))]
@@ -28,6 +28,7 @@ mod log;
 mod message;
 mod network;
 mod program;
+mod raised_lives;
 mod reader;
 mod script;
 mod sender;

@@ -12,7 +12,7 @@ use crate::step::{
 use crate::world::World;
 use crate::{check, coverage, log};
 
-const TOPIC: TopicName = TopicName::Jobs;
+pub const TOPIC: TopicName = TopicName::Jobs;
 
 /// The settings of the node with this letter of the alphabet.
 pub fn settings(nth: u8) -> Settings {
@@ -32,7 +32,7 @@ pub fn start(nth: u8) -> Step {
     Step::Start { node: nth.into(), settings: settings(nth) }
 }
 
-fn subscribe(node: Run) -> Step {
+pub fn subscribe(node: Run) -> Step {
     let habits = Habits { style: Style::Events, with_origin: false, work_ms: 0, answers: None };
     Step::Subscribe { node, topic: TOPIC, habits }
 }
@@ -70,7 +70,7 @@ pub fn record(history: impl FnOnce(&mut World)) -> Log {
 }
 
 /// Records a history, and checks the promises.
-fn play(history: impl FnOnce(&mut World)) -> Log {
+pub fn play(history: impl FnOnce(&mut World)) -> Log {
     let log = record(history);
     let violations: Vec<_> = check::violations(&log).iter().map(ToString::to_string).collect();
     assert!(violations.is_empty(), "{log}{violations:#?}");

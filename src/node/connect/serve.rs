@@ -38,16 +38,16 @@ pub(super) async fn serve(
 ) -> ConnectionError {
     let datagrams = async {
         while let Ok(data) = connection.read_datagram().await {
-            core.gossip.handle_data(&data);
+            core.gossip.handle_data(&peer.id, &data);
         }
     };
     let messages = async {
         while let Ok(mut stream) = connection.accept_uni().await {
-            let server = core.clone();
+            let (server, peer) = (core.clone(), peer.clone());
             core.tasks.spawn(async move {
                 if let Ok(Ok(data)) = timeout(REQUEST_TIMEOUT, stream.read_to_end(STATE_MAX)).await
                 {
-                    server.gossip.handle_data(&data);
+                    server.gossip.handle_data(&peer.id, &data);
                 }
             });
         }
