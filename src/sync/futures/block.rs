@@ -3,11 +3,10 @@
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker, ready};
+use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use super::budget::ThreadBudget;
 use crate::sync::timer::now;
 
 /// A future that yields by a cooperative budget asks for another poll, although its result may be there. It gets so
@@ -15,28 +14,24 @@ use crate::sync::timer::now;
 const LATE_POLLS: u32 = 2;
 
 /// The result of an operation that has begun: the implementation of `Waiting` and of `Completion`.
-pub(crate) struct Awaitable<T> {
-    result: Pin<Box<dyn Future<Output = T> + Send>>,
-    budget: ThreadBudget,
-}
+pub(crate) struct Awaitable<T>(Pin<Box<dyn Future<Output = T> + Send>>);
 
 impl<T> Awaitable<T> {
     pub(crate) fn new(result: impl Future<Output = T> + Send + 'static) -> Self {
-        Self { result: Box::pin(result), budget: ThreadBudget::default() }
+        Self(Box::pin(result))
     }
 
     pub(crate) fn wait(self) -> T {
-        block_on(self.result)
+        block_on(self.0)
     }
 
     /// Returns none if the time is up. Another wait may follow.
     pub(crate) fn wait_timeout(&mut self, timeout: Duration) -> Option<T> {
-        block_on_timeout(timeout, &mut self.result)
+        block_on_timeout(timeout, &mut self.0)
     }
 
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        ready!(self.budget.poll_proceed(cx));
-        self.result.as_mut().poll(cx)
+        self.0.as_mut().poll(cx)
     }
 }
 
@@ -111,7 +106,8 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use super::{Awaitable, block_on_timeout, now};
+    use super::{block_on_timeout, now};
+    use crate::sync::ThreadBudget;
 
     #[test]
     fn a_blocking_call_inside_the_future_loses_no_wake_up() {
@@ -140,8 +136,9 @@ mod tests {
     #[test]
     fn a_result_that_is_there_wins_against_the_budget() {
         for _ in 0..1000 {
-            let mut result = Awaitable::new(ready(1));
-            assert_eq!(block_on_timeout(Duration::ZERO, poll_fn(|cx| result.poll(cx))), Some(1));
+            let mut budget = ThreadBudget::default();
+            let result = poll_fn(|cx| budget.poll_proceed(cx));
+            assert_eq!(block_on_timeout(Duration::ZERO, result), Some(()));
         }
     }
 

@@ -2,24 +2,28 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::task::unconstrained;
 
 use super::block::Awaitable;
+use super::budget::ThreadBudget;
 
 /// A result that takes time: a thread [waits](Self::wait) for it, a task awaits it.
 ///
 /// What it waits for is under way already, and goes on if this is dropped.
 #[must_use = "wait for it: it is not done yet"]
-pub struct Waiting<R>(Awaitable<R>);
+pub struct Waiting<R> {
+    result: Awaitable<R>,
+    budget: ThreadBudget,
+}
 
 impl<R> Waiting<R> {
     pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
         // tokio's channels are pending once a task has used up its cooperative budget, even if they are ready. A
-        // blocking wait inside that task would never renew the budget. `Awaitable` has a budget for the task instead.
-        Self(Awaitable::new(unconstrained(future)))
+        // blocking wait inside that task would never renew the budget. So only `poll` has a budget, the engine's.
+        Self { result: Awaitable::new(unconstrained(future)), budget: ThreadBudget::default() }
     }
 
     /// Waits for the result.
@@ -28,7 +32,7 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there. In a task, await it instead.
     pub fn wait(self) -> R {
-        self.0.wait()
+        self.result.wait()
     }
 
     /// Waits for the result, but no longer than `timeout`. Returns none if time is up.
@@ -39,7 +43,7 @@ impl<R> Waiting<R> {
     ///
     /// Blocks the thread until the result is there, or the time is up.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Option<R> {
-        self.0.wait_timeout(timeout)
+        self.result.wait_timeout(timeout)
     }
 }
 
@@ -47,7 +51,8 @@ impl<R> Future for Waiting<R> {
     type Output = R;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<R> {
-        self.0.poll(cx)
+        ready!(self.budget.poll_proceed(cx));
+        self.result.poll(cx)
     }
 }
 
