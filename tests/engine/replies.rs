@@ -293,6 +293,8 @@ fn both_ends_learn_that_the_engine_is_closed() {
             poll_until_asleep(&mut asleep, &waker);
             let woken = count.count();
             parts::poison(&engine);
+            // Another thread that finds the engine closed can take the waker first, and call it a moment later.
+            until(|| count.count() > woken);
             assert_eq!(count.count(), woken + 1);
             assert!(matches!(
                 poll_once(&mut asleep, &waker),
