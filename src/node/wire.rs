@@ -47,7 +47,9 @@ impl Abilities {
     const ACCOUNTS: u64 = 1;
     const SERVICES: u64 = 2;
     const RECALLS: u64 = 4;
-    pub(super) const OWN: Self = Self(Self::ACCOUNTS | Self::SERVICES | Self::RECALLS);
+    const QUERIES: u64 = 8;
+    pub(super) const OWN: Self =
+        Self(Self::ACCOUNTS | Self::SERVICES | Self::RECALLS | Self::QUERIES);
 
     /// Whether the node knows terms, [`Subscribed::Waiting`], sized records and requests, and counted ends of links.
     pub(super) fn has_accounts(self) -> bool {
@@ -62,6 +64,11 @@ impl Abilities {
     /// Whether the node knows that jobs can be recalled.
     pub(super) fn has_recalls(self) -> bool {
         self.0 & Self::RECALLS != 0
+    }
+
+    /// Whether the node answers a query for the status of a worker.
+    pub(super) fn has_queries(self) -> bool {
+        self.0 & Self::QUERIES != 0
     }
 }
 

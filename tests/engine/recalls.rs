@@ -79,6 +79,20 @@ fn a_recalled_message_is_dropped_and_counts_as_handled() {
 }
 
 #[test]
+fn a_full_inbox_keeps_no_message_from_its_number() {
+    let engine = Engine::new();
+    let mut rx = engine.options().inbox(2).receiver().unwrap();
+    allow_recalls(&mut rx);
+    let mut senders = [(); 2].map(|()| engine.sender(&rx.address()).unwrap());
+    let seqs: Vec<_> =
+        (0..50).map(|value| senders[value % 2].send_stamped(value).unwrap()).collect();
+
+    assert_eq!(recall(&senders[1]), 0..25);
+    drop(senders);
+    assert!(rx.messages().eq(seqs.into_iter().zip(0..).step_by(2)));
+}
+
+#[test]
 fn an_unread_message_goes_to_one_side() {
     let (mut tx, rx) = channel();
     tx.send(0).unwrap();

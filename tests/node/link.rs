@@ -6,7 +6,7 @@ use std::convert::Infallible;
 
 use fastrand::Rng;
 use mainspring::Seq;
-use mainspring::node::link::{Incoming, Malformed, Outgoing, Record, Request, Unreadable};
+use mainspring::node::link::{Incoming, Malformed, Outgoing, Record, Request, Status, Unreadable};
 
 /// A publisher, a subscriber, and what is on its way between them.
 struct Link {
@@ -207,6 +207,18 @@ fn requests_may_arrive_in_pieces() {
     }
     let expected = [Request::Acknowledged(200), Request::Wanted(Seq::new(1 << 40)), Request::Stop];
     assert_eq!(requests, expected);
+}
+
+#[test]
+fn a_status_arrives_unless_it_names_jobs_that_were_not_sent() {
+    let mut link = Link::new(0);
+    (1..=3).for_each(|seq| link.push(seq));
+    link.write();
+    let status = Status { query: 2, begun_below: 3, begun_total: u64::MAX, is_idle: true };
+    assert_eq!(status.to_request()[..4], [22, 13, 2, 3]);
+    assert_eq!(link.outgoing.handle_data(&status.to_request()), Ok(vec![Request::Status(status)]));
+    let ahead = Status { begun_below: 4, ..status };
+    assert_eq!(link.outgoing.handle_data(&ahead.to_request()), Err(Malformed));
 }
 
 /// What a peer with other plans could send.

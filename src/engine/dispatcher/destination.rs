@@ -153,7 +153,8 @@ impl Destination {
     /// granted an entry itself ignores both.
     pub(super) fn must_wait(&mut self, is_granted: bool) -> bool {
         let taken = self.reserved + if is_granted { 0 } else { self.granted + self.kept };
-        (!is_granted && self.has_waiting()) || self.free_entries(taken + 1) <= taken
+        (!is_granted && self.has_waiting())
+            || self.free_entries(taken + 1) <= taken && !self.inbox().allows_overflow()
     }
 
     /// Whether a broadcast of a source has to wait here.
@@ -180,10 +181,12 @@ impl Destination {
     // Handing out.
 
     /// Hands out a run. If its lane has `ended`, it must not wait: it goes to the overflow queue if the inbox is full.
-    /// So does a broadcast to a skipping member. For other runs, the caller has found a free entry.
+    /// So does a broadcast to a skipping member, and any run if the inbox allows that. For other runs, the caller has
+    /// found a free entry.
     pub(super) fn hand_out(&mut self, run: Run, ended: bool, is_broadcast: bool) {
         let is_skippable = is_broadcast && self.inbox().skips();
-        if (ended || is_skippable) && !self.has_entry_for(is_broadcast) {
+        let may_overflow = ended || is_skippable || self.inbox().allows_overflow();
+        if may_overflow && !self.has_entry_for(is_broadcast) {
             self.writer.push_overflow(Run { is_skippable, ..run });
         } else {
             self.writer.write(run);

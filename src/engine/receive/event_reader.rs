@@ -175,6 +175,9 @@ impl<T: Send + 'static> EventReader<T> {
             dependencies.note_removal(next, passed);
             dependencies.publish(passed);
             dependencies.report_next(next.unwrap_or(0));
+            if let (None, Some(activity)) = (next, &dependencies.activity) {
+                activity.note_idle();
+            }
         }
         next
     }
@@ -233,7 +236,7 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(always)]
     pub(super) fn limit_for_recalls(&mut self, max: usize) -> usize {
         match &self.dependencies {
-            Some(dependencies) if dependencies.last_begun.is_some() => {
+            Some(dependencies) if dependencies.activity.is_some() => {
                 usize::from(!self.drop_recalled())
             }
             _ => max,
@@ -244,8 +247,8 @@ impl<T: Send + 'static> EventReader<T> {
     #[inline(never)]
     fn drop_recalled(&mut self) -> bool {
         let Some((seq, value)) = self.runs.take_if_recalled() else {
-            let last_begun = self.dependencies.as_ref().and_then(|it| it.last_begun.as_ref());
-            last_begun.zip(self.runs.next_seq()).inspect(|(last, seq)| last.set(*seq));
+            let activity = self.dependencies.as_ref().and_then(|it| it.activity.as_ref());
+            activity.zip(self.runs.next_seq()).inspect(|(activity, seq)| activity.note_begun(*seq));
             return false;
         };
         // The caller has not asked for this value, so a panic of its destructor is not the caller's.

@@ -397,6 +397,11 @@ impl<T: Send + 'static> Sender<T> {
         self.writer.producer.state().decide_below(self.writer.producer.tail())
     }
 
+    /// Returns how many messages of this sender were begun or [recalled](Self::recall).
+    pub(crate) fn decided(&self) -> u64 {
+        self.writer.producer.state().decided()
+    }
+
     /// Returns the address of the receiver.
     pub fn address(&self) -> Address<T> {
         Address::new(&self.writer.shard, &self.endpoint)

@@ -2,7 +2,7 @@
 
 use super::{
     ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed, PART,
-    PART_MAX, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED,
+    PART_MAX, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE, WANTED,
     put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
@@ -52,6 +52,8 @@ pub enum Note<'a> {
     Recall(u64),
     /// The publisher sends up to so many bytes before it waits for an acknowledgement.
     Limit(u64),
+    /// The publisher asks for the worker's [`Status`](super::Status). It has sent so many jobs in all.
+    Query(u64),
 }
 
 /// Why a stream cannot be read any further.
@@ -163,6 +165,7 @@ impl Incoming {
             FULL => Note::Full,
             RECALL => Note::Recall(take_number(&mut body)?),
             LIMIT => Note::Limit(take_number(&mut body)?),
+            QUERY => Note::Query(take_number(&mut body)?),
             _ => Note::Other,
         }))
     }

@@ -34,6 +34,7 @@ const ABANDONED: u8 = 19;
 const FULL: u8 = 20;
 const RECALL: u8 = 21;
 const LIMIT: u8 = 22;
+const QUERY: u8 = 23;
 
 /// The kinds of requests.
 const ACKNOWLEDGED: u8 = 1;
@@ -46,6 +47,7 @@ const DRAIN: u8 = 18;
 const PART: u8 = 19;
 const RESPONSE: u8 = 20;
 const READY: u8 = 21;
+const STATUS: u8 = 22;
 
 /// From this kind on, a record or a request states its length. So a node can pass over one that it does not know.
 const SIZED: u8 = 16;
@@ -80,6 +82,41 @@ impl Label {
         let seq = Seq::new(take_number(message)?);
         let repeats = take_number(message)?.try_into().map_err(|_| Malformed)?;
         Ok(Self { seq, repeats })
+    }
+}
+
+/// What a worker's node answers to a [query](Note::Query).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Status {
+    /// The count of the query.
+    pub query: u64,
+    /// The jobs of the link below this index have begun, or were rejected.
+    pub begun_below: u64,
+    /// How many jobs of all publishers the worker has begun.
+    pub begun_total: u64,
+    /// The worker has asked for a job, and has none to begin.
+    pub is_idle: bool,
+}
+
+impl Status {
+    /// Returns the bytes of the request that carries the status.
+    pub fn to_request(self) -> Vec<u8> {
+        let mut rest = Vec::new();
+        for number in [self.begun_below, self.begun_total, self.is_idle.into()] {
+            varint::put(&mut rest, number);
+        }
+        let mut request = Vec::new();
+        put_sized(&mut request, STATUS, self.query, &rest);
+        request
+    }
+
+    fn take(body: &mut &[u8]) -> Result<Self, Malformed> {
+        Ok(Self {
+            query: take_number(body)?,
+            begun_below: take_number(body)?,
+            begun_total: take_number(body)?,
+            is_idle: take_number(body)? != 0,
+        })
     }
 }
 

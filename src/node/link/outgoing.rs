@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::{
     ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed,
-    NOT_UNDERSTOOD, PART, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STOP, UNDECODABLE,
-    WANTED, put_sized, take_number, take_sized, take_varint,
+    NOT_UNDERSTOOD, PART, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STATUS, STOP,
+    Status, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
@@ -100,6 +100,8 @@ pub enum Request {
     Unknown(u8),
     /// The worker takes jobs again, after this recall.
     Ready(u64),
+    /// The answer to a query.
+    Status(Status),
 }
 
 impl Request {
@@ -225,6 +227,11 @@ impl Outgoing {
         self.to_write.push_back(note(RECALL, jobs));
     }
 
+    /// Asks for the status of a worker that was sent so many jobs. Another stream does not repeat that.
+    pub fn push_query(&mut self, jobs: u64) {
+        self.to_write.push_back(note(QUERY, jobs));
+    }
+
     /// The bytes that tell a subscriber how many bytes the publisher sends before it waits for an acknowledgement.
     pub fn limit(bytes: u64) -> Bytes {
         note(LIMIT, bytes)
@@ -331,6 +338,7 @@ impl Outgoing {
             {
                 return Err(Malformed);
             }
+            Request::Status(status) if status.begun_below > self.sent => return Err(Malformed),
             Request::Rejected(index, _) => self.to_confirm = self.to_confirm.max(index + 1),
             Request::Unknown(kind) => self.not_understood = Some(kind),
             _ => {}
@@ -396,6 +404,7 @@ fn sized_request(kind: u8, mut body: &[u8]) -> Result<Request, Malformed> {
         REJECTED => Request::Rejected(take_number(&mut body)?, body.to_vec()),
         DRAIN => Request::Drain,
         READY => Request::Ready(take_number(&mut body)?),
+        STATUS => Request::Status(Status::take(&mut body)?),
         PART => take_number(&mut body).map(|_| Request::Part(body.to_vec()))?,
         RESPONSE => Request::Response(take_number(&mut body)?, body.to_vec()),
         _ => Request::Unknown(kind),

@@ -99,9 +99,12 @@ pub struct TopicStats {
 pub struct PoolStats {
     /// The name.
     pub name: String,
-    /// How many jobs of this node wait for a worker.
+    /// How many jobs of this node have not begun: in the lanes of their senders, in the pool, or at a worker.
+    ///
+    /// A job at a worker counts once the worker has said that it waits there, which takes up to 100 ms. It is also one
+    /// of those that the worker [holds](WorkerStats::held).
     pub waiting: u64,
-    /// How long ago the pool has got the oldest of them, or zero.
+    /// The age of the oldest of them, or zero. It can be 100 ms too low.
     pub oldest: Duration,
     /// The workers, on all nodes.
     pub workers: Vec<WorkerStats>,

@@ -110,7 +110,8 @@ impl<'a> TopicOptions<'a> {
 
     /// Sets how many messages each lane to a subscriber holds: as the engine's lanes by default.
     ///
-    /// It is also how many jobs of a pool, or requests of a service, may wait for a free worker: 1,024 by default.
+    /// It is also how many jobs of a pool, or requests of a service, may wait for a free worker: 1,024 by default. In a
+    /// service, and in a pool of a topic that [skips](Self::slow), so many more may wait for the keys of each worker.
     pub fn capacity(mut self, messages: usize) -> Self {
         self.capacity = Some(messages);
         self
@@ -122,8 +123,9 @@ impl<'a> TopicOptions<'a> {
     /// its size in postcard, and the last one may exceed the limit. The lane of each sender still holds the
     /// [capacity](Self::capacity).
     ///
-    /// A service, and a pool of a topic that [skips](Self::slow), take up to twice as much: they still accept a message
-    /// with a key while its worker has less than an even share of the limit. So a stuck worker costs only its own keys.
+    /// Beside a slow worker, or while repeated jobs wait, a pool or a service takes up to twice as much: it still
+    /// accepts a message for a worker that has less than an even share of the limit. So a stuck worker costs only its
+    /// own jobs. For messages with keys, a pool does that only if its topic [skips](Self::slow).
     pub fn capacity_bytes(mut self, bytes: usize) -> Self {
         self.capacity_bytes = Some(bytes);
         self
@@ -186,9 +188,11 @@ impl<'a> TopicOptions<'a> {
 
     /// Sets how long a worker may run a job of this node before the job is repeated: without a limit by default.
     ///
-    /// The time for which a job waits does not count, unless its worker cannot be reached. The repeat can come a
-    /// quarter of the limit and 400 ms late. The worker is not interrupted. Until it has finished, this node gives its
-    /// keys to the other workers. It also does that if the worker has begun none of its waiting jobs for so long.
+    /// The time for which a job waits does not count, unless its worker cannot be reached. Neither does the time
+    /// for which this process is suspended. The repeat can come 400 ms late, and later on a busy machine.
+    ///
+    /// The worker is not interrupted. Until it has finished, this node gives its keys to the other workers. It also
+    /// does that if jobs wait at the worker, and it has begun no job of any publisher for so long.
     pub fn job_timeout(mut self, time: Duration) -> Self {
         self.policy.job_timeout = Some(time);
         self

@@ -62,7 +62,7 @@ impl<'a, T: Message> SubscribeOptions<'a, T> {
 
     /// Sets how many unfinished jobs of each publisher's node a worker holds: 1 to 65,536, and 64 by default.
     ///
-    /// A higher number gives a higher rate. A job that waits behind a long one is recalled for a freer worker.
+    /// A higher number gives a higher rate. A job that waits behind a long one is recalled for an idle worker.
     pub fn prefetch(mut self, jobs: usize) -> Self {
         self.prefetch = Some(jobs);
         self

@@ -2,7 +2,10 @@
 
 mod feeds;
 mod keys;
+mod limits;
 mod pools;
+mod processes;
+mod publishers;
 mod recalls;
 mod requests;
 mod restarts;

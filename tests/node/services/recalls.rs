@@ -47,7 +47,7 @@ fn the_successor_under_an_id_goes_on_with_a_key_after_the_running_job() {
         until(|| jobs.stats().pools[0].workers[0].held == 10);
 
         let mut new = open(1);
-        until(|| jobs.stats().pools[0].waiting == 9);
+        until(|| jobs.stats().pools[0].workers[0].held == 1);
         assert!(new.try_recv().is_err() && old.try_recv().is_err());
         assert!((1..10).map(|_| next(&mut new)).eq(1..10));
     }
@@ -251,7 +251,7 @@ fn a_worker_that_drains_or_leaves_keeps_only_the_job_that_it_runs() {
 
         let theirs = there.topic::<u32>("jobs").unwrap();
         let ended = if leaves { there.leave(LONG) } else { theirs.drain(&old) };
-        until(|| jobs.stats().pools[0].waiting == 8);
+        until(|| jobs.stats().pools[0].workers.iter().all(|worker| worker.held == 1));
         assert!(read_to_end(&mut old).is_empty() && done(ended));
         got.extend((0..8).map(|_| next(&mut new)));
         got.sort_by_key(|job| job.message);

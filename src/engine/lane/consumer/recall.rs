@@ -16,6 +16,12 @@ impl LaneState {
         // Relaxed: the order of the writes to this word decides, and no other data depends on it.
         self.decided.fetch_max(end, Relaxed).min(end)..end
     }
+
+    /// Returns the position below which all messages were begun or recalled.
+    pub(crate) fn decided(&self) -> u64 {
+        // Relaxed: an old value is too low, and only makes a message count as waiting for longer.
+        self.decided.load(Relaxed)
+    }
 }
 
 impl<T> Consumer<T> {

@@ -113,6 +113,8 @@ pub(crate) struct Inbox {
     capacity_requested: AtomicBool,
     /// Whether `overflow` has a run. Written under the lock.
     has_overflow: AtomicBool,
+    /// Whether the runs of lanes that have not ended may go to `overflow`, too.
+    allows_overflow: AtomicBool,
     closed: AtomicBool,
     /// Whether the receiver shares its shard with an end that spins. Set by the dispatcher.
     serves_spinning: AtomicBool,
@@ -158,6 +160,7 @@ impl Inbox {
             head: LineAligned(AtomicU64::new(0)),
             capacity_requested: AtomicBool::new(false),
             has_overflow: AtomicBool::new(false),
+            allows_overflow: AtomicBool::new(false),
             overflow: Mutex::new(if skips {
                 skipping::new_queue(capacity)
             } else {
@@ -208,6 +211,17 @@ impl Inbox {
     pub(crate) fn set_serves_spinning(&self) {
         // Relaxed: see above.
         self.serves_spinning.store(true, Relaxed);
+    }
+
+    /// From now on, only a broadcast waits for a free entry. The capacities of the lanes bound the overflow queue.
+    pub(crate) fn allow_overflow(&self) {
+        // Relaxed: it is set before the first message is sent, and a pass acquires it with that message.
+        self.allows_overflow.store(true, Relaxed);
+    }
+
+    pub(crate) fn allows_overflow(&self) -> bool {
+        // Relaxed: see above.
+        self.allows_overflow.load(Relaxed)
     }
 
     fn lock_overflow(&self) -> Guard<'_, VecDeque<Run>> {

@@ -15,7 +15,7 @@
 
 use crossbeam_utils::CachePadded;
 
-use super::{Progress, ProgressCell, ProgressWaiters};
+use super::{Activity, Progress, ProgressCell, ProgressWaiters};
 use crate::engine::board::OnceFlags;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
@@ -23,7 +23,7 @@ use crate::engine::error::BehindError;
 use crate::engine::lane::{Inbox, Notice};
 use crate::engine::receive::Receiver;
 use crate::engine::wait::Parker;
-use crate::sync::{Arc, Count};
+use crate::sync::Arc;
 
 /// What has become of a message that a worker had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +83,8 @@ pub(crate) struct Dependencies {
     never_ends_early: bool,
     /// See [`outcome`](super::outcome).
     pub(super) observer: Option<Box<dyn Fn(Seq, Outcome) + Send + Sync>>,
-    /// If senders may recall messages, so that the receiver checks each one: the number of the last that it has begun.
-    pub(crate) last_begun: Option<Arc<Count>>,
+    /// If senders may recall messages, so that the receiver checks each one.
+    pub(crate) activity: Option<Arc<Activity>>,
 }
 
 impl Dependencies {

@@ -8,6 +8,42 @@ use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
 use crate::sync::{Arc, Count};
 
+/// What a receiver that allows recalls does, for other threads to read. It is advice: a value may be outdated.
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    last_begun: Count,
+    begun: Count,
+    /// 1 if the receiver has found nothing since it last began a message.
+    is_idle: Count,
+}
+
+impl Activity {
+    pub(crate) fn note_begun(&self, seq: u64) {
+        self.last_begun.set(seq);
+        self.begun.increment_alone();
+        self.is_idle.set(0);
+    }
+
+    pub(crate) fn note_idle(&self) {
+        self.is_idle.set(1);
+    }
+
+    /// Returns the sequence number of the last message that the receiver has begun.
+    pub(crate) fn last_begun(&self) -> Seq {
+        Seq::new(self.last_begun.get())
+    }
+
+    /// Returns how many messages the receiver has begun.
+    pub(crate) fn begun(&self) -> u64 {
+        self.begun.get()
+    }
+
+    /// Whether the receiver has asked for a message since it last began one, and has found none.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_idle.get() != 0
+    }
+}
+
 impl<T: Send + 'static> Receiver<T> {
     /// Sets the observer. It runs on the worker's thread, before the progress passes the message.
     pub(crate) fn observe_outcomes(
@@ -19,9 +55,11 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
     ///
-    /// The receiver keeps the number of the last message that it has begun in `last_begun`.
-    pub(crate) fn allow_recalls(&mut self, last_begun: Arc<Count>) {
-        self.events.dependencies.get_or_insert_default().last_begun = Some(last_begun);
+    /// The receiver reports to `activity`. Its inbox never makes a sender wait for a sequence number, since that sender
+    /// could not recall meanwhile.
+    pub(crate) fn allow_recalls(&mut self, activity: Arc<Activity>) {
+        self.events.dependencies.get_or_insert_default().activity = Some(activity);
+        self.endpoint.inbox.allow_overflow();
     }
 
     /// From now on only [`finish`](Self::finish) moves the progress. Returns false if the receiver publishes none.

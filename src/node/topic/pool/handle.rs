@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 
 use super::Pool;
 use super::job::{Asker, Job, Tag};
-use super::schedule::move_jobs;
+use super::schedule::{Recall, Wait, move_jobs};
 use super::worker::{Duty, Health};
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
+use crate::node::time::now;
 use crate::node::topic::reports::discard;
 
 /// Names a worker of a pool.
@@ -67,18 +68,30 @@ impl WorkerHandle {
         Poll::Ready(Ok(has_changed))
     }
 
-    /// Whether another worker should have one of these jobs, or of those that the link has yet to take.
-    pub(in crate::node::topic) fn should_recall<'a>(
+    /// Returns why the jobs should be recalled that the worker has not begun, or that the link has yet to take.
+    /// `wait` is none unless a tick has found that one of them waits.
+    pub(in crate::node::topic) fn find_recall<'a>(
         &'a self,
-        mut taken: impl Iterator<Item = &'a Job>,
-        have_waited: bool,
-    ) -> bool {
-        let schedule = &self.pool.state.lock().schedule;
-        let Some(holder) = schedule.workers().iter().find(|it| it.id == self.id) else {
-            return false;
-        };
-        let should_move = |job: &Job| schedule.should_move(job, holder, have_waited);
-        taken.any(should_move) || holder.assigned.iter().any(should_move)
+        unbegun: impl Iterator<Item = &'a Job> + Clone,
+        wait: Option<Wait>,
+    ) -> Option<Recall> {
+        self.pool.state.lock().schedule.find_recall(self.id, unbegun, wait)
+    }
+
+    /// The link has ticked, and a job `has_waited` at the worker or none has.
+    pub(in crate::node::topic) fn note_tick(&self, has_waited: bool) {
+        self.pool.state.lock().schedule.note_tick(self.id, has_waited);
+    }
+
+    /// Has the links of the other workers ask for their status.
+    pub(in crate::node::topic) fn survey(&self) {
+        self.pool.change(|state| state.schedule.survey(self.id, now()));
+    }
+
+    /// Returns whether the link has to ask for the worker's status, once for each survey.
+    pub(in crate::node::topic) fn take_survey(&self) -> bool {
+        let mut state = self.pool.state.lock();
+        state.schedule.worker(self.id).is_some_and(|it| std::mem::take(&mut it.is_surveyed))
     }
 
     /// Whether the pool has a worker that has not failed at this job.

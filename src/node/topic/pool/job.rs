@@ -90,8 +90,8 @@ pub(in crate::node::topic) struct Job {
     pub(in crate::node::topic) avoids: Box<[u64]>,
     /// Of a request: waits for the answer.
     pub(in crate::node::topic) asker: Option<Asker>,
-    /// When the pool has got the job, by [`Pool::age_ms`](super::Pool::age_ms).
-    pub(super) added_at_ms: u32,
+    /// When the job was first seen, by [`Pool::age_ms`](super::Pool::age_ms).
+    pub(in crate::node::topic) added_at_ms: u32,
     pub(in crate::node::topic) tag: Tag,
 }
 
@@ -99,12 +99,14 @@ pub(in crate::node::topic) struct Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::node::topic) struct Tag {
     /// How many jobs the pool had before.
-    pub(super) order: u64,
+    pub(in crate::node::topic) order: u64,
     /// The hash of the key.
     pub(in crate::node::topic) key: Option<u64>,
-    /// The size of the message, if the pool has a limit in bytes.
+    /// The size of the message, if the pool has a limit in bytes. No job counts for more than that limit.
     pub(super) bytes: u32,
     pub(super) is_repeated: bool,
+    /// How often the job was [moved](super::Recall::Move) since it was added or repeated.
+    pub(in crate::node::topic) moves: u8,
 }
 
 impl Job {
@@ -114,7 +116,7 @@ impl Job {
         seq: Option<Seq>,
         key: Option<u64>,
     ) -> Self {
-        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false };
+        let tag = Tag { order: 0, key, bytes: 0, is_repeated: false, moves: 0 };
         let seq = seq.unwrap_or_default();
         Self { message, seq, repeats: 0, avoids: Box::default(), asker: None, added_at_ms: 0, tag }
     }

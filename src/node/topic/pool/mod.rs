@@ -7,22 +7,26 @@
 //! ```
 //!
 //! Each publisher's node has its own pool, so nodes need not agree on anything. `job` has what passes, `worker` what is
-//! known of a worker, and `schedule` decides. The pool puts the schedule behind a lock, and `handle` is a link's view
-//! of it. Feeders and links are tasks: see `publish`.
+//! known of a worker, and `schedule` decides. The pool puts the schedule behind a lock. `intake` admits jobs within the
+//! limits, `lane_ages` knows how long they have waited before that, and `handle` is a link's view of the pool. Feeders
+//! and links are tasks: see `publish`.
 
 mod handle;
+mod intake;
 mod job;
+mod lane_ages;
 mod schedule;
 mod worker;
 
 pub(super) use handle::WorkerHandle;
 pub use job::AskError;
 pub(super) use job::{AnyFormat, AnyMessage, Asker, Job, Responded, Response, Tag};
-pub(super) use worker::{Health, Profile};
+pub(super) use schedule::{Recall, Wait};
+pub(super) use worker::{Health, Occupation, Profile, Waiting};
 
-use std::future::poll_fn;
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -34,6 +38,7 @@ use crate::node::stats::{PoolStats, WorkerStats};
 use crate::node::time::now;
 use crate::sync::unique_id;
 use crate::{Address, Clock, Progress, Seq};
+use lane_ages::LaneAges;
 use schedule::Schedule;
 use worker::{Duty, Worker};
 
@@ -56,6 +61,8 @@ pub(super) struct Limits {
     pub(super) jobs: usize,
     /// With so many bytes of unfinished jobs, the pool takes no further one.
     pub(super) bytes: Option<usize>,
+    /// Whether a full pool applies backpressure for any time. Otherwise it skips.
+    pub(super) waits: bool,
     /// How long the pool outlives its last worker.
     pub(super) linger: Duration,
 }
@@ -77,6 +84,9 @@ struct State {
     feeders: usize,
     /// The feeder that waits for free space.
     feeder: Option<Waker>,
+    /// The jobs that a full pool has yet to admit or to skip.
+    unsorted: VecDeque<Job>,
+    lane_ages: LaneAges,
     /// How many jobs are neither finished nor reported, and their bytes if there is a limit for them.
     open: u64,
     open_bytes: usize,
@@ -135,7 +145,7 @@ impl Pool {
             state.schedule.tell_all();
         }
         let mut wake_ups = std::mem::take(&mut state.schedule.wake_ups);
-        if self.is_half_free(&state) {
+        if state.feeder.is_some() && self.is_relieved(&state) {
             wake_ups.add(state.feeder.take());
         }
         drop(state);
@@ -266,101 +276,6 @@ impl Pool {
         });
     }
 
-    /// Returns how many further jobs may be added at once.
-    pub(super) fn free_space(&self) -> usize {
-        let state = self.state.lock();
-        let free = self.limits.jobs.saturating_sub(state.schedule.waiting());
-        // The size of the next job is not known yet.
-        self.limits.bytes.map_or(free, |_| free.min(self.has_free_bytes(&state).into()))
-    }
-
-    fn has_free_bytes(&self, state: &State) -> bool {
-        self.limits.bytes.is_none_or(|max| state.open_bytes < max)
-    }
-
-    fn is_half_free(&self, state: &State) -> bool {
-        state.schedule.waiting() <= self.limits.jobs / 2 && self.has_free_bytes(state)
-    }
-
-    /// Waits until at most half of the capacity is in use.
-    pub(super) fn half_free(&self) -> impl Future<Output = ()> {
-        poll_fn(|cx| {
-            let mut state = self.state.lock();
-            if self.is_half_free(&state) {
-                return Poll::Ready(());
-            }
-            state.feeder = Some(cx.waker().clone());
-            Poll::Pending
-        })
-    }
-
-    /// Notes the time and the size of new jobs. That runs the program's code, so no lock is held.
-    fn measure(&self, jobs: &mut [Job]) {
-        let now_ms = self.age_ms();
-        for job in jobs {
-            job.added_at_ms = now_ms;
-            if self.limits.bytes.is_some() {
-                job.tag.bytes = job.message.size().try_into().unwrap_or(u32::MAX);
-            }
-        }
-    }
-
-    /// Takes all `jobs`. They may be orphans then.
-    pub(super) fn add(&self, jobs: &mut Vec<Job>) {
-        self.measure(jobs);
-        self.change(|state| {
-            jobs.iter().for_each(|job| state.count_open(job));
-            state.schedule.add_all(jobs);
-            state.schedule.assign();
-        });
-    }
-
-    /// Takes the `jobs` that would wait behind less than half of the capacity. So a stuck worker costs only its own.
-    pub(super) fn add_some(&self, jobs: &mut Vec<Job>) {
-        self.measure(jobs);
-        self.change(|state| {
-            for job in std::mem::take(jobs) {
-                if self.fits(state, &job, self.limits.jobs.div_ceil(2)) {
-                    state.add(job);
-                    state.schedule.assign();
-                } else {
-                    jobs.push(job);
-                }
-            }
-        });
-    }
-
-    fn fits(&self, state: &mut State, job: &Job, ahead_max: usize) -> bool {
-        state.schedule.ahead_of(job.tag) < ahead_max
-            && (self.has_free_bytes(state) || self.is_within_share(state, job))
-    }
-
-    /// Whether the worker of a job's key has less than its even share of the limit in bytes. Then other workers have
-    /// used up that limit. The pool still takes the job, up to twice the limit.
-    fn is_within_share(&self, state: &State, job: &Job) -> bool {
-        let State { schedule, open_bytes, .. } = state;
-        let (Some(max), Some(key)) = (self.limits.bytes, job.tag.key) else { return false };
-        open_bytes / 2 < max
-            && schedule.bytes_ahead_of(key).is_some_and(|it| it < max / schedule.workers().len())
-    }
-
-    /// Takes a request, if a server is active and there is space. Otherwise it stays in `job`.
-    pub(super) fn ask(&self, job: &mut Option<Job>) -> Result<Tag, AskError> {
-        self.measure(job.as_mut_slice());
-        self.change(|state| {
-            if state.is_closed {
-                return Err(AskError::Left);
-            }
-            if state.schedule.count_active() == 0 {
-                return Err(AskError::NoServer);
-            }
-            let job = job.take_if(|job| self.fits(state, job, self.limits.jobs));
-            let tag = state.add(job.ok_or(AskError::Busy)?);
-            state.schedule.assign();
-            Ok(tag)
-        })
-    }
-
     /// Nothing waits for an answer any more. Ends the request, and returns true, if no server has taken it.
     pub(super) fn abandon(&self, tag: Tag) -> bool {
         let job = self.change(|state| {
@@ -414,10 +329,21 @@ impl Pool {
 
     pub(super) fn stats(&self) -> PoolStats {
         let in_lanes: u64 = self.inlets.lock().receivers.iter().map(|(it, _)| it.unread()).sum();
-        let schedule = &self.state.lock().schedule;
+        let State { schedule, unsorted, lane_ages, .. } = &*self.state.lock();
+
+        // A link takes its assigned jobs at once, unless jobs wait at its worker.
+        let behind = || schedule.workers().iter().filter(|worker| worker.health.waiting.jobs > 0);
+        let here =
+            || schedule.waiting_jobs().chain(unsorted).chain(behind().flat_map(|it| &it.assigned));
+        let at_workers: usize = behind().map(|worker| worker.health.waiting.jobs).sum();
+
         let now_ms = self.age_ms();
-        let oldest_ms =
-            schedule.waiting_jobs().map(|job| now_ms.wrapping_sub(job.added_at_ms)).max();
+        let added_at_ms = here()
+            .map(|job| job.added_at_ms)
+            .chain(behind().map(|worker| worker.health.waiting.added_at_ms))
+            .chain((in_lanes > 0).then(|| lane_ages.oldest_ms().unwrap_or(now_ms)));
+        let oldest_ms = added_at_ms.map(|ms| now_ms.wrapping_sub(ms)).max();
+
         let stats_of = |worker: &Worker| WorkerStats {
             node: worker.profile.node.clone(),
             id: worker.profile.name.clone(),
@@ -425,7 +351,7 @@ impl Pool {
         };
         PoolStats {
             name: self.name.clone(),
-            waiting: in_lanes + schedule.waiting() as u64,
+            waiting: in_lanes + (here().count() + at_workers) as u64,
             // Rounded up, so that 0 says that no job waits.
             oldest: Duration::from_millis(oldest_ms.map_or(0, |ms| u64::from(ms) + 1)),
             workers: schedule.workers().iter().map(stats_of).collect(),

@@ -4,6 +4,7 @@ use std::collections::{HashSet, VecDeque};
 use std::task::Waker;
 
 use super::job::{Job, Tag};
+use super::schedule::Lag;
 use crate::engine::key_hash::mix;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
@@ -36,12 +37,38 @@ pub(in crate::node::topic) struct Health {
     pub(in crate::node::topic) is_paused: bool,
     /// How many jobs it runs beyond their time limit. They use up its credit.
     pub(in crate::node::topic) overdue: usize,
-    /// It has an overdue job, or has been paused for a whole time limit. Its keys move meanwhile.
+    /// It has an overdue job, or has left jobs waiting and begun none for a whole time limit. Its keys move meanwhile.
     pub(in crate::node::topic) hangs: bool,
     /// It has refused its last jobs. Beside a better worker, it gets one job at a time.
     pub(in crate::node::topic) is_failing: bool,
     /// It has refused a job just now. If it is failing, it gets not even that one.
     pub(in crate::node::topic) has_just_refused: bool,
+    /// None if its release answers no queries.
+    pub(in crate::node::topic) occupation: Option<Occupation>,
+    /// Grows with each job of any publisher that it is known to have begun.
+    pub(in crate::node::topic) begun_total: u64,
+    /// How many of the jobs that it holds are known to have begun.
+    pub(in crate::node::topic) running: usize,
+    pub(in crate::node::topic) waiting: Waiting,
+}
+
+/// What a worker did at its last answer. In the order of preference for a job that was moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::node::topic) enum Occupation {
+    /// It has asked for a job, and has none.
+    Idle,
+    /// It has begun a job since the answer before.
+    Moving,
+    /// It has begun none, or has not answered.
+    Still,
+}
+
+/// The jobs that are known to wait at a worker.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::node::topic) struct Waiting {
+    pub(in crate::node::topic) jobs: usize,
+    /// Of the oldest one, if there is any.
+    pub(in crate::node::topic) added_at_ms: u32,
 }
 
 pub(super) struct Worker {
@@ -51,10 +78,8 @@ pub(super) struct Worker {
     pub(super) health: Health,
     /// How many jobs are assigned or taken, and not finished.
     pub(super) held: usize,
-    /// The bytes of those with a key.
-    pub(super) held_keyed_bytes: usize,
-    /// How many jobs the pool had finished when this worker last finished one, or held none.
-    pub(super) moved_at: u64,
+    pub(super) held_bytes: usize,
+    pub(super) lag: Lag,
     holds_repeated: bool,
     pub(super) assigned: VecDeque<Job>,
     /// The jobs whose keys it owns, until it has credit.
@@ -64,6 +89,8 @@ pub(super) struct Worker {
     deferred_keys: HashSet<u64>,
     /// Something other than its assigned jobs has changed since its link last looked.
     pub(super) has_news: bool,
+    /// Its link has to ask for its status.
+    pub(super) is_surveyed: bool,
     pub(super) waker: Option<Waker>,
 }
 
@@ -75,14 +102,15 @@ impl Worker {
             duty,
             health: Health::default(),
             held: 0,
-            held_keyed_bytes: 0,
-            moved_at: 0,
+            held_bytes: 0,
+            lag: Lag::default(),
             holds_repeated: false,
             assigned: VecDeque::new(),
             keyed: VecDeque::new(),
             deferred: Vec::new(),
             deferred_keys: HashSet::new(),
             has_news: false,
+            is_surveyed: false,
             waker: None,
         }
     }
@@ -109,7 +137,6 @@ impl Worker {
 
     pub(super) fn assign(&mut self, job: Job) {
         self.holds_repeated |= job.tag.is_repeated;
-        self.held_keyed_bytes += keyed_bytes(&job.tag);
         self.assigned.push_back(job);
     }
 
@@ -126,7 +153,7 @@ impl Worker {
     /// The worker no longer holds these jobs.
     pub(super) fn release(&mut self, tags: &[Tag]) {
         self.held -= tags.len();
-        self.held_keyed_bytes -= tags.iter().map(keyed_bytes).sum::<usize>();
+        self.held_bytes -= tags.iter().map(|tag| tag.bytes as usize).sum::<usize>();
         if self.holds_repeated && tags.iter().any(|tag| tag.is_repeated) {
             self.holds_repeated = false;
             self.requeue_deferred();
@@ -137,8 +164,4 @@ impl Worker {
         self.deferred_keys.clear();
         self.deferred.drain(..).rev().for_each(|job| self.keyed.push_front(job));
     }
-}
-
-fn keyed_bytes(tag: &Tag) -> usize {
-    tag.key.map_or(0, |_| tag.bytes as usize)
 }

@@ -3,9 +3,12 @@
 //! A worker may join a pool that has left the group while the last one still drains. The pool then joins the group
 //! again, and the new feeder begins when the old one has ended.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::yield_now;
+use tokio::time::timeout;
 
 use crate::engine::Selectable;
 use crate::node::topic::loss::Undeliverable;
@@ -19,6 +22,8 @@ use crate::{Address, RecvError};
 const JOBS: usize = 1024;
 /// So many messages at once are taken for a stream, of which more is about to come.
 const STREAM: usize = 64;
+/// How often a feeder that waits counts the messages in its lanes. That tells their ages.
+const LOOK: Duration = Duration::from_millis(100);
 
 struct Feeder {
     topic: Arc<TopicState>,
@@ -96,8 +101,10 @@ impl Feeder {
             self.take(space).await?;
             self.gather(space).await;
             self.add_jobs();
-        } else if !self.topic.pace().is_relieved(self.pool.half_free()).await {
-            self.skip().await?;
+        } else if self.pool.limits.waits {
+            wait_for_relief(&self.pool, &self.address).await;
+        } else {
+            self.sort().await?;
         }
         Ok(())
     }
@@ -112,18 +119,32 @@ impl Feeder {
         }
     }
 
-    /// Until the pool has space again, reports the messages whose workers are far behind.
-    async fn skip(&mut self) -> Result<(), RecvError> {
+    /// Until the pool has space again, admits each job by the queue that it would join. A queue that stays full for the
+    /// patience is slow, and its jobs are skipped. So a stuck worker costs only its own jobs.
+    async fn sort(&mut self) -> Result<(), RecvError> {
         let (topic, pool) = (self.topic.clone(), self.pool.clone());
+        let mut slow_queues = Vec::new();
         loop {
             tokio::select! {
                 biased;
-                () = pool.half_free() => return Ok(()),
-                taken = self.take(JOBS) => taken?,
+                () = pool.relief() => return Ok(()),
+                taken = self.take(pool.limits.jobs.min(JOBS)) => taken?,
             }
-            pool.add_some(&mut self.jobs);
-            let skipped = std::mem::take(&mut self.jobs);
-            topic.messages.report_jobs(&topic, skipped, &topic.core.id, &Undeliverable::Skipped);
+            pool.add_unsorted(&mut self.jobs);
+            loop {
+                let (skipped, full_queue) = pool.sort(&mut slow_queues);
+                topic.messages.report_jobs(
+                    &topic,
+                    skipped,
+                    &topic.core.id,
+                    &Undeliverable::Skipped,
+                );
+                let Some(queue) = full_queue else { break };
+                topic.give_up_orphans(&pool);
+                if !topic.pace().is_relieved(wait_for_relief(&pool, &self.address)).await {
+                    slow_queues.push(queue);
+                }
+            }
             self.mark_handled();
         }
     }
@@ -148,6 +169,17 @@ impl Feeder {
     fn mark_handled(&mut self) {
         self.topic.give_up_orphans(&self.pool);
         self.member.iter_mut().for_each(|member| member.mark_handled());
+    }
+}
+
+/// Waits until a full pool takes jobs again, and meanwhile tells it of the messages that wait for its `member`.
+async fn wait_for_relief(pool: &Pool, member: &Address<()>) {
+    let mut relief = pin!(pool.relief());
+    loop {
+        pool.note_unread(member.unread());
+        if timeout(LOOK, &mut relief).await.is_ok() {
+            return;
+        }
     }
 }
 

@@ -1,9 +1,12 @@
 //! `InFlight`: the jobs that one worker was given, and has not finished. It owns them, and the worker's place in its
 //! pool.
 //!
-//! **Recall.** Only the worker's node knows which jobs have begun. On request it withdraws the others, and says which.
-//! The worker is *paused* from the request until its receiver asks for the next job. So a job that is still in flight
-//! after a recall has begun, and its time limit counts from there.
+//! **Query.** Only the worker's node knows which jobs have begun. So each tick asks it, while a job may still wait. The
+//! answer starts the time limits. If a job does wait, the pool has the links of its other workers ask, too.
+//!
+//! **Recall.** On request, the worker's node withdraws the jobs that have not begun, and says which. The worker is
+//! *paused* from the request until its receiver has passed them. A node of an earlier release knows no queries, so a
+//! time limit uses a recall there: a job that is still in flight after it has begun.
 //!
 //! The drop removes the worker. So a task that returns early, panics or is cancelled gives back what is unfinished: a
 //! job goes to another worker or is undelivered, and a request ends with an error.
@@ -13,59 +16,48 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
 
 use tokio::time::{Sleep, sleep};
 
 use super::feeder::join_group;
+use super::held::HeldJobs;
+use super::watch::{TICK, Watch};
 use crate::Address;
 use crate::engine::Selectable;
 use crate::node::identity::NodeId;
-use crate::node::link::Request;
+use crate::node::link::{Request, Status};
 use crate::node::reason::Ended;
-use crate::node::time::now;
 use crate::node::topic::loss::{Undeliverable, is_recall};
 use crate::node::topic::pool::{
-    AskError, Asker, Health, Job, Profile, Responded, Response, Tag, WorkerHandle,
+    AskError, Asker, Health, Job, Profile, Recall, Responded, Response, Tag, Wait, WorkerHandle,
 };
 use crate::node::topic::reports::{Reporter, discard};
 use crate::node::topic::state::TopicState;
+use crate::node::wire::Abilities;
 
 /// How many jobs a link takes at once.
 const JOBS: usize = 1024;
-/// How often the jobs in flight are reviewed. A job that has waited for a whole tick can go to a freer worker.
-const TICK: Duration = Duration::from_millis(100);
 /// A worker counts as failing after so many refusals in a row.
 const REFUSALS_MAX: u32 = 2;
-/// A recall finds out whether a job has begun after one or two such parts of its time limit.
-const PROBES_PER_LIMIT: u32 = 8;
 
 pub(in crate::node::topic) struct InFlight {
     topic: Arc<TopicState>,
     /// Keeps the receivers of what is undelivered open until the last report.
     _reporter: Reporter,
     pub(in crate::node::topic) worker: WorkerHandle,
-    /// The worker's node, and whether its release knows recalls.
+    /// The worker's node, and what its release knows.
     node: NodeId,
-    can_recall: bool,
+    abilities: Abilities,
     /// Names the worker among the topic's subscribers. Its receiver has gone, so it refuses senders.
     name: Address<()>,
 
-    held: VecDeque<Held>,
-    held_bytes: usize,
-    given: u64,
+    held: HeldJobs,
+    watch: Watch,
     /// The indices of the jobs that the worker still runs after their time limit.
     overdue: Vec<u64>,
-    /// The last recall was for the jobs below this index.
-    recalled_below: u64,
-    /// When the jobs below an index are overdue.
-    deadlines: VecDeque<(u64, Instant)>,
-    /// When the worker hangs if it is still paused. The job that keeps it busy may be of another publisher.
-    pause_limit: Option<Instant>,
-    /// The jobs below this index were given by this time.
-    given_by: Option<(u64, Instant)>,
+    /// The count and the cause of the recall after which the worker is not ready yet.
+    recall: Option<(u64, Recall)>,
     timer: Option<Pin<Box<Sleep>>>,
-    given_at_tick: u64,
     refusals: u32,
 
     /// What the pool has yet to be told.
@@ -76,12 +68,11 @@ pub(in crate::node::topic) struct InFlight {
     has_ended: bool,
 }
 
-struct Held {
-    /// How many jobs the worker was given before.
-    index: u64,
-    /// The job's size on the link.
-    bytes: usize,
-    job: Job,
+/// What the link has to ask the worker's node. Each has the count of the jobs that the worker was given before.
+#[derive(Clone, Copy)]
+pub(super) enum Question {
+    Recall(u64),
+    Query(u64),
 }
 
 /// Why the link of a worker has woken.
@@ -99,7 +90,7 @@ impl InFlight {
         topic: &Arc<TopicState>,
         pool: &str,
         profile: Profile,
-        can_recall: bool,
+        abilities: Abilities,
     ) -> Self {
         let node = profile.node.clone();
         let name = topic.core.engine.options().name(format!("{} at {node}", topic.name));
@@ -124,18 +115,13 @@ impl InFlight {
             _reporter: topic.messages.reporter(),
             worker: WorkerHandle { pool, id: name.id() },
             node,
-            can_recall,
+            abilities,
             name,
-            held: VecDeque::new(),
-            held_bytes: 0,
-            given: 0,
+            held: HeldJobs::default(),
+            watch: Watch::new(topic.settings.policy.job_timeout, abilities.has_queries()),
             overdue: Vec::new(),
-            recalled_below: 0,
-            deadlines: VecDeque::new(),
-            pause_limit: None,
-            given_by: None,
+            recall: None,
             timer: None,
-            given_at_tick: 0,
             refusals: 0,
             health: Health::default(),
             told_health: Health::default(),
@@ -151,15 +137,11 @@ impl InFlight {
 
     /// How many jobs the worker was given.
     pub(super) fn given(&self) -> u64 {
-        self.given
+        self.held.given()
     }
 
     pub(super) fn unfinished(&self) -> u64 {
         self.held.len() as u64
-    }
-
-    pub(super) fn unfinished_bytes(&self) -> usize {
-        self.held_bytes
     }
 
     /// Waits for news. If the worker `can_take` jobs, these are moved to `jobs`. The caller [holds](Self::hold) or
@@ -181,8 +163,7 @@ impl InFlight {
     }
 
     fn has_ticked(&mut self, cx: &mut Context<'_>) -> bool {
-        let is_watched =
-            !self.held.is_empty() || self.health.has_just_refused || self.pause_limit.is_some();
+        let is_watched = self.held.len() > 0 || self.health.has_just_refused || self.may_hang();
         if self.timer.is_none() && is_watched {
             self.timer = Some(Box::pin(sleep(TICK)));
         }
@@ -190,10 +171,8 @@ impl InFlight {
     }
 
     /// The worker is given this job next.
-    pub(super) fn hold(&mut self, job: Job, bytes: usize) {
-        self.held.push_back(Held { index: self.given, bytes, job });
-        self.held_bytes += bytes;
-        self.given += 1;
+    pub(super) fn hold(&mut self, job: Job) {
+        self.held.push(job, self.watch.now());
     }
 
     /// No worker gets this job.
@@ -202,72 +181,99 @@ impl InFlight {
         self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
     }
 
-    // ── recalls and time limits ────────────────────────────────────────────────────────────────────────────
+    // ── queries, recalls and time limits ───────────────────────────────────────────────────────────────────
 
-    /// Repeats the overdue jobs, and decides on a recall. Returns its number if the worker has to be asked for one.
-    pub(super) fn review(&mut self, news: News) -> Option<u64> {
-        if news == News::Jobs {
-            return None;
+    /// Repeats the overdue jobs, and decides what the worker has to be asked.
+    pub(super) fn review(&mut self, news: News) -> Option<Question> {
+        let (cause, wants_status) = match news {
+            News::Jobs => return None,
+            News::Change => (self.find_recall(None), self.worker.take_survey()),
+            News::Tick => (self.tick(), self.held.has_unbegun() || self.may_hang()),
+        };
+        match cause.and_then(|cause| self.begin_recall(cause)) {
+            Some(jobs) => Some(Question::Recall(jobs)),
+            None if wants_status => self.watch.begin_query(self.held.given()).map(Question::Query),
+            None => None,
         }
-        let (mut have_waited, mut needs_probe) = (false, false);
-        if news == News::Tick {
-            self.repeat_overdue();
-            self.health.has_just_refused = false;
-            let first = self.since_recall().next().map(|held| held.index);
-            have_waited = first.is_none_or(|first| first < self.given_at_tick);
-            needs_probe = first.is_some_and(|first| self.needs_probe(first));
-            self.given_at_tick = self.given;
-        }
-
-        let jobs = || self.since_recall().map(|held| &held.job);
-        let is_due = !self.health.is_paused
-            && (needs_probe || self.can_recall && self.worker.should_recall(jobs(), have_waited));
-        if is_due { self.begin_recall() } else { None }
     }
 
-    /// Returns the jobs that may not have begun.
-    fn since_recall(&self) -> impl Iterator<Item = &Held> {
-        self.held.range(self.held.partition_point(|held| held.index < self.recalled_below)..)
+    /// Returns the questions that a new stream has to repeat.
+    pub(super) fn open_questions(&self) -> impl Iterator<Item = Question> + use<> {
+        let recall = self.recall.map(|(jobs, _)| Question::Recall(jobs));
+        recall.into_iter().chain(self.watch.open_query().map(Question::Query))
     }
 
-    /// Whether a job has been in flight for so long that it may reach its time limit.
-    fn needs_probe(&mut self, first: u64) -> bool {
-        let Some(limit) = self.topic.settings.policy.job_timeout else { return false };
-        self.given_by.take_if(|(below, _)| *below <= first);
-        let (_, since) = *self.given_by.get_or_insert_with(|| (self.given, now()));
-        now() - since >= limit / PROBES_PER_LIMIT
+    /// Whether the keys of a paused worker have to move if it stays away. It may hang in a job of another publisher.
+    fn may_hang(&self) -> bool {
+        self.health.is_paused && self.watch.has_limit()
     }
 
-    fn begin_recall(&mut self) -> Option<u64> {
-        // The pool takes back what it has assigned, and the link has not taken.
-        self.health.is_paused = true;
-        self.update();
-
-        let has_new = self.since_recall().next().is_some();
-        self.health.is_paused = has_new && self.can_recall;
-        self.recalled_below = self.given;
-        let limit = self.topic.settings.policy.job_timeout.filter(|_| has_new);
-        let due = limit.and_then(|limit| now().checked_add(limit));
-        self.deadlines.extend(due.map(|due| (self.given, due)));
-        self.pause_limit = due.filter(|_| self.health.is_paused);
-        self.open_recall()
-    }
-
-    /// Returns the number of the recall after which the worker is not ready yet.
-    pub(super) fn open_recall(&self) -> Option<u64> {
-        self.health.is_paused.then_some(self.recalled_below)
-    }
-
-    fn repeat_overdue(&mut self) {
-        while let Some(&Held { index, .. }) = self.held.front() {
-            while self.deadlines.pop_front_if(|(below, _)| *below <= index).is_some() {}
-            if self.deadlines.front().is_none_or(|(_, due)| now() < *due) {
-                break;
-            }
-            let job = self.release(index).expect("it is the first");
+    /// Returns the cause of a recall, if one is due.
+    fn tick(&mut self) -> Option<Recall> {
+        self.watch.tick(self.held.has_unbegun() || self.health.is_paused);
+        self.health.has_just_refused = false;
+        while let Some((index, job)) = self.held.pop_if(|since| self.watch.is_overdue(since)) {
             self.overdue.push(index);
             self.repeat(job, &Undeliverable::TimedOut);
         }
+        if self.watch.is_silent() {
+            self.held.note_waiting(self.held.given());
+        }
+        if self.watch.is_silent() || !self.abilities.has_queries() {
+            self.survey_if_waiting();
+        }
+        self.update();
+
+        let given_at = self.held.first_unbegun_at();
+        let wait = given_at.and_then(|given_at| self.watch.wait_since(given_at));
+        self.worker.note_tick(wait.is_some());
+        let needs_probe = given_at.is_some_and(|given_at| self.watch.needs_probe(given_at));
+        if needs_probe || self.has_overdue_unbegun() {
+            return Some(Recall::Forced);
+        }
+        self.find_recall(wait)
+    }
+
+    fn find_recall(&self, wait: Option<Wait>) -> Option<Recall> {
+        let can_recall = self.abilities.has_recalls() && !self.health.is_paused;
+        can_recall.then(|| self.worker.find_recall(self.held.unbegun(), wait)).flatten()
+    }
+
+    /// Whether a job was repeated that a silent worker may still begin.
+    fn has_overdue_unbegun(&self) -> bool {
+        self.overdue.iter().any(|index| !self.held.has_begun(*index))
+    }
+
+    /// Has the other workers asked what they do, if one of them could take a job of this one.
+    fn survey_if_waiting(&self) {
+        if self.held.unbegun().any(|job| job.tag.key.is_none()) {
+            self.worker.survey();
+        }
+    }
+
+    /// Returns the count of the recall, if the worker has to be asked for one.
+    fn begin_recall(&mut self, cause: Recall) -> Option<u64> {
+        if self.health.is_paused {
+            return None;
+        }
+        let (jobs, has_unbegun) =
+            (self.held.given(), self.held.has_unbegun() || self.has_overdue_unbegun());
+        if !self.abilities.has_recalls() {
+            // Only the time limit makes a recall due. It includes the wait at such a worker.
+            self.held.note_begun(jobs, self.watch.now());
+            return None;
+        }
+
+        // The pool takes back what it has assigned, and the link has not taken.
+        self.health.is_paused = true;
+        self.update();
+        self.health.is_paused = has_unbegun;
+        self.recall = has_unbegun.then_some((jobs, cause));
+        if !self.abilities.has_queries() {
+            self.held.note_begun(jobs, self.watch.now());
+            self.watch.note_progress(0);
+        }
+        has_unbegun.then_some(jobs)
     }
 
     /// The worker has failed at a job. Another one gets it, if it has repeats left.
@@ -287,10 +293,14 @@ impl InFlight {
 
     fn return_as_repeat(&mut self, mut job: Job) {
         job.repeats += 1;
+        job.tag.moves = 0;
         self.returned.push(job);
     }
 
-    fn return_unbegun(&mut self, job: Job) {
+    fn return_unbegun(&mut self, mut job: Job) {
+        if let Some((_, Recall::Move)) = self.recall {
+            job.tag.moves = job.tag.moves.saturating_add(1);
+        }
         // A worker that ends gives its jobs back without a request.
         self.health.is_paused = true;
         let is_abandoned = self.topic.is_service() && job.asker.is_none();
@@ -303,9 +313,8 @@ impl InFlight {
         match *request {
             Request::Acknowledged(jobs) => {
                 self.overdue.retain(|index| *index >= jobs);
-                while let Some(held) = self.held.pop_front_if(|held| held.index < jobs) {
-                    self.held_bytes -= held.bytes;
-                    self.finish(held.job);
+                while let Some(job) = self.held.pop_below(jobs) {
+                    self.finish(job);
                 }
             }
             Request::Finished(index) => {
@@ -320,11 +329,22 @@ impl InFlight {
                 }
                 None => {}
             },
-            Request::Ready(recall) if recall == self.recalled_below => {
+            Request::Ready(jobs) if self.recall.is_some_and(|(open, _)| open == jobs) => {
                 self.health.is_paused = false;
-                self.pause_limit = None;
+                self.recall = None;
+                self.held.note_begun(jobs, self.watch.now());
+                self.watch.note_progress(0);
             }
+            Request::Status(status) => self.handle_status(status),
             _ => {}
+        }
+    }
+
+    fn handle_status(&mut self, status: Status) {
+        if self.watch.handle_status(status) {
+            self.held.note_begun(status.begun_below, self.watch.now());
+            self.held.note_waiting(status.query);
+            self.survey_if_waiting();
         }
     }
 
@@ -351,29 +371,32 @@ impl InFlight {
 
     fn release(&mut self, index: u64) -> Option<Job> {
         self.overdue.retain(|overdue| *overdue != index);
-        let position = self.held.binary_search_by_key(&index, |held| held.index).ok()?;
-        let Held { bytes, job, .. } = self.held.remove(position)?;
-        self.held_bytes -= bytes;
-        Some(job)
+        self.held.remove(index)
     }
 
     /// Returns the indices of the requests that were abandoned since the last call.
     pub(super) fn find_abandoned(&mut self) -> Vec<u64> {
         let is_closed = |asker: &mut Asker| asker.is_closed();
         let held = self.held.iter_mut();
-        held.filter_map(|held| held.job.asker.take_if(is_closed).map(|_| held.index)).collect()
+        held.filter_map(|(index, job)| job.asker.take_if(is_closed).map(|_| index)).collect()
     }
 
     /// Returns the indices of all requests of a server that are known to be abandoned.
     pub(super) fn abandoned(&self) -> impl Iterator<Item = u64> {
-        self.held.iter().filter(|held| held.job.asker.is_none()).map(|held| held.index)
+        self.held.iter().filter(|(_, job)| job.asker.is_none()).map(|(index, _)| index)
     }
 
     /// Tells the pool what has changed, so that the worker has credit again.
     pub(super) fn update(&mut self) {
+        if !self.abilities.has_queries() && !self.finished.is_empty() {
+            self.watch.note_progress(self.finished.len() as u64);
+        }
+        self.health.occupation = self.watch.occupation();
+        self.health.begun_total = self.watch.begun_total();
+        self.health.running = self.held.count_running();
+        self.health.waiting = self.held.waiting();
         self.health.overdue = self.overdue.len();
-        self.health.hangs =
-            self.health.overdue > 0 || self.pause_limit.is_some_and(|limit| limit <= now());
+        self.health.hangs = self.health.overdue > 0 || self.watch.is_stuck();
         self.health.is_failing = self.refusals >= REFUSALS_MAX;
         let is_told = std::mem::replace(&mut self.told_health, self.health) == self.health;
         if !(is_told && self.finished.is_empty() && self.returned.is_empty()) {
@@ -389,9 +412,8 @@ impl InFlight {
         topic.change_workers(&worker.pool, || worker.end(reason));
 
         let repeats_max = if topic.is_service() { 0 } else { topic.settings.policy.repeats_max };
-        let unfinished = self.held.drain(..).map(|held| held.job);
         let (repeated, lost): (Vec<_>, Vec<_>) =
-            unfinished.partition(|job| job.repeats < repeats_max);
+            self.held.drain().partition(|job| job.repeats < repeats_max);
         repeated.into_iter().for_each(|job| self.return_as_repeat(job));
 
         let lost_count = lost.len();

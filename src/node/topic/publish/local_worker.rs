@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::in_flight::{InFlight, News};
+use super::in_flight::{InFlight, News, Question};
 use crate::node::identity::NodeId;
 use crate::node::link::{Label, Request};
 use crate::node::reason::Ended;
@@ -21,8 +21,9 @@ pub(in crate::node::topic) struct LocalWorker {
     handover: Handover,
     /// The copies of jobs that the worker's lane has yet to take.
     unsent: VecDeque<(Label, AnyMessage)>,
-    /// The recall that follows them.
+    /// The recall and the query that follow them.
     recall: Option<u64>,
+    query: Option<u64>,
     /// An ask may have been abandoned since the server was last told.
     has_changed: bool,
 }
@@ -45,6 +46,7 @@ impl LocalWorker {
             handover: Handover::new(sink, outcomes, true),
             unsent: VecDeque::new(),
             recall: None,
+            query: None,
             has_changed: false,
         }
     }
@@ -94,12 +96,16 @@ impl LocalWorker {
             return self.in_flight.give_up(job, &reason);
         };
         self.unsent.push_back((job.label(), copy));
-        self.in_flight.hold(job, 0);
+        self.in_flight.hold(job);
     }
 
     /// Recalls jobs if that is due, and tells a server what is abandoned. As on a link, both follow the jobs before.
     fn tell_worker(&mut self, news: News) {
-        self.recall = self.in_flight.review(news).or(self.recall);
+        match self.in_flight.review(news) {
+            Some(Question::Recall(jobs)) => self.recall = Some(jobs),
+            Some(Question::Query(jobs)) => self.query = Some(jobs),
+            None => {}
+        }
         self.has_changed |= news == News::Change;
         if self.is_busy() {
             return;
@@ -112,8 +118,9 @@ impl LocalWorker {
         self.recall.take().into_iter().for_each(|recall| self.handover.answer_recall(recall));
     }
 
-    /// Tells the pool what the worker has finished.
+    /// Tells the pool what the worker has finished, and answers a query.
     fn tell_pool(&mut self) {
+        let query = if self.is_busy() { None } else { self.query.take() };
         let Self { subscription, in_flight, handover, .. } = self;
         handover.recall_if_dropped();
         if let Some(responder) = handover.outcomes.responder() {
@@ -130,6 +137,10 @@ impl LocalWorker {
             .take_ready()
             .into_iter()
             .for_each(|it| in_flight.handle_request(&Request::Ready(it)));
+        if let Some(query) = query {
+            let status = handover.status(query, &subscription.activity);
+            in_flight.handle_request(&Request::Status(status));
+        }
         in_flight.update();
     }
 }

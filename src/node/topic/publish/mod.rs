@@ -12,7 +12,8 @@
 //! | file | content |
 //! |---|---|
 //! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
-//! | `feeder`, `in_flight` | how jobs get into a pool; the jobs of one worker |
+//! | `feeder` | how jobs get into a pool |
+//! | `held`, `watch`, `in_flight` | the jobs of one worker; what is known of that worker; both, and its place in the pool |
 //! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
 //! | `forward` | the task for a plain subscriber on this node that needs one |
 //! | `typed` | makes accounts and jobs for the parts that know no type of messages |
@@ -21,9 +22,11 @@ mod account;
 mod copies;
 mod feeder;
 mod forward;
+mod held;
 mod in_flight;
 mod local_worker;
 mod typed;
+mod watch;
 mod worker_link;
 
 pub(super) use feeder::require_pool;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::in_flight::{InFlight, News};
+use super::in_flight::{InFlight, News, Question};
 use crate::Seq;
 use crate::node::codec::Agreed;
 use crate::node::core::BoxFuture;
@@ -99,13 +99,12 @@ impl WorkerLink {
         let Self { in_flight, agreed, outgoing, joined_at, jobs, .. } = self;
         for job in jobs.drain(..) {
             let number = Seq::new(joined_at.get() + in_flight.given() + 1);
-            let before = outgoing.buffered_bytes();
             let pushed = outgoing.push(number, |out| {
                 job.label().put(out);
                 job.message.encode(agreed, out)
             });
             match pushed {
-                Ok(()) => in_flight.hold(job, outgoing.buffered_bytes() - before),
+                Ok(()) => in_flight.hold(job),
                 Err(error) => in_flight.give_up(job, &Undeliverable::not_encoded(*error)),
             }
         }
@@ -125,7 +124,9 @@ impl WorkerLink {
                     outgoing.push_confirmed(index);
                 }
             }
-            (Request::Ready(_), _) | (_, None) => in_flight.handle_request(request),
+            (Request::Ready(_) | Request::Status(_), _) | (_, None) => {
+                in_flight.handle_request(request)
+            }
             (_, Some(_)) => {}
         }
         if let Request::Finished(index)
@@ -139,9 +140,9 @@ impl WorkerLink {
     }
 
     async fn take_news(&mut self) -> Result<(), Halt> {
-        let is_full = self.in_flight.unfinished_bytes() >= self.topic.core.limits.unhandled_bytes;
-        // Only the prefetch limits the link of a server.
-        let can_take = !self.outgoing.has_unwritten() && (!is_full || self.responses.is_some());
+        // Only the prefetch limits the link. With a limit in bytes, one large job would stop the other threads of its
+        // worker.
+        let can_take = !self.outgoing.has_unwritten();
         let news = self.in_flight.news(can_take, &mut self.jobs).await.map_err(Halt::End)?;
 
         self.push_jobs();
@@ -150,8 +151,15 @@ impl WorkerLink {
                 self.outgoing.push_abandoned(index);
             }
         }
-        self.in_flight.review(news).into_iter().for_each(|it| self.outgoing.push_recall(it));
+        self.in_flight.review(news).into_iter().for_each(|it| ask(&mut self.outgoing, it));
         Ok(())
+    }
+}
+
+fn ask(outgoing: &mut Outgoing, question: Question) {
+    match question {
+        Question::Recall(jobs) => outgoing.push_recall(jobs),
+        Question::Query(jobs) => outgoing.push_query(jobs),
     }
 }
 
@@ -174,7 +182,7 @@ impl Source for WorkerLink {
 
     fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.outgoing.resume(received)?;
-        self.in_flight.open_recall().into_iter().for_each(|it| self.outgoing.push_recall(it));
+        self.in_flight.open_questions().for_each(|it| ask(&mut self.outgoing, it));
         if let Some(responses) = &mut self.responses {
             responses.partial.clear();
             self.in_flight.abandoned().for_each(|index| self.outgoing.push_abandoned(index));
@@ -206,7 +214,7 @@ impl Source for WorkerLink {
 impl Drop for WorkerLink {
     fn drop(&mut self) {
         self.remote.stop_listening();
-        self.jobs.drain(..).for_each(|job| self.in_flight.hold(job, 0));
+        self.jobs.drain(..).for_each(|job| self.in_flight.hold(job));
         let end = LinkEnd { reason: self.reason, messages: Some(self.in_flight.unfinished()) };
         let undelivered = self.in_flight.end(self.reason);
         self.topic.forget(&self.remote, end, undelivered);

@@ -18,6 +18,7 @@ use super::TopicState;
 use crate::engine::Selectable;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
+use crate::node::topic::feed::Slow;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AskError, Job, Limits, Orphans, Period, Pool};
 use crate::node::topic::reports::Reporter;
@@ -50,6 +51,7 @@ impl TopicState {
         Limits {
             jobs: settings.capacity.unwrap_or(POOL_CAPACITY),
             bytes: settings.capacity_bytes,
+            waits: policy.slow == Slow::Wait,
             linger,
         }
     }

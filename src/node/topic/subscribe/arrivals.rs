@@ -52,6 +52,8 @@ pub(super) struct Arrivals {
     is_awaited: bool,
     /// The publisher waits to hear which jobs were withdrawn.
     is_recalled: bool,
+    /// The publisher waits for the answer to this query.
+    query: Option<u64>,
 }
 
 #[derive(Clone)]
@@ -104,6 +106,7 @@ impl Arrivals {
             has_rejected: false,
             is_awaited: false,
             is_recalled: false,
+            query: None,
         }
     }
 
@@ -193,6 +196,7 @@ impl Arrivals {
                 self.handover.answer_recall(number);
                 self.is_recalled = true;
             }
+            Some(Note::Query(number)) => self.query = Some(number),
             Some(Note::Limit(bytes)) => self.backlog_max = bytes.min(BACKLOG_MAX) as usize,
             Some(Note::Other) => {}
             None => _ = self.incoming.next_record()?,
@@ -271,6 +275,9 @@ impl Arrivals {
         self.handover.recall_if_dropped();
         let mut news = self.handover.outcomes.take_news(&self.to.subscription.progress);
         news.extend(self.handover.take_ready().into_iter().flat_map(Incoming::ready));
+        if let Some(query) = self.query.take() {
+            news.extend(self.handover.status(query, &self.to.subscription.activity).to_request());
+        }
         self.is_awaited = self.is_awaited && self.is_open();
         news
     }
@@ -294,9 +301,9 @@ impl Arrivals {
         self.handover.is_open()
     }
 
-    /// Whether the publisher should hear the news now: after a recall, or because much has arrived.
+    /// Whether the publisher should hear the news now: after a recall or a query, or because much has arrived.
     pub(super) fn is_news_due(&self) -> bool {
-        self.is_recalled || self.new_bytes >= MUCH
+        self.is_recalled || self.query.is_some() || self.new_bytes >= MUCH
     }
 
     /// Gives the jobs that a worker has not begun back to the publisher, with the next news.

@@ -20,12 +20,11 @@ use crate::node::topic::publish::{Forwarder, InFlight, LocalWorker};
 use crate::node::topic::state::TopicState;
 use crate::node::topic::subscribe::{Destination, follow};
 use crate::node::topic::subscription::{Plan, Sink, Start, Subscription, Wrap, share, sink};
+use crate::node::wire::Abilities;
 use crate::{Address, Receiver, Seq};
 
 /// The default limit of a subscriber that may be skipped or removed, in messages.
 const SLOW_CAPACITY: usize = 1 << 14;
-/// A worker's inbox holds at least so many runs.
-const WORKER_RUNS_MIN: usize = 512;
 /// How long a subscriber waits for the node of a starting number. A node without seeds has to be dialled first.
 const SEARCH: Duration = Duration::from_secs(5);
 
@@ -60,9 +59,7 @@ impl TopicState {
             return None;
         }
 
-        // A recall waits behind the jobs before it. So these must not wait for the inbox.
-        let mut receiver =
-            self.new_receiver(terms.prefetch, Some(terms.prefetch.max(WORKER_RUNS_MIN)));
+        let mut receiver = self.new_receiver(terms.prefetch, None);
         let sink = sink(self.core.engine.sender(&receiver.address()).ok()?);
         let node = self.core.id.clone();
         let profile = Profile {
@@ -73,7 +70,7 @@ impl TopicState {
             prefetch: terms.prefetch,
         };
         let subscription = Subscription::of(id, plan, &mut receiver);
-        let in_flight = InFlight::new(self, &terms.name, profile, true);
+        let in_flight = InFlight::new(self, &terms.name, profile, Abilities::OWN);
         self.add_worker(subscription, Reader::of(&mut receiver), in_flight, sink)?;
         Some(receiver)
     }

@@ -62,7 +62,7 @@ impl TopicState {
                 share,
                 prefetch: pool.prefetch,
             };
-            let in_flight = InFlight::new(&self, &pool.name, profile, peer.abilities.has_recalls());
+            let in_flight = InFlight::new(&self, &pool.name, profile, peer.abilities);
             let (remote, commands) =
                 add_remote(in_flight.address(), Some(in_flight.worker.clone()));
             drop(remotes);

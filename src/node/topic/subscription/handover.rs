@@ -10,8 +10,9 @@ use std::collections::VecDeque;
 use super::outcomes::Outcomes;
 use super::sink::{Sink, Supply};
 use crate::Seq;
+use crate::engine::Activity;
 use crate::node::identity::NodeId;
-use crate::node::link::Label;
+use crate::node::link::{Label, Status};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::AnyMessage;
 
@@ -147,6 +148,17 @@ impl Handover {
         let has_passed = self.read() >= self.recalled_below;
         let is_closed = self.sink.is_closed();
         self.open_recall.take_if(|_| has_passed || is_closed).filter(|_| !is_closed)
+    }
+
+    /// Returns the answer to a query. The publisher must get it behind the rejections of the jobs that were recalled.
+    pub(in crate::node::topic) fn status(&self, query: u64, activity: &Activity) -> Status {
+        let decided = self.sink.decided().min(self.placed);
+        Status {
+            query,
+            begun_below: decided + self.gaps_before(decided),
+            begun_total: activity.begun(),
+            is_idle: activity.is_idle() && self.sink.has_empty_receiver(),
+        }
     }
 
     /// Whether the publisher has yet to be told something.

@@ -6,7 +6,7 @@
 //! | `frontier` | how far it has come with the messages of one node |
 //! | `receipts`, `responder`, `outcomes` | what it has handled; what a server has answered; either of the two |
 //! | `received` | the forms in which it gets a message |
-//! | `sink`, `handover` | a lane to it; runs and recalls on that lane |
+//! | `sink`, `handover` | a lane to it; runs, recalls and queries on that lane |
 
 mod frontier;
 mod handover;
@@ -34,10 +34,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::loss::{Gap, Undeliverable};
+use crate::engine::Activity;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
-use crate::sync::Count;
 use crate::{Progress, Receiver, Seq};
 use frontier::Frontier;
 use receipts::{SharedReceipts, Verdict};
@@ -47,8 +47,8 @@ pub(super) struct Subscription {
     pub(super) id: u64,
     pub(super) plan: Plan,
     pub(super) progress: Progress,
-    /// The number of the last job that a worker has begun. 0 for any other subscriber.
-    last_begun: Arc<Count>,
+    /// What a worker does. Any other subscriber reports nothing here.
+    pub(super) activity: Arc<Activity>,
     /// Has the gaps among the messages of this node.
     pub(super) own: Frontier,
     /// Only the tasks of its links hold receivers of this.
@@ -121,7 +121,7 @@ impl Subscription {
         let observer = subscription.clone();
         receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome.into()));
         if subscription.is_worker() {
-            receiver.allow_recalls(subscription.last_begun.clone());
+            receiver.allow_recalls(subscription.activity.clone());
         }
         subscription
     }
@@ -131,7 +131,7 @@ impl Subscription {
             id,
             plan,
             progress,
-            last_begun: Arc::default(),
+            activity: Arc::default(),
             own: Frontier::default(),
             phase: watch::Sender::new(Phase::Open),
             origins: Mutex::default(),
@@ -255,7 +255,7 @@ impl Subscription {
     /// A worker gives a job back to its publisher. False if this is no worker, or it does not run that job.
     pub(super) fn give_back(&self, seq: Seq) -> bool {
         let awaits = |link: Arc<SharedReceipts>| link.receipts.lock().awaits_verdict(seq);
-        let is_open = seq.get() <= self.last_begun.get()
+        let is_open = seq <= self.activity.last_begun()
             && self.progress.handled() < seq
             && self.observers.lock().iter().filter_map(Weak::upgrade).any(awaits);
         if is_open {

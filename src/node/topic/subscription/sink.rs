@@ -49,7 +49,12 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
 
     fn recall(&self) -> Range<u64>;
 
+    fn decided(&self) -> u64;
+
     fn unread(&self) -> u64;
+
+    /// Whether no lane of the subscriber has an unread message.
+    fn has_empty_receiver(&self) -> bool;
 
     fn is_closed(&self) -> bool;
 
@@ -111,8 +116,16 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
         self.0.recall()
     }
 
+    fn decided(&self) -> u64 {
+        self.0.decided()
+    }
+
     fn unread(&self) -> u64 {
         self.0.len() as u64
+    }
+
+    fn has_empty_receiver(&self) -> bool {
+        self.0.address().unread() == 0
     }
 
     fn is_closed(&self) -> bool {

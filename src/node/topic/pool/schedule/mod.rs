@@ -13,9 +13,19 @@
 //!   key are parked until the holder has finished. So a key stays in order when its owner changes.
 //! - A worker holds one repeated job at a time. A job that ends each of its workers then uses up only its own repeats.
 //!   A repeated job that waits blocks only the later jobs of its key.
+//!
+//! `balance` decides which jobs leave the worker at which they wait, and `space` says how full the queues are.
+
+mod balance;
+mod space;
+
+pub(super) use balance::Lag;
+pub(in crate::node::topic) use balance::{Recall, Wait};
+pub(in crate::node::topic) use space::QueueId;
 
 use std::collections::VecDeque;
 use std::collections::hash_map::{Entry, HashMap};
+use std::time::Instant;
 
 use super::job::{Job, Tag};
 use super::worker::{Duty, Health, Worker};
@@ -41,8 +51,15 @@ pub(super) struct Schedule {
     holders: HashMap<u64, Holder>,
     /// How many jobs are not assigned.
     waiting: usize,
+    /// How many of these are repeated, and their bytes.
+    repeats: usize,
+    repeat_bytes: usize,
+    /// The greatest sum of the prefetches that there has been.
+    prefetch_peak: usize,
     added: u64,
-    finished: u64,
+    /// The sum of the [`begun_total`](Health::begun_total) of all workers that there have been.
+    begun_total: u64,
+    surveyed_at: Option<Instant>,
     /// While no worker is active: the jobs from this order on wait for a new worker, so that a drain ends.
     pub(super) drain_limit: Option<u64>,
     /// The worker from which the search for a free one begins.
@@ -52,10 +69,6 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn waiting(&self) -> usize {
-        self.waiting
-    }
-
     pub(super) fn waiting_jobs(&self) -> impl Iterator<Item = &Job> {
         let keyed = self.workers.iter().flat_map(|it| it.keyed.iter().chain(&it.deferred));
         let parked = self.holders.values().flat_map(|holder| &holder.parked);
@@ -84,8 +97,13 @@ impl Schedule {
         self.workers.iter().filter(|worker| worker.duty == Duty::Active).count()
     }
 
+    fn prefetch_sum(&self) -> usize {
+        self.workers.iter().map(|worker| worker.profile.prefetch).sum()
+    }
+
     pub(super) fn join(&mut self, worker: Worker) {
         self.workers.push(worker);
+        self.prefetch_peak = self.prefetch_peak.max(self.prefetch_sum());
         self.reroute(Vec::new());
     }
 
@@ -110,7 +128,7 @@ impl Schedule {
         if !self.workers.is_empty() {
             return Vec::new();
         }
-        self.waiting = 0;
+        (self.waiting, self.repeats, self.repeat_bytes) = (0, 0, 0);
         self.repeated.drain(..).chain(self.unkeyed.drain(..)).collect()
     }
 
@@ -140,22 +158,6 @@ impl Schedule {
         self.waiting += 1;
     }
 
-    /// Returns how many jobs a new one with this tag would wait behind.
-    pub(super) fn ahead_of(&mut self, tag: Tag) -> usize {
-        let parked = tag.key.and_then(|key| self.holders.get(&key)).map_or(0, |it| it.parked.len());
-        let owner = tag.key.and_then(|key| self.owner_of(key));
-        let deferred = owner.map_or(0, |owner| self.workers[owner].deferred.len());
-        parked + deferred + self.queue_for(tag).len()
-    }
-
-    /// Returns how many bytes a new job with this key would wait behind. None if the key has no owner.
-    pub(super) fn bytes_ahead_of(&self, key: u64) -> Option<usize> {
-        let owner = &self.workers[self.owner_of(key)?];
-        let parked = self.holders.get(&key).into_iter().flat_map(|holder| &holder.parked);
-        let waiting = owner.keyed.iter().chain(&owner.deferred).chain(parked);
-        Some(owner.held_keyed_bytes + waiting.map(|job| job.tag.bytes as usize).sum::<usize>())
-    }
-
     /// A worker is through with the `finished` jobs, and the `returned` ones wait again.
     pub(super) fn update(
         &mut self,
@@ -164,11 +166,9 @@ impl Schedule {
         finished: &[Tag],
         mut returned: Vec<Job>,
     ) {
-        self.finished += finished.len() as u64;
         let Some(worker) = self.workers.iter_mut().find(|it| it.id == id) else { return };
-        if !finished.is_empty() {
-            worker.moved_at = self.finished;
-        }
+        let newly_begun = health.begun_total.wrapping_sub(worker.health.begun_total);
+        self.begun_total = self.begun_total.wrapping_add(newly_begun);
         let moves_keys = std::mem::replace(&mut worker.health, health).hangs != health.hangs;
         if health.is_paused {
             returned.extend(worker.assigned.drain(..));
@@ -202,10 +202,10 @@ impl Schedule {
 
     /// Takes a request back, unless a worker has taken it. [`assign`](Self::assign) has to follow.
     pub(super) fn withdraw(&mut self, tag: Tag) -> Option<Job> {
-        let take =
-            |queue: &mut VecDeque<Job>| queue.remove(queue.iter().position(|job| job.tag == tag)?);
+        let is_it = |job: &Job| job.tag.order == tag.order;
+        let take = |queue: &mut VecDeque<Job>| queue.remove(queue.iter().position(is_it)?);
         let holder = tag.key.and_then(|key| self.holders.get_mut(&key));
-        let parked = holder.and_then(|it| it.parked.extract_if(.., |job| job.tag == tag).next());
+        let parked = holder.and_then(|it| it.parked.extract_if(.., |job| is_it(job)).next());
         if let Some(job) = parked.or_else(|| take(self.queue_for(tag))) {
             self.waiting -= 1;
             return Some(job);
@@ -231,30 +231,6 @@ impl Schedule {
     /// Returns the workers that must not get a job: those that have failed at it, unless all have.
     fn avoided<'a>(&self, job: &'a Job) -> &'a [u64] {
         if self.untried(job).next().is_some() { &job.avoids } else { &[] }
-    }
-
-    /// Whether a job that has not begun at its `holder` should go to another worker.
-    pub(super) fn should_move(&self, job: &Job, holder: &Worker, has_waited: bool) -> bool {
-        if let Some(key) = job.tag.key {
-            return self.owner_of(key).is_some_and(|owner| self.workers[owner].id != holder.id);
-        }
-        if has_waited && self.is_overtaken(holder) && self.untried(job).any(|it| it.id != holder.id)
-        {
-            return true;
-        }
-        // With a smaller difference, jobs would go back and forth.
-        let is_freer = |other: &Worker| {
-            self.credit_for(other, job.tag) > 0 && 2 * other.load() <= holder.load()
-        };
-        self.eligible(self.avoided(job))
-            .any(|other| other.duty != holder.duty || has_waited && is_freer(other))
-    }
-
-    /// Whether the others have finished more jobs than all workers can hold, and this one none. Under a steady backlog
-    /// they are never free, but they would have run its jobs by now.
-    fn is_overtaken(&self, worker: &Worker) -> bool {
-        self.finished - worker.moved_at
-            > self.workers.iter().map(|it| it.profile.prefetch as u64).sum()
     }
 
     /// Assigns the waiting jobs for which there is credit: the repeated ones, and then the older ones first.
@@ -288,8 +264,8 @@ impl Schedule {
             let avoids = self.avoided(job);
             match self.find_free(duty, job.tag, avoids) {
                 Some(index) => {
-                    self.workers[index].assign(self.repeated.remove(at).expect("it was found"));
-                    self.count_given(index, 1);
+                    let job = self.repeated.remove(at).expect("it was found");
+                    self.give(index, job);
                 }
                 None if avoids.is_empty() => break,
                 None => at += 1,
@@ -300,10 +276,12 @@ impl Schedule {
     /// Of many jobs, a worker gets several at once. The later and smaller portions even that out.
     fn assign_unkeyed(&mut self, index: usize) {
         let due = self.unkeyed.partition_point(|job| job.tag.order < self.limit());
-        let credit = self.credit_for(&self.workers[index], self.unkeyed[0].tag);
-        let count = (due / (PORTIONS * self.workers.len())).clamp(1, credit);
+        let first = self.unkeyed[0].tag;
+        let max = if first.moves > 0 { 1 } else { self.credit_for(&self.workers[index], first) };
+        let count = (due / (PORTIONS * self.workers.len())).clamp(1, max);
+        let bytes = self.unkeyed.range(..count).map(|job| job.tag.bytes as usize).sum();
         move_jobs(&mut self.unkeyed, count, &mut self.workers[index].assigned);
-        self.count_given(index, count);
+        self.count_given(index, count, bytes);
     }
 
     /// Assigns the jobs of a worker's keys that are older than `before`.
@@ -321,19 +299,26 @@ impl Schedule {
                     let Some(job) = worker.defer_if_blocked(key, job) else { continue };
                     let new = Holder { worker: worker.id, jobs: 0, parked: Vec::new() };
                     holder.or_insert(new).jobs += 1;
-                    worker.assign(job);
-                    self.count_given(index, 1);
+                    self.give(index, job);
                 }
             }
         }
     }
 
-    fn count_given(&mut self, index: usize, jobs: usize) {
-        let worker = &mut self.workers[index];
-        if worker.held == 0 {
-            worker.moved_at = self.finished;
+    fn give(&mut self, index: usize, job: Job) {
+        let bytes = job.tag.bytes as usize;
+        if job.tag.is_repeated {
+            self.repeats -= 1;
+            self.repeat_bytes -= bytes;
         }
+        self.workers[index].assign(job);
+        self.count_given(index, 1, bytes);
+    }
+
+    fn count_given(&mut self, index: usize, jobs: usize, bytes: usize) {
+        let worker = &mut self.workers[index];
         worker.held += jobs;
+        worker.held_bytes += bytes;
         self.waiting -= jobs;
         self.wake_ups.add(worker.waker.take());
     }
@@ -366,6 +351,9 @@ impl Schedule {
             let worker = &self.workers[index];
             worker.duty == duty && self.credit_for(worker, tag) > 0 && !avoids.contains(&worker.id)
         });
+        if tag.moves > 0 {
+            return self.choose_for_moved(free);
+        }
         free.min_by_key(|&index| self.workers[index].load())
     }
 
@@ -392,7 +380,10 @@ impl Schedule {
         more.extend(self.holders.values_mut().flat_map(|holder| holder.parked.drain(..)));
         more.sort_by_cached_key(|job| job.tag.order);
 
+        let repeats = || more.iter().filter(|job| job.tag.is_repeated);
         self.waiting = more.len();
+        self.repeats = repeats().count();
+        self.repeat_bytes = repeats().map(|job| job.tag.bytes as usize).sum();
         for job in more {
             self.queue_for(job.tag).push_back(job);
         }

@@ -1,0 +1,164 @@
+//! When the jobs that wait at a worker are recalled, and where they go.
+//!
+//! A publisher knows only its own jobs, and a recalled job goes to the end of another queue. So a recall is worthwhile
+//! only if another worker has said that it is idle, or if the workers' own counts show that this one falls behind.
+//! Even that knowledge is old when the job arrives. So a job is *moved* twice at most, and then leaves only a worker
+//! that stalls for longer each time. The job therefore begins, whatever the other publishers do.
+
+use std::time::{Duration, Instant};
+
+use super::Schedule;
+use crate::node::topic::pool::job::Job;
+use crate::node::topic::pool::worker::{Occupation, Worker};
+
+/// How often a job is moved without regard to a stall.
+const MOVES_MAX: u8 = 2;
+/// After these moves, the job leaves a worker that has begun nothing for so long. Each further move multiplies the time.
+const FIRST_STALL: Duration = Duration::from_secs(2);
+const STALL_FACTOR: u32 = 4;
+/// A worker falls behind while it begins less than such a part of its share of the jobs.
+const SLOWNESS: u64 = 4;
+/// The links of several workers can want a survey in each tick. One is enough.
+const SURVEY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The cause of a recall.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::node::topic) enum Recall {
+    /// A job must not stay: its worker drains or hangs, or its key has another owner.
+    Forced,
+    /// A job may begin earlier elsewhere. That counts as a move for each job that comes back.
+    Move,
+}
+
+/// A job has waited at a worker for a whole tick.
+#[derive(Clone, Copy)]
+pub(in crate::node::topic) struct Wait {
+    /// For how long the worker has begun no job of any publisher.
+    pub(in crate::node::topic) stalled: Duration,
+    /// That is longer than the time limit of a job.
+    pub(in crate::node::topic) is_stuck: bool,
+}
+
+/// How far a worker has fallen behind, since jobs have waited there.
+#[derive(Default)]
+pub(in crate::node::topic::pool) struct Lag {
+    /// How many jobs the pool has begun that the worker has not made up for.
+    jobs: u64,
+    /// The counts of begun jobs of the pool and of the worker, at the last tick.
+    totals: Option<(u64, u64)>,
+}
+
+impl Schedule {
+    /// Has the links of all other workers ask for their status, unless they have just done so.
+    pub(in crate::node::topic::pool) fn survey(&mut self, holder: u64, now: Instant) {
+        if self.surveyed_at.is_some_and(|last| now < last + SURVEY_PAUSE) {
+            return;
+        }
+        self.surveyed_at = Some(now);
+        for worker in self.workers.iter_mut().filter(|worker| worker.id != holder) {
+            worker.is_surveyed = true;
+            worker.has_news = true;
+            self.wake_ups.add(worker.waker.take());
+        }
+    }
+
+    /// Updates the lag of a worker. The answers of all workers come once in a tick, so only whole ticks compare.
+    pub(in crate::node::topic::pool) fn note_tick(&mut self, holder: u64, has_waited: bool) {
+        let (all, prefetch_sum) = (self.begun_total, self.prefetch_sum() as u64);
+        let Some(worker) = self.worker(holder) else { return };
+        if !has_waited {
+            worker.lag = Lag::default();
+            return;
+        }
+
+        let own = worker.health.begun_total;
+        let (all_before, own_before) = worker.lag.totals.replace((all, own)).unwrap_or((all, own));
+        let weight = SLOWNESS * prefetch_sum / worker.profile.prefetch as u64;
+        let made_up = own.wrapping_sub(own_before).saturating_mul(weight);
+        let lag = worker.lag.jobs.saturating_add(all.wrapping_sub(all_before));
+        worker.lag.jobs = lag.saturating_sub(made_up);
+    }
+
+    /// Returns why the jobs should be recalled that a worker has not begun, or that its link has yet to take.
+    #[expect(single_use_lifetimes, reason = "`impl Trait` cannot omit it")]
+    pub(in crate::node::topic::pool) fn find_recall<'a>(
+        &self,
+        holder: u64,
+        unbegun: impl Iterator<Item = &'a Job> + Clone,
+        wait: Option<Wait>,
+    ) -> Option<Recall> {
+        let holder = self.workers.iter().find(|worker| worker.id == holder)?;
+        let any_job = |holds: &dyn Fn(&Job) -> bool| {
+            unbegun.clone().any(holds) || holder.assigned.iter().any(holds)
+        };
+
+        let is_stuck = wait.is_some_and(|wait| wait.is_stuck);
+        if any_job(&|job| self.must_leave(job, holder, is_stuck)) {
+            return Some(Recall::Forced);
+        }
+
+        // A recall takes all jobs, so the one that was moved most often decides.
+        let stalled = wait?.stalled;
+        let may_move = !any_job(&|job| stalled < least_stall(job.tag.moves));
+        (may_move && any_job(&|job| self.has_better_worker(job, holder))).then_some(Recall::Move)
+    }
+
+    fn must_leave(&self, job: &Job, holder: &Worker, is_stuck: bool) -> bool {
+        match job.tag.key {
+            Some(key) => {
+                self.owner_of(key).is_some_and(|owner| self.workers[owner].id != holder.id)
+            }
+            None => self.rivals(job, holder).any(|other| is_stuck || other.duty != holder.duty),
+        }
+    }
+
+    fn has_better_worker(&self, job: &Job, holder: &Worker) -> bool {
+        // Under a steady backlog no worker is ever idle, but the others would have run the job by now.
+        let is_overtaken = holder.lag.jobs > self.prefetch_sum() as u64;
+        let is_idle = |other: &Worker| match other.health.occupation {
+            Some(occupation) => occupation == Occupation::Idle,
+            // An earlier release does not say. With a smaller difference, jobs would go back and forth.
+            None => 2 * other.load() <= holder.load(),
+        };
+        let is_better =
+            |other: &Worker| is_overtaken || is_idle(other) && self.credit_for(other, job.tag) > 0;
+        job.tag.key.is_none() && self.rivals(job, holder).any(is_better)
+    }
+
+    /// Returns the workers that could get a job without a key in place of its holder.
+    fn rivals(&self, job: &Job, holder: &Worker) -> impl Iterator<Item = &Worker> {
+        self.eligible(self.avoided(job)).filter(|other| other.id != holder.id)
+    }
+
+    /// Chooses the worker for a job that was moved, among those that are `free`. None if the job has to wait here.
+    ///
+    /// A worker gets no more than its even share of all waiting jobs. Otherwise it would get all that were recalled,
+    /// and they would have to move again when their last worker is free.
+    pub(super) fn choose_for_moved(
+        &self,
+        free: impl Iterator<Item = usize> + Clone,
+    ) -> Option<usize> {
+        let occupation = |index: usize| match &self.workers[index] {
+            Worker { health, held: 0, .. } => health.occupation.unwrap_or(Occupation::Idle),
+            Worker { health, .. } => health.occupation.unwrap_or(Occupation::Moving),
+        };
+        let best = free.clone().map(occupation).min()?;
+
+        let unbegun = |worker: &Worker| worker.held.saturating_sub(worker.health.running);
+        let at_workers: usize = self.workers.iter().map(unbegun).sum();
+        let share =
+            (self.unkeyed.len() + self.repeated.len() + at_workers).div_ceil(self.workers.len());
+        // An earlier release does not say what has begun, so it might never get below its share.
+        let has_space =
+            |worker: &Worker| unbegun(worker) < share || worker.health.occupation.is_none();
+
+        free.filter(|&index| occupation(index) == best && has_space(&self.workers[index]))
+            .min_by_key(|&index| self.workers[index].load())
+    }
+}
+
+/// Returns for how long a worker has to stall before a job with so many moves may leave it.
+fn least_stall(moves: u8) -> Duration {
+    let further_moves = moves.checked_sub(MOVES_MAX);
+    further_moves.map_or(Duration::ZERO, |it| FIRST_STALL * STALL_FACTOR.saturating_pow(it.into()))
+}

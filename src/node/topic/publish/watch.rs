@@ -1,0 +1,149 @@
+//! `Watch`: the time of a worker's link, and what the answers to its queries have said. A state machine without I/O.
+//!
+//! The time is counted in ticks of the link's task. So a publisher that was suspended does not blame its workers for
+//! that: the whole pause is one tick. The node reads what has arrived before the next tick comes.
+
+use std::time::Duration;
+
+use crate::node::link::Status;
+use crate::node::topic::pool::{Occupation, Wait};
+
+/// The least time between two ticks.
+pub(super) const TICK: Duration = Duration::from_millis(100);
+/// Something has lasted for a whole tick when so many ticks have come since it began.
+const WHOLE_TICK: Tick = 2;
+/// At a worker without queries, a recall finds out whether a job has begun after such a part of its time limit.
+const PROBES_PER_LIMIT: Tick = 8;
+
+/// A count of ticks.
+pub(super) type Tick = u64;
+
+/// What is known of the beginning of a job.
+#[derive(Clone, Copy)]
+pub(super) enum Since {
+    /// It was sent then, and may still wait.
+    Given(Tick),
+    /// It had begun by then.
+    Begun(Tick),
+}
+
+pub(super) struct Watch {
+    now: Tick,
+    /// The time limit of a job. A whole tick is added, in which the node can read that the job is finished.
+    limit: Option<Tick>,
+    /// None if the worker's release answers no queries.
+    occupation: Option<Occupation>,
+    /// The count of the query that has no answer yet, and its time.
+    query: Option<(u64, Tick)>,
+    /// The worker's own count of begun jobs, at its last answer.
+    last_total: Option<u64>,
+    /// How many jobs the worker is known to have begun since the link began.
+    begun_total: u64,
+    /// For how long the worker has begun no job, although the publisher waits for that.
+    stalled: Tick,
+}
+
+impl Watch {
+    pub(super) fn new(limit: Option<Duration>, has_queries: bool) -> Self {
+        let in_ticks = |limit: Duration| Tick::try_from(limit.as_nanos().div_ceil(TICK.as_nanos()));
+        Self {
+            now: 0,
+            limit: limit.and_then(|limit| in_ticks(limit).ok()?.checked_add(WHOLE_TICK)),
+            occupation: has_queries.then_some(Occupation::Still),
+            query: None,
+            last_total: None,
+            begun_total: 0,
+            stalled: 0,
+        }
+    }
+
+    pub(super) fn now(&self) -> Tick {
+        self.now
+    }
+
+    /// `is_awaited` says that the worker has to begin a job of this publisher, or to pass recalled ones.
+    pub(super) fn tick(&mut self, is_awaited: bool) {
+        self.now += 1;
+        self.stalled = if is_awaited { self.stalled + 1 } else { 0 };
+        if self.is_silent() {
+            self.occupation = Some(Occupation::Still);
+        }
+    }
+
+    /// Returns the count of a new query, unless one is open or the worker would not answer.
+    pub(super) fn begin_query(&mut self, given: u64) -> Option<u64> {
+        let can_ask = self.occupation.is_some() && self.query.is_none();
+        can_ask.then(|| self.query.insert((given, self.now)).0)
+    }
+
+    pub(super) fn open_query(&self) -> Option<u64> {
+        self.query.map(|(count, _)| count)
+    }
+
+    /// Returns false if the status does not answer the open query.
+    pub(super) fn handle_status(&mut self, status: Status) -> bool {
+        if self.query.take_if(|(count, _)| *count == status.query).is_none() {
+            return false;
+        }
+        let before = self.last_total.replace(status.begun_total);
+        let begun = before.map(|before| status.begun_total.saturating_sub(before));
+        if begun != Some(0) {
+            self.note_progress(begun.unwrap_or(0));
+        }
+        self.occupation = Some(match begun {
+            _ if status.is_idle => Occupation::Idle,
+            Some(1..) => Occupation::Moving,
+            _ => Occupation::Still,
+        });
+        true
+    }
+
+    /// The worker does not hang, and has begun so many further jobs.
+    pub(super) fn note_progress(&mut self, begun: u64) {
+        self.begun_total = self.begun_total.wrapping_add(begun);
+        self.stalled = 0;
+    }
+
+    pub(super) fn occupation(&self) -> Option<Occupation> {
+        self.occupation
+    }
+
+    pub(super) fn begun_total(&self) -> u64 {
+        self.begun_total
+    }
+
+    /// Whether a query has had no answer for a whole tick.
+    pub(super) fn is_silent(&self) -> bool {
+        self.query.is_some_and(|(_, asked_at)| self.now - asked_at >= WHOLE_TICK)
+    }
+
+    /// Returns how a job waits that was given at this time, once it has waited for a whole tick.
+    pub(super) fn wait_since(&self, given_at: Tick) -> Option<Wait> {
+        let stalled = TICK.saturating_mul(self.stalled.try_into().unwrap_or(u32::MAX));
+        (self.now - given_at >= WHOLE_TICK).then(|| Wait { stalled, is_stuck: self.is_stuck() })
+    }
+
+    pub(super) fn has_limit(&self) -> bool {
+        self.limit.is_some()
+    }
+
+    /// Whether the worker has been stalled for a whole time limit.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.limit.is_some_and(|limit| self.stalled >= limit)
+    }
+
+    /// Whether a job has exceeded its time limit. Without an answer, the limit also counts for a job that may wait.
+    pub(super) fn is_overdue(&self, since: Since) -> bool {
+        let start = match since {
+            Since::Begun(begun_at) => Some(begun_at),
+            Since::Given(given_at) => self.query.map(|(_, asked_at)| asked_at.max(given_at)),
+        };
+        start.zip(self.limit).is_some_and(|(start, limit)| self.now - start >= limit)
+    }
+
+    /// Whether only a recall can start the time limit of a job that was given at this time.
+    pub(super) fn needs_probe(&self, given_at: Tick) -> bool {
+        let is_due = |limit| self.now - given_at > limit / PROBES_PER_LIMIT;
+        self.occupation.is_none() && self.limit.is_some_and(is_due)
+    }
+}
