@@ -10,7 +10,8 @@ use super::described;
 use super::error::{EncodeError, Error, Result, catching};
 use super::message::Message;
 use super::named::{Codec, Postcard};
-use super::tokens::is_equal;
+use super::tokens::compare;
+use super::tuples::{AMBIGUOUS, Likeness};
 use crate::base::varint;
 
 /// The first byte of an automatic message in postcard.
@@ -24,6 +25,9 @@ const DESCRIBED_FACTOR: usize = 16;
 const NAMES_BYTES: usize = 64 << 10;
 /// The capacity that a named codec finds in its buffer. Most messages need no more.
 const NAMED_BYTES: usize = 256;
+
+const CHANGED: &str = "the type reads this message as another value, as an ambiguous untagged enum does, \
+     or a tuple that omits a field before another one";
 
 /// The error is boxed, so that the result of each message stays in a register.
 type Encoded = Result<(), Box<EncodeError>>;
@@ -162,23 +166,28 @@ impl<T: Message> Format<T> {
         // The type does not read what it writes, or its shape does not show that. So the message is read back.
         if fit >= Fit::Unproven {
             let (compact, described) = (&out[start..compact_end], &out[compact_end..]);
-            let is_kept = catching(|| is_equal(message, &described::read(&described[1..])?));
+            let likeness = catching(|| {
+                let mut unfilled = Vec::new();
+                let copy = described::read_back(&described[1..], &mut unfilled)?;
+                compare(message, &copy, &unfilled)
+            });
 
             // A subscriber with the same complete shape reads postcard as this type does.
-            if !matches!(is_kept, Ok(true))
+            if !matches!(likeness, Ok(Likeness::Equal | Likeness::Ambiguous))
                 && is_same_shape
                 && self.shape.is_complete()
-                && catching(|| is_equal(message, &read_compact(&compact[1..])?)).unwrap_or(false)
+                && catching(|| compare(message, &read_compact(&compact[1..])?, &[]))
+                    .is_ok_and(|it| it == Likeness::Equal)
             {
                 out.truncate(compact_end);
                 return Ok(());
             }
 
-            // A failure to read is left to the subscriber, whose type may be another.
-            if matches!(is_kept, Ok(false)) {
-                return Err(Error::new(
-                    "the type reads this message as another value, as an ambiguous untagged enum does",
-                ));
+            match likeness {
+                Ok(Likeness::Changed) => return Err(Error::new(CHANGED)),
+                Ok(Likeness::Ambiguous) => return Err(Error::new(AMBIGUOUS)),
+                // A failure to read is left to the subscriber, whose type may be another.
+                Ok(Likeness::Equal) | Err(_) => {}
             }
         }
         out.drain(start..compact_end);

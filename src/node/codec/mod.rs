@@ -8,6 +8,7 @@
 //! | `message`, `error`, `depth` | what a topic carries; why a message is refused; the limit of nesting |
 //! | `compact/` | postcard, and the shapes of types |
 //! | `tokens`, `described/` | a value as tokens; those tokens in CBOR |
+//! | `tuples`, `observed` | whether a tuple with omitted fields keeps its value; what JSON leaves unfilled |
 //! | `named` | the trait for codecs, postcard and JSON |
 //! | `format`, `agreement` | one end of a link; how the ends choose |
 //! | `decoding` | what a test and the fuzzer check for any bytes |
@@ -22,7 +23,9 @@ mod error;
 mod format;
 mod message;
 mod named;
+mod observed;
 mod tokens;
+mod tuples;
 
 pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Mismatch, Offer};
 pub use depth::DEPTH_MAX;

@@ -3,7 +3,9 @@
 use super::compact::{self, Fit, Shape};
 use super::error::{Error, Result};
 use super::message::Message;
-use super::tokens::{is_equal, tokenize};
+use super::observed;
+use super::tokens::{compare, tokenize};
+use super::tuples::{AMBIGUOUS, Likeness, Unfilled};
 
 pub(super) const POSTCARD: &str = "postcard";
 pub(super) const JSON: &str = "json";
@@ -46,7 +48,9 @@ impl Postcard {
         match compact::write(message, shape, out)? {
             Fit::Exact => Ok(()),
             Fit::Partial | Fit::Sparse(_) | Fit::Unproven => {
-                compare(POSTCARD, message, Self::read(&out[start..]))
+                // Postcard takes the next bytes for a field that was omitted, so it leaves none unfilled.
+                let copy = Self::read(&out[start..]).map(|copy| (copy, Vec::new()));
+                check(POSTCARD, message, copy)
             }
             Fit::Unwritable => {
                 Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
@@ -94,8 +98,10 @@ impl<T: Message> Codec<T> for Json {
         tokenize(message, &mut |_| {})?;
         let start = out.len();
         serde_json::to_writer(&mut *out, message)?;
-        let copy = serde_json::from_slice(&out[start..]).map_err(Error::new);
-        Ok(compare("JSON", message, copy)?)
+        let mut reader = serde_json::Deserializer::from_slice(&out[start..]);
+        let copy = observed::read(&mut reader).and_then(|copy| reader.end().map(|()| copy));
+        let copy = copy.map_err(Error::new);
+        Ok(check("JSON", message, copy)?)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
@@ -104,10 +110,13 @@ impl<T: Message> Codec<T> for Json {
 }
 
 /// Fails unless the copy that was read back is equal to the original.
-fn compare<T: Message>(format: &str, original: &T, copy: Result<T>) -> Result {
+fn check<T: Message>(format: &str, original: &T, copy: Result<(T, Vec<Unfilled>)>) -> Result {
     match copy {
-        Ok(copy) if is_equal(original, &copy)? => Ok(()),
-        Ok(_) => Err(Error::new(format_args!("{format} would change the value"))),
+        Ok((copy, unfilled)) => match compare(original, &copy, &unfilled)? {
+            Likeness::Equal => Ok(()),
+            Likeness::Ambiguous => Err(Error::new(AMBIGUOUS)),
+            Likeness::Changed => Err(Error::new(format_args!("{format} would change the value"))),
+        },
         Err(error) => Err(Error::new(format_args!("{format} cannot hold the value: {error}"))),
     }
 }

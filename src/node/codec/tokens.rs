@@ -7,6 +7,7 @@ use serde::ser::{self, Serialize, Serializer};
 
 use super::depth::Depth;
 use super::error::{Error, Result};
+use super::tuples::{self, Last, Likeness, Owner, Unfilled, note};
 
 type Name = &'static str;
 
@@ -60,21 +61,41 @@ pub(super) enum Token<'a> {
     Type(Name),
     /// Ends an element of a collection, whose order may be arbitrary. Only the digest uses it.
     Separator,
+    /// Precedes the last element of a tuple. Only [`compare`] uses it.
+    Last(&'a Last),
 }
 
 /// Passes the tokens of a value to `sink`.
 pub(super) fn tokenize<T: Serialize>(value: &T, sink: &mut dyn FnMut(Token<'_>)) -> Result {
-    value.serialize(&mut Tokenizer { sink, depth: Depth::default() })
+    value.serialize(&mut Tokenizer { sink, depth: Depth::default(), owner: Owner::of(value) })
 }
 
-/// Returns whether two values are equal, as far as their `Serialize` shows it.
-pub(super) fn is_equal<T: Serialize>(first: &T, second: &T) -> Result<bool> {
+/// Compares a value with a copy that was read back, as far as their `Serialize` shows them.
+///
+/// `unfilled` are the fields of tuples for which the reader has found no element.
+pub(super) fn compare<T: Serialize>(
+    original: &T,
+    copy: &T,
+    unfilled: &[Unfilled],
+) -> Result<Likeness> {
     // Two variants of an untagged enum can have the same tokens.
-    Ok(discriminant(first) == discriminant(second) && digest(first)? == digest(second)?)
+    if discriminant(original) != discriminant(copy) {
+        return Ok(Likeness::Changed);
+    }
+    let (original, copy) = (digest(original)?, digest(copy)?);
+    if original.hash != copy.hash {
+        return Ok(Likeness::Changed);
+    }
+    Ok(tuples::compare(&original.tuples, &copy.tuples, unfilled))
 }
 
-/// Returns a hash of a value. It ignores the order within collections, because two equal `HashSet`s differ in it.
-fn digest<T: Serialize>(value: &T) -> Result<u64> {
+struct Digest {
+    /// It ignores the order within collections, because two equal `HashSet`s differ in it.
+    hash: u64,
+    tuples: Vec<Last>,
+}
+
+fn digest<T: Serialize>(value: &T) -> Result<Digest> {
     #[derive(Default)]
     struct Level {
         hasher: DefaultHasher,
@@ -84,7 +105,11 @@ fn digest<T: Serialize>(value: &T) -> Result<u64> {
 
     let mut level = Level::default();
     let mut outer = Vec::new();
+    let mut tuples = Vec::new();
     tokenize(value, &mut |token| {
+        if let Token::Last(last) = token {
+            return note(&mut tuples, *last);
+        }
         token.hash(&mut level.hasher);
         match token {
             Token::Array | Token::Map => outer.push(take(&mut level)),
@@ -98,15 +123,27 @@ fn digest<T: Serialize>(value: &T) -> Result<u64> {
             _ => {}
         }
     })?;
-    Ok(level.hasher.finish())
+    Ok(Digest { hash: level.hasher.finish(), tuples })
 }
 
 struct Tokenizer<'s> {
     sink: &'s mut dyn FnMut(Token<'_>),
     depth: Depth,
+    /// The value whose `Serialize` was called last.
+    owner: Owner,
 }
 
-impl Tokenizer<'_> {
+impl<'s> Tokenizer<'s> {
+    /// Returns the serializer for a value.
+    fn at<T: ?Sized>(&mut self, value: &T) -> &mut Self {
+        self.owner = Owner::of(value);
+        self
+    }
+
+    fn tuple(&mut self, name: Option<Name>, len: usize) -> Tuple<'_, 's> {
+        Tuple { owner: self.owner, tokenizer: self, name, len, written: 0 }
+    }
+
     fn emit(&mut self, tokens: &[Token<'_>]) -> Result {
         tokens.iter().copied().for_each(&mut *self.sink);
         Ok(())
@@ -133,14 +170,14 @@ macro_rules! numbers {
 }
 
 /// It is human-readable, because serde's buffer for `flatten` and tagged enums says so to the types that it reads.
-impl Serializer for &mut Tokenizer<'_> {
+impl<'t, 's> Serializer for &'t mut Tokenizer<'s> {
     type Ok = ();
     type Error = Error;
     type SerializeSeq = Self;
     type SerializeMap = Self;
-    type SerializeTuple = Self;
-    type SerializeTupleStruct = Self;
-    type SerializeTupleVariant = Self;
+    type SerializeTuple = Tuple<'t, 's>;
+    type SerializeTupleStruct = Tuple<'t, 's>;
+    type SerializeTupleVariant = Tuple<'t, 's>;
     type SerializeStruct = Self;
     type SerializeStructVariant = Self;
 
@@ -171,7 +208,7 @@ impl Serializer for &mut Tokenizer<'_> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
-        value.serialize(self.open(&[Token::Some])?)?;
+        value.serialize(self.open(&[Token::Some])?.at(value))?;
         self.close(&[])
     }
 
@@ -184,7 +221,7 @@ impl Serializer for &mut Tokenizer<'_> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, of: Name, value: &T) -> Result {
-        value.serialize(self.open(&[Token::Type(of)])?)?;
+        value.serialize(self.open(&[Token::Type(of)])?.at(value))?;
         self.close(&[])
     }
 
@@ -196,12 +233,12 @@ impl Serializer for &mut Tokenizer<'_> {
         self.open(&[Token::Map])
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Self> {
-        self.open(&[Token::Array])
+    fn serialize_tuple(self, len: usize) -> Result<Tuple<'t, 's>> {
+        Ok(self.open(&[Token::Array])?.tuple(None, len))
     }
 
-    fn serialize_tuple_struct(self, of: Name, _: usize) -> Result<Self> {
-        self.open(&[Token::Type(of), Token::Array])
+    fn serialize_tuple_struct(self, of: Name, len: usize) -> Result<Tuple<'t, 's>> {
+        Ok(self.open(&[Token::Type(of), Token::Array])?.tuple(Some(of), len))
     }
 
     fn serialize_struct(self, of: Name, _: usize) -> Result<Self> {
@@ -219,12 +256,19 @@ impl Serializer for &mut Tokenizer<'_> {
         name: Name,
         value: &T,
     ) -> Result {
-        value.serialize(self.open(&[Token::Type(of), Token::Map, Token::Name(name)])?)?;
+        value.serialize(self.open(&[Token::Type(of), Token::Map, Token::Name(name)])?.at(value))?;
         self.close(&[Token::End])
     }
 
-    fn serialize_tuple_variant(self, of: Name, _: u32, name: Name, _: usize) -> Result<Self> {
-        self.open(&[Token::Type(of), Token::Map, Token::Name(name), Token::Array])
+    fn serialize_tuple_variant(
+        self,
+        of: Name,
+        _: u32,
+        name: Name,
+        len: usize,
+    ) -> Result<Tuple<'t, 's>> {
+        let tokens = [Token::Type(of), Token::Map, Token::Name(name), Token::Array];
+        Ok(self.open(&tokens)?.tuple(Some(name), len))
     }
 
     fn serialize_struct_variant(self, of: Name, _: u32, name: Name, _: usize) -> Result<Self> {
@@ -242,7 +286,7 @@ macro_rules! containers {
             $(
                 fn $method<T: Serialize + ?Sized>(&mut self, $($name: Name,)? value: &T) -> Result {
                     $(self.emit(&[Token::Name($name)])?;)?
-                    value.serialize(&mut **self)?;
+                    value.serialize(self.at(value))?;
                     self.emit(&$after)
                 }
 
@@ -261,9 +305,52 @@ macro_rules! containers {
 containers! {
     SerializeSeq: serialize_element() [Token::Separator] => [Token::End];
     SerializeMap: serialize_key() [], serialize_value() [Token::Separator] => [Token::End];
-    SerializeTuple: serialize_element() [] => [Token::End];
-    SerializeTupleStruct: serialize_field() [] => [Token::End];
-    SerializeTupleVariant: serialize_field() [] => [Token::End, Token::End];
     SerializeStruct: serialize_field(name) [] => [Token::End];
     SerializeStructVariant: serialize_field(name) [] => [Token::End, Token::End];
+}
+
+/// A tuple that is being written.
+struct Tuple<'t, 's> {
+    tokenizer: &'t mut Tokenizer<'s>,
+    owner: Owner,
+    /// Of a tuple struct or a variant.
+    name: Option<Name>,
+    /// How many elements it has announced. Omitted fields do not count.
+    len: usize,
+    written: usize,
+}
+
+impl Tuple<'_, '_> {
+    fn announce<T: ?Sized>(&mut self, element: &T) {
+        self.written += 1;
+        if self.written == self.len {
+            let last = Last::new(&self.owner, self.name, self.len, element);
+            (self.tokenizer.sink)(Token::Last(&last));
+        }
+    }
+}
+
+/// Each line has the tokens that end the tuple.
+macro_rules! tuples {
+    ($($trait:ident: $method:ident => $end:expr;)*) => {$(
+        impl ser::$trait for Tuple<'_, '_> {
+            type Ok = ();
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+                self.announce(value);
+                value.serialize(self.tokenizer.at(value))
+            }
+
+            fn end(self) -> Result {
+                self.tokenizer.close(&$end)
+            }
+        }
+    )*};
+}
+
+tuples! {
+    SerializeTuple: serialize_element => [Token::End];
+    SerializeTupleStruct: serialize_field => [Token::End];
+    SerializeTupleVariant: serialize_field => [Token::End, Token::End];
 }

@@ -5,6 +5,7 @@
 //! | `support` | what becomes of one message, between two nodes or in a dry run |
 //! | `same_type`, `other_type` | the automatic format, with one type and with two |
 //! | `attributes` | versions of a type with serde's attributes, in all pairs |
+//! | `tuples` | tuples that omit fields |
 //! | `limits` | depth, size, and user code that fails |
 //! | `named` | postcard, JSON, a user's codec, and plain bytes |
 //! | `random` | random values, and random bytes |
@@ -16,3 +17,4 @@ mod other_type;
 mod random;
 mod same_type;
 mod support;
+mod tuples;

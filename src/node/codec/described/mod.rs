@@ -11,4 +11,4 @@ mod read;
 mod tests;
 
 pub(super) use cbor::write;
-pub(super) use read::read;
+pub(super) use read::{read, read_back};

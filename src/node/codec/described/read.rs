@@ -11,6 +11,7 @@ use crate::node::codec::depth::{Depth, on_large_stack};
 use crate::node::codec::error::{Error, Result};
 use crate::node::codec::message::Message;
 use crate::node::codec::tokens::{Number, Token};
+use crate::node::codec::tuples::{Form, Unfilled, note};
 
 type Names = &'static [&'static str];
 
@@ -21,10 +22,18 @@ type Names = &'static [&'static str];
 const SHALLOW_LEVELS_MAX: usize = 16;
 
 pub(in crate::node::codec) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+    read_back(bytes, &mut Vec::new())
+}
+
+/// Reads a message, and notes the fields of its tuples for which it has no element.
+pub(in crate::node::codec) fn read_back<T: Message>(
+    bytes: &[u8],
+    unfilled: &mut Vec<Unfilled>,
+) -> Result<T> {
     let mut reader = Reader::new(bytes, SHALLOW_LEVELS_MAX);
-    let message = reader.message(bytes);
+    let message = reader.message(bytes, unfilled);
     if reader.needs_large_stack {
-        return on_large_stack(|| Reader::new(bytes, usize::MAX).message(bytes));
+        return on_large_stack(|| Reader::new(bytes, usize::MAX).message(bytes, unfilled));
     }
     message
 }
@@ -36,6 +45,7 @@ struct Reader<'de> {
     buffered_levels_left: usize,
     needs_large_stack: bool,
     audit: Audit<'de>,
+    unfilled: Vec<Unfilled>,
     /// The name of a field that has just been read.
     identifier: Option<&'de str>,
 }
@@ -48,15 +58,17 @@ impl<'de> Reader<'de> {
             buffered_levels_left,
             needs_large_stack: false,
             audit: Audit::default(),
+            unfilled: Vec::new(),
             identifier: None,
         }
     }
 
-    fn message<T: Message>(&mut self, bytes: &[u8]) -> Result<T> {
+    fn message<T: Message>(&mut self, bytes: &[u8], unfilled: &mut Vec<Unfilled>) -> Result<T> {
         let message = T::deserialize(&mut *self)?;
         self.input.finish()?;
         self.audit.check_numbers(bytes, &message)?;
         self.audit.check_fields(&message)?;
+        std::mem::swap(unfilled, &mut self.unfilled);
         Ok(message)
     }
 
@@ -91,6 +103,24 @@ impl<'de> Reader<'de> {
 
     fn array<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
         self.nested(|reader| visitor.visit_seq(reader)).and_then(|value| self.end(value))
+    }
+
+    /// Gives the next value to the visitor of a tuple with so many fields.
+    fn tuple<V: Visitor<'de>>(
+        &mut self,
+        is_named: bool,
+        fields: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
+        let form = Form { is_named, len: 0 };
+        match self.input.next()? {
+            Token::Some => self.nested(|reader| visitor.visit_some(reader)),
+            Token::Array => self
+                .nested(|reader| visitor.visit_seq(Elements { reader, form, fields }))
+                .and_then(|value| self.end(value)),
+            Token::Map => self.map(None, visitor),
+            token => scalar(token, visitor),
+        }
     }
 
     fn map<V: Visitor<'de>>(&mut self, fields: Option<Names>, visitor: V) -> Result<V::Value> {
@@ -182,8 +212,6 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         deserialize_string();
         deserialize_unit();
         deserialize_unit_struct(&str);
-        deserialize_tuple(usize);
-        deserialize_tuple_struct(&str, usize);
         deserialize_map();
         deserialize_ignored_any();
     }
@@ -255,6 +283,19 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.nested(|reader| visitor.visit_newtype_struct(reader))
     }
 
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {
+        self.tuple(false, len, visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.tuple(true, len, visitor)
+    }
+
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &str,
@@ -294,6 +335,30 @@ impl<'de> de::SeqAccess<'de> for Reader<'de> {
             Token::End => Ok(None),
             _ => seed.deserialize(self).map(Some),
         }
+    }
+}
+
+/// The elements of a tuple.
+struct Elements<'r, 'de> {
+    reader: &'r mut Reader<'de>,
+    /// Counts the elements that were read.
+    form: Form,
+    /// How many fields the type has stated.
+    fields: usize,
+}
+
+impl<'de> de::SeqAccess<'de> for Elements<'_, 'de> {
+    type Error = Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
+        if let Token::End = self.reader.input.peek()? {
+            if self.form.len < self.fields {
+                note(&mut self.reader.unfilled, Unfilled::new::<S::Value>(self.form));
+            }
+            return Ok(None);
+        }
+        self.form.len += 1;
+        seed.deserialize(&mut *self.reader).map(Some)
     }
 }
 
@@ -389,8 +454,8 @@ impl<'de> de::VariantAccess<'de> for &mut Reader<'de> {
         self.nested(|reader| seed.deserialize(reader))
     }
 
-    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
-        self.value(visitor)
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {
+        self.tuple(true, len, visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {
