@@ -187,23 +187,35 @@ impl Feed {
     }
 
     pub(super) fn subscribe(&self) -> Receiver<Event> {
-        // A closed engine would refuse the early events.
-        let engine = if self.engine.is_closed() { &Engine::new() } else { &self.engine };
-        let options = engine.options().name(format!("events of {}", self.node));
-        let channel = options.capacity(FEED_CAPACITY).channel();
-        let (sender, receiver) = channel.expect("the capacity is valid");
-        let sender = sender.into_shared();
-
+        let (mut sender, mut receiver) = self.channel(&self.engine);
         let mut listeners = self.listeners.lock();
-        for event in listeners.early.take().into_iter().flatten() {
-            // They all fit. Only an engine that closes at this moment refuses them.
-            sender.try_send(event).ok();
+        let early = listeners.early.take().unwrap_or_default();
+        // They all fit, so only a closed engine refuses them.
+        let send_early = |sender: &SharedSender<Event>| {
+            early.iter().for_each(|event| drop(sender.try_send(event.clone())));
+        };
+        send_early(&sender);
+
+        // After the sends, since the engine may close during them.
+        if self.engine.is_closed() {
+            // A plain drop would count the events as lost in the report of the close.
+            drop(receiver.into_unread());
+            (sender, receiver) = self.channel(&Engine::new());
+            send_early(&sender);
         }
+
         // After the end, the sender is dropped, and the receiver closes.
         if let Some(senders) = &mut listeners.senders {
             senders.push(sender);
         }
         receiver
+    }
+
+    fn channel(&self, engine: &Engine) -> (SharedSender<Event>, Receiver<Event>) {
+        let options = engine.options().name(format!("events of {}", self.node));
+        let channel = options.capacity(FEED_CAPACITY).channel();
+        let (sender, receiver) = channel.expect("the capacity is valid");
+        (sender.into_shared(), receiver)
     }
 
     /// Sends to all receivers that are not full.
@@ -235,5 +247,33 @@ impl Feed {
     pub(super) fn end(&self) {
         // The senders are dropped after the lock is released, since that wakes the receivers.
         let _senders = self.listeners.lock().senders.take();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{Engine, Event, Feed};
+
+    #[test]
+    fn the_first_receiver_has_the_early_events_if_the_engine_closes_during_its_creation() {
+        let engine = Engine::new();
+        let feed = Feed::remembering(&engine, "node".into());
+        feed.send(&Event::Replaced);
+
+        let mut events = std::thread::scope(|scope| {
+            // The lock stops the call between the creation of its channel and the sends.
+            let listeners = feed.listeners.lock();
+            let subscribing = scope.spawn(|| feed.subscribe());
+            while engine.stats().receivers.is_empty() {
+                std::thread::yield_now();
+            }
+            assert!(engine.close(Duration::ZERO).is_clean());
+            drop(listeners);
+            subscribing.join().unwrap()
+        });
+        feed.end();
+        assert_eq!(Vec::from_iter(events.messages().map(|(_, it)| it)), [Event::Replaced]);
     }
 }
