@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::endpoint::{Endpoint, Transports};
 use super::probe::{PollReq, PollRes};
-use super::waiting::{self, Budget, Receive};
+use super::waiting::{self, Receive};
 use crate::sp::core::{Change, Core, Shared, Side};
 use crate::sp::error::Error;
 use crate::sp::message::Message;
@@ -16,7 +16,7 @@ use crate::sp::options::{ConfigOption, Options};
 use crate::sp::protocol::{ContextId, Kind, Sub};
 use crate::sp::stats::Stats;
 use crate::sp::wait::poll_until_ready;
-use crate::sync::unique_id;
+use crate::sync::{Budget, unique_id};
 
 /// Sends and receives messages by one protocol, over any number of endpoints.
 ///
@@ -186,8 +186,9 @@ impl Socket {
     pub async fn send_async(&mut self, message: impl Into<Message>) -> Result<(), Error> {
         let mut message = Some(message.into());
         poll_fn(|cx| {
-            ready!(self.budget.spend(cx.waker()));
-            self.poll_send(&mut message, cx.waker())
+            ready!(self.budget.poll_proceed(cx));
+            let sent = self.poll_send(&mut message, cx.waker());
+            self.budget.record(sent)
         })
         .await
     }
@@ -256,8 +257,8 @@ impl Socket {
     pub async fn recv_async(&mut self) -> Result<Message, Error> {
         let mut receive = Receive::new(&self.shared, self.context);
         poll_fn(|cx| {
-            ready!(self.budget.spend(cx.waker()));
-            receive.poll(cx.waker())
+            ready!(self.budget.poll_proceed(cx));
+            self.budget.record(receive.poll(cx.waker()))
         })
         .await
     }

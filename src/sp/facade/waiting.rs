@@ -7,26 +7,6 @@ use crate::sp::error::Error;
 use crate::sp::message::Message;
 use crate::sp::protocol::ContextId;
 
-/// A task yields once in this many polls, so that a busy socket does not starve its executor.
-const POLLS_MAX: u8 = 128;
-
-/// The cooperative budget of a context.
-#[derive(Debug, Default)]
-pub(super) struct Budget {
-    polls: u8,
-}
-
-impl Budget {
-    pub(super) fn spend(&mut self, waker: &Waker) -> Poll<()> {
-        self.polls = (self.polls + 1) % POLLS_MAX;
-        if self.polls > 0 {
-            return Poll::Ready(());
-        }
-        waker.wake_by_ref();
-        Poll::Pending
-    }
-}
-
 /// A receive that can be cancelled. A message wakes one receiver, so a cancelled receive passes its wake-up on.
 pub(super) struct Receive<'a> {
     socket: &'a Shared,

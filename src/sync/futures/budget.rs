@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use crate::sync::tuning::TASK_BUDGET;
 
 /// The budget that is left to the task that uses an end.
+#[derive(Debug)]
 pub(crate) struct Budget(u32);
 
 impl Default for Budget {
