@@ -18,6 +18,7 @@ mod mesh;
 mod metrics;
 mod monitors;
 mod promises;
+mod receivers;
 mod refusals;
 mod regressions;
 #[cfg(target_os = "linux")]

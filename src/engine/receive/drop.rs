@@ -77,6 +77,9 @@ fn leave(
     let depth = |incoming: &IncomingLane| incoming.counts().depth();
     let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
     let mut discarded = held + of_groups.map(depth).sum::<u64>();
+    if discarded > 0 && endpoint.is_internal() {
+        discarded = 0;
+    }
     for IncomingLane { lane, cursor } in &incoming {
         match cursor {
             // Other members may still read these messages: the broadcaster drops them.

@@ -179,3 +179,12 @@ impl<T: Send + 'static> Group<T> {
         Seq::new(self.state.owner.get().map_or(0, |owner| owner.tally.last_seq()))
     }
 }
+
+impl<T: Send + 'static> Address<T> {
+    /// Declares that the unread broadcasts of this member are no backlog of the program.
+    ///
+    /// A close does not wait for them or report them, and the member's depth and lag in the statistics are 0.
+    pub(crate) fn set_internal(&self) {
+        self.endpoint.set_internal();
+    }
+}

@@ -397,7 +397,8 @@ impl<T: Message> Topic<T> {
     /// [missed](Receiver::missed). It closes when this node has left. A closed engine delivers nothing, so the
     /// receiver then only counts.
     pub fn undelivered(&self) -> Receiver<Undelivered<T>> {
-        self.state.messages().undelivered.subscribe(&self.state.core.engine)
+        let name = format!("{}, undelivered", self.state.name);
+        self.state.messages().undelivered.subscribe(&self.state.core.engine, name)
     }
 
     /// Returns the counts of this topic on this node.

@@ -59,8 +59,8 @@ impl<T: Clone + Send + 'static> Reports<T> {
         self.readers.upgrade().is_some_and(|readers| readers.lock().iter().any(is_read))
     }
 
-    pub(super) fn subscribe(&self, engine: &Engine) -> Receiver<T> {
-        let channel = engine.options().capacity(LANE).channel();
+    pub(super) fn subscribe(&self, engine: &Engine, name: String) -> Receiver<T> {
+        let channel = engine.options().name(name).capacity(LANE).channel();
         let (sender, receiver) = channel.expect("the capacity is valid");
         // After the end, the sender is dropped, and the receiver closes.
         if let Some(readers) = self.readers.upgrade() {

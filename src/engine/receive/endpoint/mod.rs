@@ -144,6 +144,8 @@ struct EndpointState {
     progress: Option<Arc<ProgressCell>>,
     /// The receiver is a stage, which ends early if a group removes it.
     is_stage: bool,
+    /// The receiver belongs to a node, and its unread messages are no backlog of the program.
+    is_internal: bool,
 }
 
 impl EndpointState {
@@ -169,6 +171,7 @@ impl Endpoint {
             past_stalls: 0,
             progress: None,
             is_stage: false,
+            is_internal: false,
         });
         let inbox = shard.engine.place_inbox(Inbox::new(inbox, skips));
         let (shard, forwarded) = (Arc::downgrade(shard), ForwardedSeqs::default());

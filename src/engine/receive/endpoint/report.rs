@@ -10,6 +10,17 @@ use crate::engine::receive::progress::ProgressCell;
 use crate::engine::trace::Label;
 use crate::sync::{Arc, Ordering::Relaxed};
 
+impl Endpoint {
+    /// From now on, the unread messages count neither in the statistics nor for a close.
+    pub(crate) fn set_internal(&self) {
+        self.state.lock().is_internal = true;
+    }
+
+    pub(crate) fn is_internal(&self) -> bool {
+        self.state.lock().is_internal
+    }
+}
+
 impl AnyReceiver for Endpoint {
     fn inbox_id(&self) -> usize {
         self.inbox.id()
@@ -23,6 +34,9 @@ impl AnyReceiver for Endpoint {
         let state = self.state.lock();
         if state.has_left {
             return state.discards_counted;
+        }
+        if state.is_internal {
+            return true;
         }
         // The endpoint and the receiver own one reference each. A third one is a `Progress`: then a message counts only
         // when it is handled.
@@ -85,12 +99,18 @@ impl AnyReceiver for Endpoint {
                 self.forwarded.passed_by(lane.state()).map(Seq::new),
             );
         }
+        let is_internal = state.is_internal;
         drop(state);
         // Relaxed: a count.
         stats.hold_back_above(self.passed_on.load(Relaxed));
 
+        // The lanes stay as they are: they show the cause if such a receiver blocks a sender.
+        if is_internal {
+            (stats.depth, stats.lag) = (0, 0);
+        }
+
         let age = |seq| shard.elapsed_since(shard.query(|it| it.assigned_at(seq))??);
-        stats.lag_time = shard.time_origin().and_then(|_| match oldest {
+        stats.lag_time = shard.time_origin().and_then(|_| match oldest.filter(|_| !is_internal) {
             Some(seq) => asks_shard.then(|| age(seq))?,
             None => Some(Duration::ZERO),
         });

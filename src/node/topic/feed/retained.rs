@@ -57,7 +57,12 @@ impl<T: Message> Retained<T> {
         bytes_max: Option<usize>,
     ) -> Self {
         let options = MemberOptions { selectable: Selectable::Never, ..MemberOptions::default() };
-        let admit = || group.admit(format!("{name}, retained"), 0, options).0;
+        let admit = || {
+            let (recorder, _) = group.admit(format!("{name}, retained"), 0, options);
+            // Its task may never run again, and no subscriber lacks a message because of that.
+            recorder.address().set_internal();
+            recorder
+        };
         Self(Mutex::new(Log {
             recorder: (messages_max > 0).then(admit),
             waker: None,

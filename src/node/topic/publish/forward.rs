@@ -153,7 +153,10 @@ impl<T: Message, U: Wrap<T>> Drop for Forwarder<T, U> {
             drop(self.tell_gap());
             self.address.assign_sent();
         }
-        if !self.address.has_left() {
+        if self.address.has_left() {
+            // The member has stayed in the group until now. What it got after the subscriber's drop is no loss.
+            self.member.address().set_internal();
+        } else {
             let mut keep = |seq, message: &T| self.batch.push((seq, try_clone(message)));
             while self.member.try_recv_batch_ref(MESSAGES, &mut keep as Visit<'_, T>).is_ok() {}
             self.forward();
