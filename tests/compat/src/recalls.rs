@@ -3,8 +3,9 @@
 use crate::process::{Build, Outcome, Process, expect};
 use crate::trials::{Trial, write_lines};
 
-pub(crate) const ALL: [(&str, Trial); 3] = [
+pub(crate) const ALL: [(&str, Trial); 4] = [
     ("the jobs behind a long one are recalled, without a repeat", recalled_jobs),
+    ("a time limit repeats the job that has begun, and no other", overdue_job),
     ("a required pool keeps its jobs, and `members` shows it", required_pool),
     ("retained lines reach a later subscriber", retained_lines),
 ];
@@ -28,6 +29,19 @@ fn recalled_jobs(from: &Build<'_>, to: &Build<'_>) -> Outcome {
 
     busy.write_line("drop it")?;
     expect_job(&free, "long", 1)?;
+    publisher.succeed().map(drop)
+}
+
+fn overdue_job(from: &Build<'_>, to: &Build<'_>) -> Outcome {
+    let hung = to.typed("services hold-many")?;
+    let publisher = from.typed("services limit")?;
+    hung.expect_lines(&["long"])?;
+
+    let free = to.command("subscribe t --pool workers --json")?;
+    let mut jobs = [free.read_json()?, free.read_json()?]
+        .map(|job| (job["text"].as_str().map(str::to_owned), job["repeats"].as_u64().unwrap_or(0)));
+    jobs.sort();
+    expect(jobs, [(Some("long".to_owned()), 1), (Some("second".to_owned()), 0)])?;
     publisher.succeed().map(drop)
 }
 

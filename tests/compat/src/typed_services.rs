@@ -1,7 +1,9 @@
 //! Programs with services, pools and feeds. Each build since commit cbebb1c has its own copy of them.
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use mainspring::node::{AskError, Gap, Node};
+use mainspring::node::{AskError, Gap, Node, TopicOptions};
 use mainspring::{Engine, Event};
 
 use crate::process::{LONG, Outcome, expect};
@@ -15,6 +17,7 @@ pub(crate) fn run(program: &str) -> Outcome {
         "serve" => serve(),
         "hold" => hold(1),
         "hold-many" => hold(64),
+        "limit" => limit(),
         "pause" => pause(),
         _ => Err(format!("there is no program {program}").into()),
     }
@@ -85,6 +88,26 @@ fn hold(prefetch: usize) -> Outcome {
     drop(worker);
     std::io::stdin().lines().for_each(drop);
     Ok(())
+}
+
+/// Lets the build of cbebb1c compile [`limit`], which it never runs. Later builds have a method of this name.
+#[allow(dead_code, reason = "only that build uses it")]
+trait BeforeTimeLimits: Sized {
+    fn job_timeout(self, _: Duration) -> Self {
+        unreachable!("this release has no time limits")
+    }
+}
+
+impl BeforeTimeLimits for TopicOptions<'_> {}
+
+/// Publishes two jobs with a time limit, and leaves at the end of its input.
+fn limit() -> Outcome {
+    let node = Node::builder().start(&Engine::new())?;
+    let topic = node.topic_options().job_timeout(Duration::from_secs(2)).open::<Bytes>("t")?;
+    let mut publisher = topic.publisher();
+    ["long", "second"].into_iter().try_for_each(|job| publisher.send(job.into()))?;
+    std::io::stdin().lines().for_each(drop);
+    expect(node.leave(LONG).wait(), true)
 }
 
 /// A subscriber that begins to read when its input says how many lines were sent. Prints how many it has missed.

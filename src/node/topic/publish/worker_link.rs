@@ -125,7 +125,7 @@ impl WorkerLink {
                 }
             }
             (Request::Ready(_) | Request::Status(_), _) | (_, None) => {
-                in_flight.handle_request(request)
+                in_flight.handle_request(request);
             }
             (_, Some(_)) => {}
         }
