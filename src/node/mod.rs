@@ -7,7 +7,7 @@
 //! | `identity`, `reason`, `event`, `stats` | what users are told |
 //! | `time`, `codec` | the clock; messages as bytes |
 //! | `access` | certificates and secrets |
-//! | `wire` | what nodes say before messages flow |
+//! | `wire` | what nodes say before messages flow; how a stream is read |
 //! | `peers` | the other nodes, and the one connection to each |
 //! | `gossip` | the membership |
 //! | `registry`, `core` | the topics by name; what all parts share |
@@ -69,7 +69,7 @@ use builder::NodeThread;
 pub(crate) use core::Core;
 use core::GRACE;
 #[cfg(feature = "object")]
-pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::UNKNOWN_STREAM};
+pub(crate) use {peers::Peer, registry::Layer, wire::LAYER, wire::Reader, wire::UNKNOWN_STREAM};
 
 /// A program that is connected to others: an engine, and topics that span it and the engines of the other nodes.
 ///

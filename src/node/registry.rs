@@ -12,13 +12,13 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Poll, ready};
 
 use parking_lot::Mutex;
-use quinn::{RecvStream, SendStream};
+use quinn::SendStream;
 use tokio::sync::{oneshot, watch};
 
 use super::peers::{Peer, remember};
 use super::reason::Ended;
 use super::stats::TopicStats;
-use super::wire::{LinkEnd, Subscribe, SubscriberTerms};
+use super::wire::{LinkEnd, Reader, Subscribe, SubscriberTerms};
 use crate::sync::Waiting;
 use crate::sync::unique_id;
 use crate::{Progress, Seq, Ticket};
@@ -29,7 +29,7 @@ pub(super) struct Arrived {
     pub(super) request: Subscribe,
     pub(super) terms: Option<SubscriberTerms>,
     pub(super) send: SendStream,
-    pub(super) recv: RecvStream,
+    pub(super) recv: Reader,
     /// It has waited for the topic, so it has missed nothing since its arrival.
     pub(super) has_waited: bool,
 }
@@ -114,7 +114,7 @@ pub(crate) trait Layer: Any + Send + Sync {
     fn meet(self: Arc<Self>, peer: &Arc<Peer>);
 
     /// Another node has opened a stream of the kind `LAYER`.
-    fn serve(self: Arc<Self>, peer: &Arc<Peer>, streams: (SendStream, RecvStream));
+    fn serve(self: Arc<Self>, peer: &Arc<Peer>, streams: (SendStream, Reader));
 
     /// The node leaves. It waits for the links that the layer spawns.
     fn leave(&self);

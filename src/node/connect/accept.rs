@@ -15,7 +15,8 @@ use crate::node::event::Event;
 use crate::node::peers::Established;
 use crate::node::reason::Refusal;
 use crate::node::wire::{
-    Close, FrameError, Hello, Ready, Welcome, read_extended, read_frame, write_frame,
+    Close, FRAME_MAX, FrameError, Hello, Reader, Ready, Welcome, read_extended, read_frame,
+    write_frame,
 };
 
 /// How many connections may be in their handshake or greeting: all nodes of the largest cluster may dial at once.
@@ -84,7 +85,8 @@ impl From<FrameError> for GreetingError {
 }
 
 async fn greet_back(core: &Arc<Core>, connection: &Connection) -> Result<(), GreetingError> {
-    let (mut send, mut recv) = connection.accept_bi().await.map_err(|_| GreetingError::Broken)?;
+    let (mut send, recv) = connection.accept_bi().await.map_err(|_| GreetingError::Broken)?;
+    let mut recv = Reader::new(recv, FRAME_MAX);
     let (hello, introduction): (Hello, _) = read_extended(&mut recv).await?;
     let introduction: Introduction = introduction.unwrap_or_default();
     let hello = Hello { id: introduction.complete(hello.id), ..hello };

@@ -23,7 +23,7 @@ use crate::node::gossip::Wanted;
 use crate::node::identity::{Contact, NodeId};
 use crate::node::peers::{Established, Peer};
 use crate::node::reason::Ended;
-use crate::node::wire::{Close, Hello, Welcome, read_extended, write_frame};
+use crate::node::wire::{Close, FRAME_MAX, Hello, Reader, Welcome, read_extended, write_frame};
 
 /// How long a node has for its first answer.
 pub(super) const ANSWER: Duration = Duration::from_secs(3);
@@ -165,7 +165,8 @@ async fn greet(
     dial: u64,
     known: Option<&Peer>,
 ) -> Result<NodeId, DialError> {
-    let (mut send, mut recv) = connection.open_bi().await?;
+    let (mut send, recv) = connection.open_bi().await?;
+    let mut recv = Reader::new(recv, FRAME_MAX);
     let address = core.address_for(connection);
     let hello = Hello { address, ..core.transport.hello(core.id.clone(), dial) };
     write_frame(&mut send, &(hello, Introduction::of(&core.id))).await?;

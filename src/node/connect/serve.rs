@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quinn::{Connection, ConnectionError, RecvStream, SendStream};
+use quinn::{Connection, ConnectionError, SendStream};
 use tokio::time::timeout;
 
 use crate::node::codec::Offer;
@@ -15,8 +15,9 @@ use crate::node::reason::{Ended, Refusal};
 use crate::node::registry::Arrived;
 use crate::node::stats::NodeStats;
 use crate::node::wire::{
-    Close, FrameError, LAYER, LinkEnd, MONITOR, PING, PublisherTerms, QUESTION, Question, STATUS,
-    SUBSCRIBE, Subscribe, Subscribed, UNKNOWN_STREAM, encode_frame, read_extended, read_frame,
+    Close, FrameError, LAYER, LinkEnd, MONITOR, PING, PublisherTerms, QUESTION, Question, Reader,
+    STATUS, SUBSCRIBE, Subscribe, Subscribed, UNKNOWN_STREAM, encode_frame, read_extended,
+    read_frame,
 };
 
 /// How long a node has to answer a ping.
@@ -58,7 +59,7 @@ pub(super) async fn serve(
             let (server, peer, streams) = (core.clone(), peer.clone(), streams.clone());
             core.tasks.spawn(async move {
                 if let Err(FrameError::Malformed) =
-                    answer(&server, &peer, &streams, send, recv).await
+                    answer(&server, &peer, &streams, send, server.reader(recv)).await
                 {
                     streams.connection.close(Close::Malformed.into(), b"malformed");
                 }
@@ -74,7 +75,7 @@ async fn answer(
     peer: &Arc<Peer>,
     streams: &Streams,
     mut send: SendStream,
-    mut recv: RecvStream,
+    mut recv: Reader,
 ) -> Result<(), FrameError> {
     let mut kind = [0];
     match timeout(REQUEST_TIMEOUT, recv.read_exact(&mut kind)).await {
@@ -103,7 +104,7 @@ async fn answer(
         }
         _ => {
             // A kind of a later version.
-            recv.stop(UNKNOWN_STREAM).ok();
+            recv.stop(UNKNOWN_STREAM);
             send.reset(UNKNOWN_STREAM).ok();
             return Ok(());
         }
@@ -117,7 +118,7 @@ async fn subscribe(
     peer: &Arc<Peer>,
     streams: &Streams,
     send: SendStream,
-    mut recv: RecvStream,
+    mut recv: Reader,
 ) -> Result<(), FrameError> {
     let Ok(request) = timeout(REQUEST_TIMEOUT, read_extended::<Subscribe, _>(&mut recv)).await
     else {

@@ -26,7 +26,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{AsyncUdpSocket, Connection, SendStream};
+use quinn::{AsyncUdpSocket, Connection, RecvStream, SendStream};
 
 use self::quic::Limits;
 use super::access::Keys;
@@ -37,7 +37,7 @@ use super::peers::{Peer, Peers};
 use super::reason::Refusal;
 use super::registry::Registry;
 use super::stats::{NodeStats, PeerStats};
-use super::wire::{LinkEnd, Subscribed, write_frame};
+use super::wire::{LinkEnd, Reader, Subscribed, write_frame};
 use crate::Engine;
 
 /// How long the end of a node may take, besides what its user allows.
@@ -65,6 +65,11 @@ pub(crate) struct Core {
 impl Core {
     pub(crate) fn tell(&self, event: &Event) {
         self.events.send(event);
+    }
+
+    /// Returns the reader for a new stream. It holds all that a peer with the same limits can send behind a gap.
+    pub(crate) fn reader(&self, stream: RecvStream) -> Reader {
+        Reader::new(stream, self.limits.send_window())
     }
 
     /// Returns the address of the socket. After the end, it is the node's address at its start.

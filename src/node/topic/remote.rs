@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use quinn::{RecvStream, SendStream};
+use quinn::SendStream;
 use tokio::sync::{mpsc, oneshot};
 
 use super::pool::WorkerHandle;
@@ -13,7 +13,7 @@ use crate::Address;
 use crate::engine::Backlog;
 use crate::node::peers::Peer;
 use crate::node::reason::Ended;
-use crate::node::wire::{LinkEnd, Subscribe};
+use crate::node::wire::{LinkEnd, Reader, Subscribe};
 
 pub(super) struct Remote {
     pub(super) peer: Arc<Peer>,
@@ -36,7 +36,7 @@ pub(super) struct Remote {
 /// What the task of a link is told to do.
 pub(super) enum Command {
     /// Go on over this connection, for a subscriber that has received so many messages.
-    Attach { received: u64, send: SendStream, recv: RecvStream },
+    Attach { received: u64, send: SendStream, recv: Reader },
     /// Tell when these messages are handled or undelivered, and those before them.
     Flush(Backlog, oneshot::Sender<()>),
     /// End in order.

@@ -9,7 +9,7 @@ use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quinn::{Connection, ReadToEndError, RecvStream, SendStream};
+use quinn::{Connection, RecvStream, SendStream};
 use slab::Slab;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -17,7 +17,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::site::{Site, Transmit};
 use crate::node::{
-    Core, Event, LAYER, Layer, Node, NodeId, Peer, Refusal, UNKNOWN_STREAM, Waiting,
+    Core, Event, LAYER, Layer, Node, NodeId, Peer, Reader, Refusal, UNKNOWN_STREAM, Waiting,
 };
 use crate::object::link::transfer::LARGE_MAX;
 use crate::object::link::wire::{HomeOffer, Violation};
@@ -36,7 +36,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3);
 const SNAPSHOT_MAX: usize = 256 << 20;
 
-type Streams = (SendStream, RecvStream);
+type Streams = (SendStream, Reader);
 
 pub(in crate::object) struct Network {
     pub(in crate::object) shared: Arc<Shared>,
@@ -171,7 +171,7 @@ impl Network {
             (Waker::from(neighbour.clone()), neighbour.violation.subscribe());
         while let Ok(connection) = peer.connected().await {
             let streams = if self.core.id < peer.id {
-                open(&connection, LINK).await
+                open(&connection, LINK).await.map(|(send, recv)| (send, self.core.reader(recv)))
             } else {
                 opened.recv().await
             };
@@ -206,9 +206,9 @@ impl Network {
         }
     }
 
-    async fn read_link(&self, key: u64, mut stream: RecvStream) -> Result<(), Violation> {
+    async fn read_link(&self, key: u64, mut stream: Reader) -> Result<(), Violation> {
         let mut buffer = vec![0; 32 << 10];
-        while let Ok(Some(len)) = stream.read(&mut buffer).await
+        while let Ok(len) = stream.read(&mut buffer).await
             && self.with(|site| {
                 site.handle_stream(key, &buffer[..len]).map(|()| site.is_connected(key))
             })?
@@ -249,7 +249,7 @@ impl Network {
             return neighbour.links.try_send((send, recv)).ok();
         }
         if kind != [SNAPSHOT] && kind != [LARGE] {
-            recv.stop(UNKNOWN_STREAM).ok();
+            recv.stop(UNKNOWN_STREAM);
             return send.reset(UNKNOWN_STREAM).ok();
         }
         let _place = neighbour.requests.acquire().await;
@@ -257,11 +257,11 @@ impl Network {
             let snapshot = self.shared.with(|table| table.snapshot());
             return send.write_all(&postcard::to_stdvec(&snapshot).ok()?).await.ok();
         }
-        let violation = match recv.read_to_end(self.shared.limits.state_max + (64 << 10)).await {
-            Ok(bytes) => self.with(|site| site.handle_large(neighbour.key, &bytes)).err()?,
-            Err(ReadToEndError::TooLong) => Violation::TooLarge,
-            Err(ReadToEndError::Read(_)) => return None,
-        };
+        let violation =
+            match recv.read_to_end(self.shared.limits.state_max + (64 << 10)).await.ok()? {
+                Some(bytes) => self.with(|site| site.handle_large(neighbour.key, &bytes)).err()?,
+                None => Violation::TooLarge,
+            };
         neighbour.violation.send_replace(Some(violation));
         None
     }
@@ -291,7 +291,7 @@ impl Network {
     }
 }
 
-async fn open(connection: &Connection, kind: u8) -> Option<Streams> {
+async fn open(connection: &Connection, kind: u8) -> Option<(SendStream, RecvStream)> {
     let (mut send, recv) = connection.open_bi().await.ok()?;
     send.write_all(&[LAYER, kind]).await.ok()?;
     Some((send, recv))

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
-use quinn::{Connection, RecvStream, SendStream};
+use quinn::{Connection, SendStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
@@ -15,8 +15,9 @@ use super::PAUSE;
 use super::error::MonitorError;
 use super::frames::{Answer, Opening, Request, read_report};
 use crate::node::codec::{Codec, Postcard};
+use crate::node::core::quic::Limits;
 use crate::node::peers::Peer;
-use crate::node::wire::{FrameError, MONITOR, UNKNOWN_STREAM, read_frame, write_frame};
+use crate::node::wire::{FrameError, MONITOR, Reader, UNKNOWN_STREAM, read_frame, write_frame};
 use crate::supervise::{Line, Reason, StandIn};
 use crate::sync::unique_id;
 
@@ -143,7 +144,8 @@ impl Following {
     }
 
     async fn follow_stream(&self, connection: &Connection) -> Result<Infallible, FrameError> {
-        let (mut send, mut recv) = connection.open_bi().await.map_err(|_| FrameError::Broken)?;
+        let (mut send, recv) = connection.open_bi().await.map_err(|_| FrameError::Broken)?;
+        let mut recv = Reader::new(recv, Limits::DEFAULT.send_window());
         let resumed = self.change(Table::begin_stream);
         let writing = async {
             // However this half ends, the other one ends, too, and tells why.
@@ -183,7 +185,7 @@ impl Following {
     }
 
     /// An answer for a monitor that has gone meanwhile has no effect.
-    async fn read_answers(&self, recv: &mut RecvStream) -> Result<Infallible, FrameError> {
+    async fn read_answers(&self, recv: &mut Reader) -> Result<Infallible, FrameError> {
         let remove = |monitor| self.change(|table| table.remove(monitor));
         let refuse = |monitor, error| remove(monitor).map_or((), |stage| stage.refuse(error));
         loop {

@@ -1,9 +1,9 @@
 //! What travels on a stream of the kind `MONITOR`. `docs/wire.md` has the bytes.
 
-use quinn::{RecvStream, SendStream};
+use quinn::SendStream;
 use serde::{Deserialize, Serialize};
 
-use crate::node::wire::{FrameError, write_frame};
+use crate::node::wire::{FrameError, Reader, write_frame};
 use crate::supervise::Report;
 
 /// The largest report. An [abridged](Report::abridged) one is smaller.
@@ -56,7 +56,7 @@ pub(super) async fn write_report(
 
 /// Reads the bytes that follow [`Answer::Ended`].
 pub(super) async fn read_report(
-    stream: &mut RecvStream,
+    stream: &mut Reader,
     report_bytes: usize,
 ) -> Result<Vec<u8>, FrameError> {
     if report_bytes > REPORT_BYTES_MAX {

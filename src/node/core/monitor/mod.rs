@@ -23,7 +23,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quinn::{Connection, RecvStream, SendStream};
+use quinn::{Connection, SendStream};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -33,7 +33,7 @@ use crate::node::Node;
 use crate::node::identity::{NodeId, is_name};
 use crate::node::peers::Peer;
 use crate::node::registry::Stage;
-use crate::node::wire::FrameError;
+use crate::node::wire::{FrameError, Reader};
 use crate::supervise::Line;
 use crate::sync::Waiting;
 use follow::Following;
@@ -60,7 +60,7 @@ impl Monitors {
         &self,
         peer: &Peer,
         connection: &Connection,
-        streams: (SendStream, RecvStream),
+        streams: (SendStream, Reader),
     ) -> Result<(), FrameError> {
         self.watchers.serve(&self.names, peer, connection, streams).await
     }

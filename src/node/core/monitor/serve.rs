@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quinn::{Connection, RecvStream, SendStream};
+use quinn::{Connection, SendStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
@@ -16,7 +16,7 @@ use super::frames::{Answer, Opening, Request, write_report};
 use super::names::Names;
 use crate::node::identity::NodeId;
 use crate::node::peers::Peer;
-use crate::node::wire::{FrameError, read_frame, write_frame};
+use crate::node::wire::{FrameError, Reader, read_frame, write_frame};
 use crate::supervise::{Device, DeviceID, Line, LinkMode, Message, Report};
 
 /// How long a node has to resume its monitors, once it has a connection again.
@@ -41,7 +41,7 @@ impl Watchers {
         names: &Names,
         peer: &Peer,
         connection: &Connection,
-        (send, mut recv): (SendStream, RecvStream),
+        (send, mut recv): (SendStream, Reader),
     ) -> Result<(), FrameError> {
         let (stream, resumed) = read_opening(&mut recv).await?;
         let claim = Claim::new(self, &peer.id, stream, &resumed);
@@ -68,7 +68,7 @@ impl Watchers {
 }
 
 /// Returns the number of the stream, and those of the resumed monitors.
-async fn read_opening(recv: &mut RecvStream) -> Result<(u64, BTreeSet<u64>), FrameError> {
+async fn read_opening(recv: &mut Reader) -> Result<(u64, BTreeSet<u64>), FrameError> {
     let Opening { stream, resumed } = read_frame(recv).await?;
     if resumed > MONITORS_MAX {
         return Err(FrameError::Malformed);
@@ -151,19 +151,26 @@ struct Serving<'a> {
 }
 
 impl Serving<'_> {
-    async fn run(mut self, resumed: BTreeSet<u64>, mut recv: RecvStream) -> Result<(), FrameError> {
+    async fn run(mut self, resumed: BTreeSet<u64>, mut recv: Reader) -> Result<(), FrameError> {
         for monitor in resumed {
             match self.claim.with(|devices| devices.get(&monitor).cloned())? {
                 Some(device) => self.link(monitor, &device),
-                None => write_frame(&mut self.send, &(monitor, Answer::Lost)).await?,
+                None => {
+                    let answer = (monitor, Answer::Lost);
+                    recv.read_ahead_during(write_frame(&mut self.send, &answer)).await?;
+                }
             }
         }
 
         // The read of a frame is not cancel safe, so it has a loop of its own.
         let (read, requests) = mpsc::channel(16);
         let reading = async {
-            while read.send(read_frame(&mut recv).await?).await.is_ok() {}
-            Ok(())
+            loop {
+                let request = read_frame(&mut recv).await?;
+                if recv.read_ahead_during(read.send(request)).await.is_err() {
+                    return Ok(());
+                }
+            }
         };
         tokio::select! {
             biased;

@@ -11,7 +11,7 @@ use super::congestion::CountingCubic;
 /// the memory of its node. So the default of `unhandled_max` has this small window, and each further byte widens it.
 const WINDOW_MIN: usize = 256 << 10;
 /// How many bytes all streams of a connection may have on their way, unless one stream may have more than half of it.
-const SEND_WINDOW_MIN: u64 = 10 << 20;
+const SEND_WINDOW_MIN: usize = 10 << 20;
 /// How many bytes of the membership's datagrams may be unread.
 const UNREAD_DATAGRAMS_MAX: usize = 256 << 10;
 /// How many streams another node may have here beside its subscriptions: questions, and subscriptions that are refused.
@@ -46,6 +46,11 @@ impl Limits {
         (needed + needed.div_ceil(7)).into()
     }
 
+    /// How many bytes a node sends at most, counted from the first one that has not arrived.
+    pub(in crate::node) fn send_window(self) -> usize {
+        SEND_WINDOW_MIN.max((self.window().into_inner() as usize).saturating_mul(2))
+    }
+
     fn window(self) -> VarInt {
         let window =
             WINDOW_MIN + self.unhandled_bytes.saturating_sub(Self::DEFAULT.unhandled_bytes);
@@ -77,7 +82,7 @@ pub(in crate::node) fn transport_config(limits: Limits, idle_timeout: Duration) 
         .max_concurrent_bidi_streams(limits.streams(0))
         .max_concurrent_uni_streams(OTHER_STREAMS.into())
         .stream_receive_window(limits.window())
-        .send_window(SEND_WINDOW_MIN.max(2 * limits.window().into_inner()))
+        .send_window(limits.send_window() as u64)
         // Stuck subscriptions must not use up the window of the connection, which the others need. So only that of
         // each stream limits what arrives.
         .receive_window(VarInt::MAX)

@@ -41,7 +41,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::{RecvStream, SendStream};
+use quinn::SendStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -51,7 +51,7 @@ use crate::node::core::{BoxFuture, GOODBYE};
 use crate::node::link::Request;
 use crate::node::peers::Place;
 use crate::node::reason::Ended;
-use crate::node::wire::{Question, ask_for_subscription, skip_to_end};
+use crate::node::wire::{Question, Reader, StreamEnd, ask_for_subscription, skip_to_end};
 
 /// How long a subscriber may be without a stream while its node is connected.
 const DETACHED_MAX: Duration = Duration::from_secs(10);
@@ -85,7 +85,7 @@ pub(super) struct Publishing {
 #[derive(Default)]
 struct Streams {
     send: Option<SendStream>,
-    recv: Option<RecvStream>,
+    recv: Option<Reader>,
     /// What the stream is taking.
     writing: [Bytes; 1],
     /// Without a stream: the wait for a subscriber that has [`gone`]. It outlasts the steps, which can be frequent.
@@ -263,8 +263,11 @@ async fn gone(topic: String, remote: Arc<Remote>) {
 }
 
 /// Reads what has arrived. None if the stream has broken, and 0 bytes at its end.
-async fn read_some(stream: Option<&mut RecvStream>, buffer: &mut [u8]) -> Option<usize> {
-    stream?.read(buffer).await.ok().map(|read| read.unwrap_or(0))
+async fn read_some(stream: Option<&mut Reader>, buffer: &mut [u8]) -> Option<usize> {
+    match stream?.read(buffer).await {
+        Ok(len) => Some(len),
+        Err(end) => (end == StreamEnd::Finished).then_some(0),
+    }
 }
 
 /// Writes as much as the stream takes. False if it has broken.

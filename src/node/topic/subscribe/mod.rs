@@ -235,11 +235,11 @@ impl Subscribing<'_> {
         write_frame(&mut send, &(request, terms)).await.map_err(|_| BROKEN)?;
 
         self.is_asking = self.from.peer.abilities.has_accounts();
-        let mut stream = Stream { send, recv };
+        let mut stream = Stream { send, recv: self.to.topic.core.reader(recv) };
         let (joined_at, terms) = self.read_answer(&mut stream).await?;
         match &mut self.link {
             Some(link) if link.joined_at == joined_at => link.resume(),
-            _ => self.begin_link(joined_at, terms).await?,
+            _ => stream.recv.read_ahead_during(self.begin_link(joined_at, terms)).await?,
         }
         Ok(stream)
     }

@@ -1,12 +1,9 @@
 //! One stream of a link, at the subscriber's node: reads messages, and answers what the subscriber has handled.
 
-use std::collections::VecDeque;
-use std::convert::Infallible;
-use std::io::Read;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use quinn::{ReadError, RecvStream, SendStream};
+use quinn::SendStream;
 use tokio::sync::watch;
 
 use super::arrivals::{Arrivals, Failure};
@@ -16,14 +13,14 @@ use crate::node::peers::Peer;
 use crate::node::reason::Ended;
 use crate::node::time::now;
 use crate::node::topic::subscription::{Followed, Phase};
-use crate::node::wire::{LinkEnd, skip_to_end};
+use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.
 const LOOK: Duration = Duration::from_millis(5);
 
 pub(super) struct Stream {
     pub(super) send: SendStream,
-    pub(super) recv: RecvStream,
+    pub(super) recv: Reader,
 }
 
 /// How a stream has ended.
@@ -64,7 +61,6 @@ impl Stream {
         wanted.mark_changed();
         phase.mark_changed();
         let mut is_wanted = false;
-        let mut read_ahead = VecDeque::new();
 
         // The task looks now and then how far the subscriber has come. If it has not moved, the task waits for `news`.
         // It always waits for urgent news.
@@ -104,7 +100,7 @@ impl Stream {
                     news = None;
                     link.take_news()
                 }
-                step = step(&mut self.recv, &mut read_ahead, link) => {
+                step = step(&mut self.recv, link) => {
                     news = None;
                     match step {
                         Ok(()) if link.is_news_due() => link.take_news(),
@@ -117,10 +113,15 @@ impl Stream {
             if is_wanted {
                 link.publish();
             }
-            if !requests.is_empty() && self.send.write_all(&requests).await.is_err() {
+            if !requests.is_empty() && !self.write(&requests).await {
                 return skip_to_end(&mut self.recv).await.into();
             }
         }
+    }
+
+    /// Sends requests to the publisher. False if this half of the stream has broken.
+    async fn write(&mut self, requests: &[u8]) -> bool {
+        self.recv.read_ahead_during(self.send.write_all(requests)).await.is_ok()
     }
 
     async fn fail(self, link: &mut Arrivals, from: &Followed, failure: Failure) -> Stop {
@@ -141,61 +142,26 @@ impl Stream {
 
     /// Tells the publisher how far the subscriber has come, and waits until it has ended the link.
     async fn finish(mut self, link: &mut Arrivals, request: &[u8]) -> Option<LinkEnd> {
-        link.seal().await;
+        self.recv.read_ahead_during(link.seal()).await;
         link.give_back_unbegun();
         // If this half has broken, the other one tells why.
-        self.send.write_all(&[&link.take_news(), request].concat()).await.ok();
+        self.write(&[&link.take_news(), request].concat()).await;
         self.send.finish().ok();
         skip_to_end(&mut self.recv).await
     }
 }
 
 /// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
-async fn step(
-    recv: &mut RecvStream,
-    read_ahead: &mut VecDeque<u8>,
-    link: &mut Arrivals,
-) -> Result<(), Stop> {
+async fn step(recv: &mut Reader, link: &mut Arrivals) -> Result<(), Stop> {
+    recv.set_bytes_max(link.backlog_max);
     if let Some(space) = link.free_space() {
-        let len = match read_ahead.read(space) {
-            Ok(len @ 1..) => len,
-            _ => {
-                *read_ahead = VecDeque::new();
-                or_stop(recv.read(space).await)?
-            }
-        };
+        let len = recv.read(space).await.map_err(LinkEnd::of_stream)?;
         link.add_received(len);
     }
-    let backlog_max = link.backlog_max;
     tokio::select! {
         biased;
         delivered = link.deliver() => delivered.map_err(Stop::Failed),
         // A subscriber that does not read learns of the end, too.
-        Err(stop) = read_until_end(recv, read_ahead, backlog_max) => Err(stop),
-    }
-}
-
-/// Takes up to `max` bytes out of quinn while the subscriber does not read, and waits for the end of the stream.
-///
-/// quinn keeps a piece for each packet, and closes the whole connection if a stream has more than 1,024 unread ones.
-async fn read_until_end(
-    recv: &mut RecvStream,
-    bytes: &mut VecDeque<u8>,
-    max: usize,
-) -> Result<Infallible, Stop> {
-    while bytes.len() < max {
-        let chunk = or_stop(recv.read_chunk(max - bytes.len(), true).await)?.bytes;
-        // Left to itself, the queue would grow to twice the limit.
-        bytes.reserve_exact((bytes.len() + chunk.len()).next_power_of_two().min(max) - bytes.len());
-        bytes.extend(&chunk[..]);
-    }
-    Err(recv.received_reset().await.ok().flatten().and_then(LinkEnd::from_code).into())
-}
-
-fn or_stop<R>(read: Result<Option<R>, ReadError>) -> Result<R, Stop> {
-    match read {
-        Ok(Some(read)) => Ok(read),
-        Err(ReadError::Reset(code)) => Err(LinkEnd::from_code(code).into()),
-        Ok(None) | Err(_) => Err(Stop::Broken),
+        end = recv.read_ahead() => Err(LinkEnd::of_stream(end).into()),
     }
 }

@@ -1,4 +1,6 @@
-//! Datagrams in memory. No socket of the system is opened.
+//! Datagrams in memory. No socket of the system is opened. `lost_packets` has scenarios that lose chosen datagrams.
+
+mod lost_packets;
 
 use std::collections::VecDeque;
 use std::io::{self, IoSliceMut};

@@ -14,11 +14,18 @@
 //!
 //! `docs/wire.md` has the bytes. A value on the wire never changes: an extension follows it in the same frame, and a
 //! new variant comes last.
+//!
+//! A `reader` takes the pieces of a stream out of quinn, and its `reassembly` orders them.
+
+mod reader;
+mod reassembly;
+
+pub(crate) use reader::{Reader, StreamEnd};
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quinn::{Connection, ReadError, ReadExactError, RecvStream, SendStream, VarInt, WriteError};
+use quinn::{Connection, SendStream, VarInt, WriteError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::time::timeout;
@@ -220,6 +227,12 @@ impl LinkEnd {
         VarInt::from_u64(count << 8 | u64::from(reason)).unwrap_or_else(|_| reason.into())
     }
 
+    /// Returns the end of the link, if a stream has ended with one.
+    pub(super) fn of_stream(end: StreamEnd) -> Option<Self> {
+        let StreamEnd::Reset(code) = end else { return None };
+        Self::from_code(code)
+    }
+
     pub(super) fn from_code(code: VarInt) -> Option<Self> {
         let code = code.into_inner();
         let known = [Ended::Dropped, Ended::Removed, Ended::Left, Ended::Down, Ended::Undecodable];
@@ -231,12 +244,11 @@ impl LinkEnd {
 }
 
 /// Passes over the rest of a stream. Returns the end of the link, if the stream ends with one.
-pub(super) async fn skip_to_end(stream: &mut RecvStream) -> Option<LinkEnd> {
+pub(super) async fn skip_to_end(stream: &mut Reader) -> Option<LinkEnd> {
+    let mut skipped = vec![0; 4 << 10];
     loop {
-        match stream.read_chunk(usize::MAX, true).await {
-            Ok(Some(_)) => {}
-            Err(ReadError::Reset(code)) => return LinkEnd::from_code(code),
-            Ok(None) | Err(_) => return None,
+        if let Err(end) = stream.read(&mut skipped).await {
+            return LinkEnd::of_stream(end);
         }
     }
 }
@@ -268,7 +280,7 @@ pub(super) async fn ask_for_subscription(
 }
 
 /// The largest frame.
-const FRAME_MAX: usize = 4096;
+pub(super) const FRAME_MAX: usize = 4096;
 
 /// Why a frame did not arrive, or was not sent.
 #[derive(Debug)]
@@ -287,11 +299,11 @@ impl From<WriteError> for FrameError {
     }
 }
 
-impl From<ReadExactError> for FrameError {
-    fn from(error: ReadExactError) -> Self {
-        match error {
-            ReadExactError::ReadError(ReadError::Reset(code)) => Self::Reset(code),
-            _ => Self::Broken,
+impl From<StreamEnd> for FrameError {
+    fn from(end: StreamEnd) -> Self {
+        match end {
+            StreamEnd::Reset(code) => Self::Reset(code),
+            StreamEnd::Finished | StreamEnd::Broken => Self::Broken,
         }
     }
 }
@@ -313,15 +325,13 @@ pub(super) fn encode_frame(value: &impl Serialize) -> Option<Vec<u8>> {
     Some(frame)
 }
 
-pub(super) async fn read_frame<T: DeserializeOwned>(
-    stream: &mut RecvStream,
-) -> Result<T, FrameError> {
+pub(super) async fn read_frame<T: DeserializeOwned>(stream: &mut Reader) -> Result<T, FrameError> {
     Ok(read_extended::<T, ()>(stream).await?.0)
 }
 
 /// Reads a value, and the extension behind it if the frame has one.
 pub(super) async fn read_extended<T: DeserializeOwned, E: DeserializeOwned>(
-    stream: &mut RecvStream,
+    stream: &mut Reader,
 ) -> Result<(T, Option<E>), FrameError> {
     let mut len = [0; 2];
     stream.read_exact(&mut len).await?;
