@@ -7,14 +7,14 @@ use bytes::Bytes;
 use mainspring::node::{Ended, Event, Received, TopicError, Undeliverable};
 use mainspring::{Engine, Event as EngineEvent, Seq};
 
-use super::support::{LONG, Nodes, connect};
+use super::support::{LONG, Nodes, connect, start};
 
 #[test]
 fn each_subscriber_gets_the_messages_of_all_nodes_in_order() {
     let nodes = Nodes::new();
-    let first = nodes.start("a", &[]);
-    let second = nodes.start("b", &[first.address()]);
-    let third = nodes.start("c", &[first.address()]);
+    let first = start(nodes.builder("a", &[]));
+    let second = start(nodes.builder("b", &[first.address()]));
+    let third = start(nodes.builder("c", &[first.address()]));
     let all = [&first, &second, &third];
     let topics = all.map(|node| node.topic::<(u32, u64)>("numbers").unwrap());
     let receivers = topics.each_ref().map(|topic| topic.subscribe().unwrap());

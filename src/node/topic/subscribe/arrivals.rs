@@ -31,7 +31,7 @@ pub(super) struct Arrivals {
     format: Agreed,
     handover: Handover,
     /// How many bytes the publisher sends before it waits for an acknowledgement.
-    pub(super) backlog_max: usize,
+    backlog_max: usize,
     /// The link has everything for it above this number.
     pub(super) joined_at: Seq,
     /// `incoming` may have a whole record.
@@ -113,6 +113,11 @@ impl Arrivals {
     /// How many messages of the link were taken from the streams.
     pub(super) fn received(&self) -> u64 {
         self.incoming.received()
+    }
+
+    /// Returns how many bytes the publisher can send ahead. None for a worker, whose prefetch is the only limit.
+    pub(super) fn backlog_max(&self) -> Option<usize> {
+        (!self.to.subscription.is_worker()).then_some(self.backlog_max)
     }
 
     /// Goes on with another stream.

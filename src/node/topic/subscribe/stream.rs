@@ -153,7 +153,9 @@ impl Stream {
 
 /// Reads if nothing is left to deliver, and delivers one run or gap. Cancel safe.
 async fn step(recv: &mut Reader, link: &mut Arrivals) -> Result<(), Stop> {
-    recv.set_bytes_max(link.backlog_max);
+    if let Some(bytes) = link.backlog_max() {
+        recv.set_bytes_max(bytes);
+    }
     if let Some(space) = link.free_space() {
         let len = recv.read(space).await.map_err(LinkEnd::of_stream)?;
         link.add_received(len);
