@@ -26,17 +26,19 @@
 //! The last runs of members that have left go the same way. While the queue is not empty, the inbox
 //! counts as full, so nothing passes a run that waits there. The receiver first reads what is left in the ring, which
 //! is older. Then it takes the whole queue, and reads that before it returns to the ring. The queue has at most a run
-//! for each message of the ended lanes, and one for each end.
+//! for each message of the ended lanes, and one for each end. The inbox of a pool's worker lets the runs of all its
+//! lanes overflow.
 //!
 //! *Free entries.* The receiver frees an entry as soon as it has read the entry, not at its next call: that can come
 //! late. If a lane has to wait, the dispatcher sets `capacity_requested`, passes a fence, and reads the head
 //! again. The receiver publishes its head, passes a fence, and reads `capacity_requested`. At least one of them sees
 //! what the other has written. A receiver that finds the request requests a pass.
 //!
-//! [`notices`] has the queue of notices, [`skipping`] the overflow of a skipping member, and [`stats`] what reports
-//! say.
+//! [`run`] has an entry, [`notices`] the queue of notices, [`skipping`] the overflow of a skipping member, and
+//! [`stats`] what reports say.
 
 mod notices;
+mod run;
 mod skipping;
 mod stats;
 
@@ -46,6 +48,7 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Guard, LineAligned, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
 use notices::NoticeQueue;
+pub(crate) use run::Run;
 use skipping::LossLimit;
 pub(crate) use skipping::NO_LANE;
 
@@ -66,33 +69,6 @@ const LEN_MASK: u64 = u32::MAX as u64;
 const NOT_JOINED: u64 = u64::MAX;
 /// In `destination_id`: the dispatcher does not know this inbox, or no longer.
 const NO_DESTINATION: u32 = u32::MAX;
-
-/// Adjacent messages of one lane that were handed out together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Run {
-    /// The receiver's key for the lane.
-    pub(crate) key: u32,
-    pub(crate) len: u32,
-    /// The sequence number of the first message, if the mask is 0 or has its lowest bit.
-    pub(crate) first_seq: u64,
-    /// The sequence numbers are `first_seq` plus the positions of these bits. 0 if they are adjacent.
-    pub(crate) mask: u64,
-    /// Whether the lane ends after this run.
-    pub(crate) last: bool,
-    /// In the overflow queue: the run is a broadcast to a [skipping] member.
-    pub(crate) is_skippable: bool,
-}
-
-impl Run {
-    /// Returns the sequence number of the last message. None if the run has no message.
-    fn last_seq(&self) -> Option<u64> {
-        let span = match self.mask {
-            0 => u64::from(self.len),
-            mask => u64::from(u64::BITS - mask.leading_zeros()),
-        };
-        (span > 0).then(|| self.first_seq + (span - 1))
-    }
-}
 
 /// What the dispatcher and one receiver share. The first cache line has what the fast path needs. Its writers, and the
 /// readers that ask for the receiver's progress, would disturb the other fields.

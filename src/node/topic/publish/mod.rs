@@ -13,7 +13,7 @@
 //! |---|---|
 //! | `copies`, `account` | the account of a plain subscriber, which owns its messages |
 //! | `feeder` | how jobs get into a pool |
-//! | `held`, `watch`, `in_flight` | the jobs of one worker; what is known of that worker; both, and its place in the pool |
+//! | `held`, `watch`, `in_flight` | the jobs of one worker; what is known of it; both, and its place in the pool |
 //! | `worker_link`, `local_worker` | the account of a worker on another node; the task for one on this node |
 //! | `forward` | the task for a plain subscriber on this node that needs one |
 //! | `typed` | makes accounts and jobs for the parts that know no type of messages |

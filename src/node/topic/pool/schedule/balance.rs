@@ -13,7 +13,7 @@ use crate::node::topic::pool::worker::{Occupation, Worker};
 
 /// How often a job is moved without regard to a stall.
 const MOVES_MAX: u8 = 2;
-/// After these moves, the job leaves a worker that has begun nothing for so long. Each further move multiplies the time.
+/// After these moves, a job leaves a worker that has begun nothing for so long. Each further move multiplies that.
 const FIRST_STALL: Duration = Duration::from_secs(2);
 const STALL_FACTOR: u32 = 4;
 /// A worker falls behind while it begins less than such a part of its share of the jobs.
