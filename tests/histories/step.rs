@@ -197,10 +197,18 @@ pub enum Fault {
     Cut { node: Run, other: Option<Run>, both_ways: bool },
     /// The node has another address, and then its earlier one again. Nothing arrives at the one that it has not.
     Move { node: Run },
-    /// No task of the node runs.
+    /// No task of the node runs. Afterwards the node reads its datagrams, and then its timers fire.
     Pause { node: Run },
+    /// No task of the node runs. Afterwards its timers fire before it has read its datagrams.
+    Suspend { node: Run },
     /// So many datagrams are lost, and as many are repeated later.
     Loss { percent: u8 },
     /// A subscriber does not finish its message. The network is healthy.
     Stall { sub: Sub },
+}
+
+impl Fault {
+    pub fn stops(self, run: Run) -> bool {
+        matches!(self, Self::Pause { node } | Self::Suspend { node } if node == run)
+    }
 }

@@ -174,6 +174,9 @@ impl World {
     }
 
     fn tick(&mut self) {
+        // In the first tick after a suspension, the network still does not wake the node.
+        let all = self.faults.iter().map(|(fault, _)| *fault);
+        let suspensions: Vec<_> = all.filter(|it| matches!(it, Fault::Suspend { .. })).collect();
         self.faults.retain(|(_, end_ms)| *end_ms > self.now_ms);
         let faults: Vec<_> = self.faults.iter().map(|(fault, _)| *fault).collect();
         for (&sub, subscription) in self.programs.values().flat_map(|it| &it.subscriptions) {
@@ -186,13 +189,13 @@ impl World {
         for endpoints in self.programs.values().filter_map(|it| it.endpoints.as_ref()) {
             endpoints.stall(&faults);
         }
-        if self.network.deliver(&faults) {
+        if self.network.deliver(&[&faults[..], &suspensions].concat()) {
             self.tick_ms = self.latency_ms;
         }
 
         let tick = Duration::from_millis(self.tick_ms);
         for (&node, Process { runtime, behind }) in &mut self.processes {
-            if faults.contains(&Fault::Pause { node }) {
+            if faults.iter().any(|it| it.stops(node)) {
                 *behind += tick;
                 continue;
             }
@@ -200,6 +203,7 @@ impl World {
                 if !behind.is_zero() {
                     tokio::time::advance(std::mem::take(behind)).await;
                 }
+                self.network.wake(node);
                 // The clock is paused: this sleep lets the tasks run, and moves the clock by one tick.
                 tokio::time::sleep(tick).await;
             });
@@ -212,7 +216,7 @@ impl World {
     }
 
     fn settle(&mut self) -> Result<(), String> {
-        self.faults.clear();
+        self.faults.iter_mut().for_each(|(_, end_ms)| *end_ms = 0);
         self.wait_until_quiet()?;
         self.quiet_ms = QUIET_MS;
         self.exit_where(|program| !program.is_member());

@@ -56,7 +56,7 @@ pub struct Life {
     pub inbox: usize,
     pub message_max: usize,
     pub capacity: usize,
-    pub unhandled_max: usize,
+    pub idle_timeout_ms: u64,
     pub started: Line,
     /// Where it began to end, in any way.
     pub ending: Line,
@@ -205,7 +205,7 @@ impl<'a> Facts<'a> {
                     inbox: settings.inbox,
                     message_max: settings.message_max,
                     capacity: settings.capacity,
-                    unhandled_max: settings.unhandled_max,
+                    idle_timeout_ms: settings.idle_timeout_ms,
                     started: line,
                     ending: NEVER,
                     aborted: NEVER,

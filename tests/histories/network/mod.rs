@@ -71,6 +71,14 @@ impl Network {
         self.sockets.retain(|socket| socket.node != node);
     }
 
+    /// Tells a node of the datagrams that have arrived while it was suspended.
+    pub fn wake(&self, node: Run) {
+        for socket in self.sockets.iter().filter(|it| it.node == node) {
+            let Queues { arrived, reader, .. } = &mut *socket.queues.lock();
+            reader.take_if(|_| !arrived.is_empty()).into_iter().for_each(Waker::wake);
+        }
+    }
+
     fn collect(&mut self) {
         for socket in &self.sockets {
             self.datagrams.append(&mut socket.queues.lock().sent);
@@ -110,7 +118,8 @@ impl Network {
 
             let mut queues = socket.queues.lock();
             queues.arrived.push_back(datagram);
-            if let Some(reader) = queues.reader.take() {
+            let is_suspended = faults.contains(&Fault::Suspend { node: socket.node });
+            if let Some(reader) = queues.reader.take_if(|_| !is_suspended) {
                 reader.wake();
             }
             has_delivered = true;

@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::parcel::Parcel;
 use super::player::{Player, Task};
 use super::{
     Act, Batch, Fill, Key, Note, Outcome, Part, Policy, Position, Role, Route, Start, note,
@@ -31,11 +32,11 @@ const PATIENCE: Duration = Duration::from_secs(2);
 pub struct Endpoints {
     pub players: BTreeMap<Sub, PlayerHandle>,
     node: Run,
-    topic: Topic<Job>,
-    service: Service<Job, Fill>,
+    topic: Topic<Parcel>,
+    service: Service<Parcel, Fill>,
     outlet: Arc<Mutex<Outlet>>,
     /// A task holds the lock until its runtime ends.
-    undelivered: Arc<Mutex<Receiver<Undelivered<Job>>>>,
+    undelivered: Arc<Mutex<Receiver<Undelivered<Parcel>>>>,
 }
 
 /// A player, as its program sees it.
@@ -51,10 +52,10 @@ pub struct PlayerHandle {
 type Drain = Box<dyn Fn() -> BoxFuture<'static, bool>>;
 
 enum Outlet {
-    Broadcaster(Broadcaster<Job>),
-    Publisher(Publisher<Job>),
-    OutboxToAll(Outbox, GroupTarget<Job>),
-    OutboxToOne(Outbox, GroupTarget<Job>),
+    Broadcaster(Broadcaster<Parcel>),
+    Publisher(Publisher<Parcel>),
+    OutboxToAll(Outbox, GroupTarget<Parcel>),
+    OutboxToOne(Outbox, GroupTarget<Parcel>),
 }
 
 impl Endpoints {
@@ -190,7 +191,7 @@ impl Endpoints {
 }
 
 impl Outlet {
-    fn new(node: &Node, topic: &Topic<Job>, route: Route) -> Self {
+    fn new(node: &Node, topic: &Topic<Parcel>, route: Route) -> Self {
         let with_outbox = match route {
             Route::Broadcaster => return Self::Broadcaster(topic.broadcaster()),
             Route::Publisher => return Self::Publisher(topic.publisher()),
@@ -204,6 +205,7 @@ impl Outlet {
 
     /// Returns whether the message is accepted.
     async fn send(&mut self, key: Option<Key>, job: Job) -> bool {
+        let job = Parcel::to_publish(job);
         match (self, key) {
             (Self::Broadcaster(it), _) => it.send_async(job).await.is_ok(),
             (Self::Publisher(it), Some(key)) => it.send_keyed_async(&key, job).await.is_ok(),
@@ -235,7 +237,7 @@ impl Batch {
 }
 
 /// Sends the messages of a batch, until one is refused.
-async fn publish(node: Run, topic: Topic<Job>, outlet: Arc<Mutex<Outlet>>, batch: Batch) {
+async fn publish(node: Run, topic: Topic<Parcel>, outlet: Arc<Mutex<Outlet>>, batch: Batch) {
     for nth in 1..=batch.count {
         let mut outlet = outlet.lock().await;
         let (key, job) = batch.next();
@@ -275,12 +277,13 @@ async fn publish(node: Run, topic: Topic<Job>, outlet: Arc<Mutex<Outlet>>, batch
     }
 }
 
-async fn ask(node: Run, service: Service<Job, Fill>, batch: Batch, patience_ms: Option<u64>) {
+async fn ask(node: Run, service: Service<Parcel, Fill>, batch: Batch, patience_ms: Option<u64>) {
     let mut open = JoinSet::new();
     for _ in 0..batch.count {
         let (key, job) = batch.next();
         note(Note::Asked { node, job: job.clone(), key });
         let id = job.id;
+        let job = Parcel::for_pool(job);
         let ask = match key {
             Some(key) => service.ask_keyed(&key, job),
             None => service.ask(job),
@@ -302,7 +305,7 @@ async fn ask(node: Run, service: Service<Job, Fill>, batch: Batch, patience_ms: 
     open.join_all().await;
 }
 
-fn note_report(report: Undelivered<Job>) {
+fn note_report(report: Undelivered<Parcel>) {
     let Undelivered { message, node, reason, .. } = report;
-    note(Note::Undelivered { job: message.id, to: node.life(), reason });
+    note(Note::Undelivered { job: message.job.id, to: node.life(), reason });
 }

@@ -5,14 +5,17 @@
 //! | file | content |
 //! |---|---|
 //! | `endpoints` | a program's topic and service: publishes, asks, and begins roles |
+//! | `parcel` | the message, which notes each send to a worker |
 //! | `player` | a subscriber, a worker or a server |
 //! | `script` | the choice of the steps |
 
 mod endpoints;
+mod parcel;
 mod player;
 pub mod script;
 
 pub use endpoints::Endpoints;
+pub use parcel::{Link, Ticket};
 
 use mainspring::Seq;
 use mainspring::node::{AskError, Gap, Slow, Undeliverable};
@@ -89,6 +92,8 @@ pub struct Role {
 pub enum Style {
     /// Finishes a message before it receives the next one.
     Plain,
+    /// Finishes a message before it calls `try_recv_event` again. If that finds nothing, it sleeps for this time.
+    Polling { ms: u64 },
     /// Receives all that it can get, before it has finished the earlier messages.
     Greedy,
     /// Has up to so many loans of a `Kept`, and finishes them in any order. In a stall, only the oldest one hangs.
@@ -99,10 +104,15 @@ impl Style {
     /// The player asks for a message while it holds fewer than these.
     pub fn held_max(self) -> usize {
         match self {
-            Self::Plain => 1,
+            Self::Plain | Self::Polling { .. } => 1,
             Self::Greedy => usize::MAX,
             Self::Kept { loans } => loans,
         }
+    }
+
+    /// A free player asks for a message within this time.
+    pub fn poll_ms(self) -> u64 {
+        if let Self::Polling { ms } = self { ms } else { 0 }
     }
 }
 
@@ -210,10 +220,17 @@ pub enum Note {
         job: JobId,
         outcome: Outcome,
     },
+    /// A pool has sent a job to a worker, or a request to a server.
+    Sent {
+        job: JobId,
+        ticket: Ticket,
+        link: Link,
+    },
     /// A request has no position, and no repeats.
     Received {
         sub: Sub,
         job: Job,
+        ticket: Ticket,
         position: Option<Position>,
         repeats: u32,
     },

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use mainspring::node::{Delivery, Gap};
 use mainspring::supervise::{Child, Context, Kept, LendError, Loan, Supervisor};
-use mainspring::{Event, Notice, Receiver, Reply, Seq};
+use mainspring::{Event, Notice, Receiver, Reply, Seq, TryRecvError};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use super::parcel::Parcel;
 use super::{Fill, Note, Part, Position, Refusal, Role, Style, note};
 use crate::message::{Flaw, Job, JobId, LONG_TEXTS};
 use crate::step::Sub;
@@ -29,33 +30,34 @@ pub trait Task: Send + Sync + 'static {
     fn finish(self, sub: Sub, role: Role);
 }
 
-impl Task for Delivery<Job> {
+impl Task for Delivery<Parcel> {
     fn attempt(&self) -> (JobId, u32) {
-        (self.message.id, self.repeats)
+        (self.message.job.id, self.repeats)
     }
 
     fn receive(&self, sub: Sub) {
-        let job = self.message.clone();
+        let (job, ticket) = (self.message.job.clone(), self.message.ticket);
         let position = Some(Position { node: self.node.life(), job: job.id, seq: self.seq });
-        note(Note::Received { sub, job, position, repeats: self.repeats });
+        note(Note::Received { sub, job, ticket, position, repeats: self.repeats });
     }
 
     fn finish(self, sub: Sub, _: Role) {
-        note(Note::Finished { sub, job: self.message.id, repeats: self.repeats });
+        note(Note::Finished { sub, job: self.message.job.id, repeats: self.repeats });
     }
 }
 
-impl Task for (Job, Reply<Fill>) {
+impl Task for (Parcel, Reply<Fill>) {
     fn attempt(&self) -> (JobId, u32) {
-        (self.0.id, 0)
+        (self.0.job.id, 0)
     }
 
     fn receive(&self, sub: Sub) {
-        note(Note::Received { sub, job: self.0.clone(), position: None, repeats: 0 });
+        let (job, ticket) = (self.0.job.clone(), self.0.ticket);
+        note(Note::Received { sub, job, ticket, position: None, repeats: 0 });
     }
 
     fn finish(self, sub: Sub, role: Role) {
-        let (request, reply) = self;
+        let (Parcel { job: request, .. }, reply) = self;
         let is_careless = role.part == Part::Server { is_careless: true };
         let load = match fastrand::u8(..12) {
             0 if is_careless => None,
@@ -79,7 +81,7 @@ impl Player {
     pub async fn run(self, receiver: Receiver<impl Task>) {
         let sub = self.sub;
         match self.role.style {
-            Style::Plain | Style::Greedy => self.read(receiver).await,
+            Style::Plain | Style::Polling { .. } | Style::Greedy => self.read(receiver).await,
             Style::Kept { .. } => self.supervise(Kept::new(receiver)).await,
         }
         note(Note::Closed { sub });
@@ -100,17 +102,17 @@ impl Player {
             let receives = is_open && held.len() < role.style.held_max();
             tokio::select! {
                 biased;
-                event = receiver.recv_event_async(), if receives => match event {
-                    Ok(Event::Message(seq, task)) => {
+                event = next_event(&mut receiver, role.style), if receives => match event {
+                    Some(Event::Message(seq, task)) => {
                         task.receive(sub);
                         if held.is_empty() {
                             due = self.next_due();
                         }
                         held.push_back((seq, task));
                     }
-                    Ok(Event::Notice(_, notice)) => self.note_gap(&notice),
-                    Ok(_) => {}
-                    Err(_) => is_open = false,
+                    Some(Event::Notice(_, notice)) => self.note_gap(&notice),
+                    Some(_) => {}
+                    None => is_open = false,
                 },
                 () = self.work_until(due, true), if !held.is_empty() => {
                     // A server answers in any order.
@@ -227,5 +229,17 @@ impl Player {
             sleep_until(due).await;
         }
         self.is_stalled.wait_for(|is_stalled| !(can_hang && *is_stalled)).await.unwrap();
+    }
+}
+
+/// Returns none if the receiver has closed.
+async fn next_event<T: Task>(receiver: &mut Receiver<T>, style: Style) -> Option<Event<T>> {
+    let Style::Polling { ms } = style else { return receiver.recv_event_async().await.ok() };
+    loop {
+        match receiver.try_recv_event() {
+            // Simulated time: these are the player's other duties, not a wait for an event.
+            Err(TryRecvError::Empty) => sleep(Duration::from_millis(ms)).await,
+            result => return result.ok(),
+        }
     }
 }

@@ -15,7 +15,7 @@ const IDS: [char; 4] = ['p', 'q', 'r', 's'];
 /// A hung player outlasts each time limit, and the time in which a free worker has to get a job.
 const HANG_MS: u64 = 2500;
 /// A whole batch with texts of this length needs only a few packets.
-const SHORT_LEN_MAX: usize = 500;
+pub const SHORT_LEN_MAX: usize = 500;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Theme {
@@ -41,6 +41,7 @@ const PLANNED: &[(Kind, u8, usize)] = &[
     (Script::stall, 70, 3),
     (Script::hang, 80, 3),
     (Script::restart_pool, 50, 2),
+    (Script::crowd, 40, 1),
 ];
 
 const UNPLANNED: &[(Kind, u8, usize)] = &[
@@ -50,6 +51,7 @@ const UNPLANNED: &[(Kind, u8, usize)] = &[
     (|_, node| Some(Step::DropNode { node }), 25, 1),
     (|_, node| Some(Step::Kill { node }), 40, 1),
     (|script, node| script.base.fault(Fault::Pause { node }), 20, 2),
+    (Script::suspend, 20, 2),
     (|script, node| script.base.cut(node), 35, 3),
     (Script::cut_link, 15, 1),
     (|script, node| script.base.fault(Fault::Move { node }), 15, 2),
@@ -119,6 +121,10 @@ impl Script {
         for _ in 0..self.base.pick([2, 3, 3]) {
             self.take(|script, _| script.base.start());
         }
+        // Later, a fast worker would often take all the jobs.
+        if self.base.rng.u8(..3) == 0 {
+            self.take(Self::crowd);
+        }
         for _ in 0..self.base.rng.usize(1..6) {
             self.take(Self::join);
         }
@@ -158,7 +164,7 @@ impl Script {
         self.base.world.take(Step::Settle);
     }
 
-    fn take(&mut self, kind: Kind) {
+    fn take(&mut self, kind: impl FnOnce(&mut Self, Run) -> Option<Step>) {
         match self.base.node() {
             Some(node) => self.take_on(node, kind),
             None => self.take_on(0, |script, _| script.base.start()),
@@ -214,6 +220,11 @@ impl Script {
 
     fn join(&mut self, node: Run) -> Option<Step> {
         self.base.world.programs[&node].is_member().then_some(())?;
+        let role = self.role();
+        self.begin_role(node, role)
+    }
+
+    fn role(&mut self) -> Role {
         let pool = self.base.pick(self.pools.iter().copied());
         let part = match (self.theme, self.base.rng.u8(..6)) {
             (Theme::Requests, nth) => Part::Server { is_careless: nth == 0 },
@@ -223,18 +234,19 @@ impl Script {
         let ids = self.free_ids(part);
         let may_refuse = self.has_refusals && matches!(part, Part::Worker { .. });
         let kept = Style::Kept { loans: self.base.pick([1, 3, 3]) };
-        let role = Role {
+        // Less than the quiet time after which a cluster counts as settled.
+        let polling = Style::Polling { ms: self.base.pick([30, 150, 350]) };
+        Role {
             part,
             id: self.base.rng.choice(ids).filter(|_| self.base.rng.u8(..5) > 0),
             prefetch: self.base.pick([1, 1, 2, 5, 64]),
             style: match part {
                 Part::Subscriber(_) => self.base.pick([Style::Plain, Style::Greedy]),
-                _ => self.base.pick([Style::Plain, Style::Greedy, kept]),
+                _ => self.base.pick([Style::Plain, Style::Greedy, kept, polling]),
             },
             work_ms: self.base.pick([0, 2, 10, 40]),
             refused_percent: if may_refuse { self.base.pick([0, 0, 20, 20, 100]) } else { 0 },
-        };
-        self.begin_role(node, role)
+        }
     }
 
     fn begin_role(&mut self, node: Run, role: Role) -> Option<Step> {
@@ -400,6 +412,62 @@ impl Script {
             _ => {}
         }
         Some(Step::Wait { ms: HANG_MS })
+    }
+
+    /// One node keeps slow workers busy, and each other node sends a few messages. A worker may hang meanwhile.
+    fn crowd(&mut self, busy: Run) -> Option<Step> {
+        let role = self.role();
+        role.part.team().filter(|_| self.theme != Theme::Feeds)?;
+        let role = Role {
+            id: None,
+            prefetch: self.base.pick([2, 5, 8]),
+            style: if role.style == Style::Greedy { Style::Plain } else { role.style },
+            work_ms: self.base.pick([60, 120]),
+            refused_percent: 0,
+            ..role
+        };
+        for _ in 0..self.base.pick([1, 2, 2, 3]) {
+            self.take(|script, node| {
+                script.base.world.programs[&node].is_member().then_some(())?;
+                script.begin_role(node, role)
+            });
+        }
+        self.base.world.take(Step::Settle);
+
+        // The settling has ended the programs whose nodes had ended.
+        let members = self.base.world.members();
+        members.contains(&busy).then_some(())?;
+        let batch = Batch { count: 70, pause_ms: 0, keys: 0, odd_len: 0, odd_flaw: Flaw::None };
+        self.take_on(busy, |script, node| script.send_batch(node, batch));
+        if self.base.rng.u8(..3) == 0 {
+            let fault = Fault::Stall { sub: self.next_sub - 1 };
+            self.base.world.take(Step::Fault { fault, ms: HANG_MS });
+        }
+        for quiet in members.into_iter().filter(|it| *it != busy) {
+            self.base.world.take(Step::Wait { ms: self.base.rng.u64(1..200) });
+            self.take_on(quiet, |script, node| {
+                let (count, keys) = (script.base.pick([1, 1, 3]), script.base.pick([0, 0, 0, 3]));
+                script.send_batch(node, Batch { count, keys, ..batch })
+            });
+        }
+        Some(Step::Wait { ms: HANG_MS })
+    }
+
+    /// Suspends a node while a player has one of its messages, and is about to finish it.
+    fn suspend(&mut self, node: Run) -> Option<Step> {
+        self.take(|script, other| {
+            let fault = Fault::Stall { sub: script.sub(other)? };
+            Some(Step::Fault { fault, ms: script.base.pick([150, 800]) })
+        });
+        self.take_on(node, |script, node| {
+            let batch = Batch { count: 5, pause_ms: 0, ..script.batch() };
+            script.send_batch(node, batch)
+        });
+        let ms = self.base.pick([20, 100, 500, 700]);
+        self.base.world.take(Step::Wait { ms });
+        let ms = self.base.pick([400, 1500]);
+        self.base.world.take(Step::Fault { fault: Fault::Suspend { node }, ms });
+        Some(Step::Wait { ms: ms + 300 })
     }
 
     /// Cuts one link for long. A third node keeps the two in the cluster.

@@ -6,7 +6,7 @@ use mainspring::node::{Slow, Undeliverable};
 
 use super::record::{Message, Player, Record, Seen, Visit};
 use super::requests::NOTICE_MS;
-use super::{failures, notes, outboxes, pools, recalls, teams};
+use super::{failures, notes, outboxes, pools, recalls, sends, teams};
 use crate::check::facts::NEVER;
 use crate::coverage::{cause, variant};
 use crate::log::{Entry, Log};
@@ -17,7 +17,7 @@ use crate::step::Step;
 pub const REQUIRED: &[(&str, &str)] = &[
     ("step", "Start Noise DropNode Kill Settle"),
     ("act", "Join Drop Drain Publish Ask Flush"),
-    ("fault", "Cut Move Pause Loss Stall"),
+    ("fault", "Cut Move Pause Suspend Loss Stall"),
     ("answer", "local remote"),
     ("error", "NoServer Busy Left Undeliverable Lost Unanswered BadAnswer"),
     ("abandoned", "unread held-long"),
@@ -25,10 +25,13 @@ pub const REQUIRED: &[(&str, &str)] = &[
     ("Worker", "local remote at-prefetch preferred returned gap"),
     ("job", "repeated repeated-twice finished-twice out-of-repeats in-two-pools beside-subscriber"),
     ("key", "handed-over awaited moved-at-limit"),
-    ("Server", "Plain Greedy Kept hung passed-hung-job"),
-    ("Worker", "Plain Greedy Kept hung passed-hung-job overdue throttled"),
+    ("Server", "Plain Polling Greedy Kept hung passed-hung-job"),
+    ("Worker", "Plain Polling Greedy Kept hung passed-hung-job overdue throttled"),
     ("Server recall", "busy draining key"),
     ("Worker recall", "busy draining key"),
+    ("Server wait", "moved moved-twice behind-other-node for-poll"),
+    ("Worker wait", "moved moved-twice behind-other-node for-poll with-time-limit"),
+    ("job", "finished-in-pause"),
     ("GivenBack", "same-worker other-worker"),
     ("SetAside", "other-worker"),
     ("TimedOut", "same-worker other-worker"),
@@ -155,6 +158,7 @@ impl Situations {
             let part = variant(&player.role.part);
             self.hangs(record, player);
             self.recalls(record, player);
+            self.waits(record, player);
             let is_full = teams::most_held(record, player).0 == player.role.prefetch;
             self.add_if(is_full && player.role.prefetch > 1, &part, "at-prefetch");
             for sight in &player.sights {
@@ -265,6 +269,35 @@ impl Situations {
                 None => "busy",
             };
             self.add(&subject, kind);
+        }
+    }
+
+    fn waits(&mut self, record: &Record<'_>, player: &Player<'_>) {
+        let Some(team) = player.role.part.team() else { return };
+        let subject = format!("{} wait", variant(&player.role.part));
+        for visit @ (message, receipt) in record.visits(player) {
+            let Some(stay) = sends::stays(record, visit).last() else { continue };
+            let has_limit = record.job_timeout_ms(team, message.node).is_some();
+            let ends_in_pause = has_limit
+                && receipt.finished != NEVER
+                && failures::ends_in_pause(record, visit, receipt.finished + 1);
+            self.add_if(ends_in_pause, "job", "finished-in-pause");
+            if record.may_break(team, message.node, message.line, receipt.line) {
+                continue;
+            }
+
+            self.add_if(stay.recalls > 0, &subject, "moved");
+            self.add_if(stay.recalls >= sends::MOVES_MAX, &subject, "moved-twice");
+            // Only a job that waits so long can be moved.
+            if record.ms(stay.lines.start, receipt.line) >= 200 {
+                let ahead =
+                    || record.visits(player).filter(|(_, it)| stay.lines.contains(&it.line));
+                let is_behind = ahead().any(|(it, _)| it.node != message.node);
+                let polls = player.role.style.poll_ms() > 0;
+                self.add_if(is_behind, &subject, "behind-other-node");
+                self.add_if(is_behind && has_limit, &subject, "with-time-limit");
+                self.add_if(polls && ahead().next().is_none(), &subject, "for-poll");
+            }
         }
     }
 

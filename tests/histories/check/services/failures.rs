@@ -4,20 +4,21 @@ use mainspring::node::Undeliverable;
 
 use super::record::{DELAY_MS, Message, Player, Receipt, Record, Report, Visit};
 use super::{Verdict, pools};
-use crate::log::Line;
+use crate::log::{Entry, Line};
 use crate::services::{Note, Refusal, Team};
-use crate::step::Run;
+use crate::step::{Run, Step};
 
 /// A worker that refuses each job gets one in this time, beside a better worker.
 const THROTTLE_MS: u64 = 100;
+/// No node is declared dead in a pause of this length.
+const SHORT_PAUSE_MS: u64 = 2500;
 
 pub fn check(record: &Record<'_>) -> Vec<Verdict> {
     let mut verdicts = Vec::new();
     for pool in record.pools() {
         for worker in record.team(Some(pool)) {
             for visit in record.visits(worker) {
-                verdicts
-                    .extend([time_limit(record, pool, visit), next_worker(record, pool, visit)]);
+                verdicts.extend([time_limit, pause, next_worker].map(|it| it(record, pool, visit)));
             }
             for &node in record.policies.keys() {
                 verdicts.extend([one_repeat(record, worker, node), throttle(record, worker, node)]);
@@ -36,7 +37,7 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
 
 /// Returns the time after which a job that still runs is surely repeated: `job_timeout` says how late that can be.
 pub fn overdue_ms(record: &Record<'_>, pool: Team, at: Run) -> Option<u64> {
-    record.job_timeout_ms(pool, at).map(|limit| limit + limit / 4 + 400 + DELAY_MS)
+    record.job_timeout_ms(pool, at).map(|limit| limit + limit / 100 + 400 + DELAY_MS)
 }
 
 /// Whether a worker has run a job for longer than that, over a healthy link.
@@ -130,6 +131,51 @@ fn time_limit(record: &Record<'_>, pool: Team, visit @ (message, receipt): Visit
         receipt.line,
         message.job
     );
+    Ok(())
+}
+
+/// Whether a worker has finished a job in time while the publisher was paused, and nothing else has disturbed the two.
+pub fn ends_in_pause(record: &Record<'_>, visit @ (message, receipt): Visit<'_>, to: Line) -> bool {
+    let facts = &record.facts;
+    let window = facts.window(message.line, to);
+    let mut faults = facts.faults.iter().filter(|line| window.contains(line));
+    let (Some(&paused), None) = (faults.next(), faults.next()) else { return false };
+    let Some((_, &Entry::Step(Step::Fault { fault, ms }))) = facts.log.entries().nth(paused) else {
+        unreachable!("each fault is a step")
+    };
+
+    let worker = &record.players[&receipt.sub];
+    let stays_connected = |node: &Run| {
+        let life = &facts.nodes[node];
+        ms <= SHORT_PAUSE_MS && 2 * ms <= life.idle_timeout_ms && to < life.aborted
+    };
+    fault.stops(message.node)
+        && worker.node != message.node
+        && [message.node, worker.node].iter().all(stays_connected)
+        && (paused..to).contains(&receipt.finished)
+        && record.ms(paused, receipt.finished) + DELAY_MS < ms
+        && !record.may_be_overdue(visit, to)
+}
+
+/// The acknowledgement of such a job waits in the publisher's socket. So the job is neither repeated nor timed out.
+fn pause(record: &Record<'_>, pool: Team, visit @ (message, receipt): Visit<'_>) -> Verdict {
+    let repeats = record.receipts(message, pool).filter(|it| it.repeats > receipt.repeats);
+    // A report does not name its pool.
+    let is_own = |report: &&Report<'_>| {
+        let mut others = record.pools().into_iter().filter(|it| *it != pool);
+        *report.reason == Undeliverable::TimedOut
+            && others.all(|it| !record.may_have_got(it, message, report.line))
+    };
+    let reports = message.reports.iter().filter(is_own);
+    for line in repeats.map(|it| it.line).chain(reports.map(|it| it.line)) {
+        demand!(
+            !ends_in_pause(record, visit, line),
+            "a pause is no timeout",
+            "line {line}: job {:?} was finished in time, in line {}",
+            message.job,
+            receipt.finished
+        );
+    }
     Ok(())
 }
 

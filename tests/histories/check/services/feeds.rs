@@ -9,7 +9,7 @@ use super::Verdict;
 use super::record::{Message, Player, Record, Seen};
 use crate::log::{Entry, Line};
 use crate::services::{Note, Part, Start};
-use crate::step::{Fault, Run, Step};
+use crate::step::{Run, Step};
 
 /// The longest wait of a send on a feed. The longer stalls and cuts of the histories last 2.5 s or more.
 const BLOCKED_MS_MAX: u64 = 1000;
@@ -44,7 +44,7 @@ pub fn check(record: &Record<'_>) -> Vec<Verdict> {
 fn not_blocked(record: &Record<'_>, node: Run, ms: u64, line: Line) -> Verdict {
     let window = record.facts.window(line, line);
     let is_paused = record.facts.log.entries().any(|(line, entry)| {
-        let is_pause = matches!(entry, Entry::Step(Step::Fault { fault, .. }) if *fault == Fault::Pause { node });
+        let is_pause = matches!(entry, Entry::Step(Step::Fault { fault, .. }) if fault.stops(node));
         is_pause && window.contains(&line)
     });
     demand!(

@@ -4,13 +4,16 @@
 
 use mainspring::node::{AskError, Ended, Slow, Undeliverable};
 
-use super::written::{POLICY, WORKER, act, batch, begin, join, join_as, stall};
+use super::written::{
+    POLICY, WORKER, act, batch, begin, begin_crowd, finish_in_pause, join, join_as,
+    send_beside_busy_node, stall,
+};
 use super::{judge, notes};
 use crate::log::{self, Entry, Line, Log};
 use crate::services::{
     Act, Batch, Note, Outcome, Part, Policy, Refusal, Role, Route, Start, Style,
 };
-use crate::step::{Step, Sub};
+use crate::step::{Fault, Step, Sub};
 use crate::written::{record, take};
 
 type Notes = Vec<(Line, Note)>;
@@ -256,10 +259,99 @@ fn forged_recalls_and_time_limits_are_found() {
             }),
             ("no needless repeat", |notes| {
                 let repeat = find!(notes, Note::Received { repeats: 1, .. });
-                notes[repeat].0 = notes[repeat - 1].0;
+                let mut earlier = notes[..repeat].iter().rev();
+                notes[repeat].0 =
+                    earlier.find(|(_, it)| !matches!(it, Note::Sent { .. })).unwrap().0;
             }),
             ("repeated elsewhere", |notes| reassign(notes, 2, 1)),
             ("no needless loss", |notes| report(notes, Undeliverable::TimedOut)),
+        ],
+    );
+}
+
+/// Lets the only job of node 1 begin in the last line of the notes.
+fn starve(notes: &mut Notes) {
+    let (_, Note::Published { job, .. }) = &notes[find!(notes, Note::Published { node: 1, .. })]
+    else {
+        unreachable!("the pattern is the same")
+    };
+    let id = job.id;
+    let last = notes.iter().rfind(|(_, it)| matches!(it, Note::Finished { .. })).unwrap().0;
+    let received = notes.remove(find!(notes, Note::Received { job, .. } if job.id == id)).1;
+    let finished = notes.remove(find!(notes, Note::Finished { job, .. } if *job == id)).1;
+    notes.extend([(last, received), (last + 1, finished)]);
+}
+
+#[test]
+fn forged_waits_are_found() {
+    let log = record(|world| {
+        begin_crowd(world, POLICY, Role { work_ms: 100, ..WORKER }, 2);
+        send_beside_busy_node(world, Act::Publish, 150);
+    });
+    expose(
+        &log,
+        &[
+            ("first in, first out", starve),
+            ("bounded wait", starve),
+            ("few sends", |notes| _ = notes.remove(find!(notes, Note::Sent { .. }))),
+            ("few sends", |notes| {
+                (0..3).for_each(|_| repeat(notes, find!(notes, Note::Sent { .. })))
+            }),
+        ],
+    );
+}
+
+/// Lets the job that has come to sub 2 with the first move wait at the hung sub 1, after so many sends to that worker.
+fn omit_move(notes: &mut Notes, sends: usize) {
+    let is_sent = |note: &Note, id| matches!(note, Note::Sent { job, .. } if *job == id);
+    let is_moved = |id| notes.iter().filter(|(_, it)| is_sent(it, id)).count() > 1;
+    let index = find!(notes, Note::Received { sub: 2, job, .. } if is_moved(job.id));
+    let (_, Note::Received { job, .. }) = &notes[index] else {
+        unreachable!("the pattern is the same")
+    };
+    let id = job.id;
+    let mut late =
+        vec![(notes[find!(notes, Note::Finished { sub: 1, .. })].0, notes[index].1.clone())];
+    reassign(&mut late, 2, 1);
+    conceal(notes, index);
+
+    let first = notes[find!(notes, Note::Sent { job, .. } if *job == id)].clone();
+    notes.retain(|(_, it)| !is_sent(it, id));
+    notes.extend(std::iter::repeat_n(first, sends).chain(late));
+    notes.sort_by_key(|(line, _)| *line);
+}
+
+#[test]
+fn forged_stays_at_a_hung_worker_are_found() {
+    let log = record(|world| {
+        begin_crowd(world, POLICY, Role { work_ms: 100, ..WORKER }, 2);
+        let hang = Step::Fault { fault: Fault::Stall { sub: 1 }, ms: 7000 };
+        take(world, [hang, act(Act::Publish(batch(40, 0))), Step::Wait { ms: 7500 }]);
+    });
+    // Two moves excuse a wait of 2 s at a worker that begins nothing, and no longer one.
+    expose(
+        &log,
+        &[
+            ("leaves a hung worker", |notes| omit_move(notes, 1)),
+            ("leaves a hung worker", |notes| omit_move(notes, 3)),
+            ("no idle worker", |notes| omit_move(notes, 3)),
+        ],
+    );
+}
+
+#[test]
+fn forged_timeouts_of_a_paused_publisher_are_found() {
+    let log = record(|world| finish_in_pause(world, 1));
+    expose(
+        &log,
+        &[
+            ("a pause is no timeout", |notes| report(notes, Undeliverable::TimedOut)),
+            ("a pause is no timeout", |notes| {
+                let received = notes[find!(notes, Note::Received { .. })].1.clone();
+                let mut again = vec![(notes.last().unwrap().0, received)];
+                renumber(&mut again, 0, 1);
+                notes.extend(again);
+            }),
         ],
     );
 }

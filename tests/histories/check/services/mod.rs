@@ -8,6 +8,8 @@
 //! | `pools` | repeats, and the order of a key |
 //! | `failures` | jobs that a worker gives back, sets aside, or runs beyond their time limit |
 //! | `recalls` | no job waits beside a free worker, or at a draining one |
+//! | `sends` | a job is sent only a few times before it begins |
+//! | `waits` | a job begins after a bounded number of others |
 //! | `outboxes` | a message by key or by turn goes to one pool or subscriber |
 //! | `requests` | the end of each ask |
 //! | `feeds` | what a plain subscriber sees, and that it does not block the publisher |
@@ -25,7 +27,9 @@ mod pools;
 mod recalls;
 mod record;
 mod requests;
+mod sends;
 mod teams;
+mod waits;
 mod written;
 
 pub use coverage::{REQUIRED, seen};
@@ -60,6 +64,8 @@ fn judge(log: &Log, notes: &[(Line, Note)]) -> Vec<Violation> {
         pools::check,
         failures::check,
         recalls::check,
+        sends::check,
+        waits::check,
         outboxes::check,
         requests::check,
         feeds::check,

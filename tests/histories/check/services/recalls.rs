@@ -1,19 +1,16 @@
 //! No job waits beside a free worker that could run it, or at a draining worker beside an active one.
 //!
-//! Both hold for requests and servers, too. The API does not show a recall, so the checks look at when and where each
-//! job begins.
+//! Both hold for requests and servers, too. The checks look at when and where each job begins.
 
 use super::record::{DELAY_MS, Message, Player, Receipt, Record, Visit};
 use super::teams::{self, Choice, Choices, name};
-use super::{Verdict, failures};
+use super::{Verdict, failures, sends};
 use crate::log::Line;
 use crate::services::{Key, Team};
 use crate::step::Run;
 
 /// A job waits for up to 200 ms at a busy worker, and then its recall travels.
-const RECALL_MS: u64 = 200 + DELAY_MS;
-/// What a job takes on a link beyond its text, at most.
-const OVERHEAD_BYTES: usize = 100;
+pub const RECALL_MS: u64 = 200 + DELAY_MS;
 
 /// A time in which a worker has asked for a job, and has neither got nor finished one.
 struct Idle<'a> {
@@ -99,11 +96,15 @@ impl Idle<'_> {
                 .then_some(part)
         };
 
-        // A recalled job can go to each other busy worker first.
-        let allowed_ms = RECALL_MS * (1 + self.rivals().count() as u64);
+        // A moved job can go to another worker that was idle, too. A worker that polls is free only at its next look.
+        let stops = 1 + self.rivals().count().min(sends::MOVES_MAX) as u64;
+        let allowed_ms = stops * RECALL_MS + 2 * self.worker.role.style.poll_ms();
         let is_selected = last_part(allowed_ms).is_some_and(|it| match message.key {
             Some(key) => it.has_key(message, key),
-            None => !it.is_avoided(message),
+            None => {
+                !it.is_avoided(message)
+                    && !sends::may_be_pinned(self.record, self.team, visit, it.from..to, allowed_ms)
+            }
         });
         let overdue_ms =
             message.key.and_then(|_| failures::overdue_ms(self.record, self.team, message.node));
@@ -164,17 +165,14 @@ impl Idle<'_> {
             return true;
         }
 
-        let bytes: usize = held().map(|(it, _)| it.job.text.len() + OVERHEAD_BYTES).sum();
         // A job with a key can wait behind a repeat of its key.
         let is_new = receipt.repeats == 0 && message.key.is_none();
-        // A rival keeps a job without a key, unless it holds twice as many. A refusing worker is throttled.
+        // A refusing worker is throttled, and a hung one gets no job of a rival.
         let has_claim = self.rivals().count() == 0
-            || message.key.is_some()
-                && failures::never_refuses(record, worker, message.node)
+            || failures::never_refuses(record, worker, message.node)
                 && !record.may_hang(worker, message.node, from, to);
         has_claim
             && held().count() < worker.role.prefetch
-            && bytes < record.facts.nodes[&message.node].unhandled_max
             && (is_new || held().all(|(_, it)| it.repeats == 0))
     }
 
@@ -211,8 +209,18 @@ impl Idle<'_> {
     /// Whether the worker has one rival, which hangs all the time in a job of another node.
     fn is_only_rival_stuck(&self, message: &Message<'_>) -> bool {
         let is_stuck = |rival: &Player<'_>| {
+            // A worker that has hung may take longer the next time, until it finishes a job of this node.
+            let has_hung = |line| {
+                let own = self.record.visits(rival).filter(|(job, _)| job.node == message.node);
+                let finished = own.map(|(_, it)| it.finished).filter(|it| *it < line);
+                let since = finished.fold(rival.began, Line::max);
+                self.record.may_hang(rival, message.node, since, line)
+            };
             let lasts = |(job, it): Visit<'_>| {
-                job.node != message.node && it.line <= self.from && self.to <= it.ended()
+                job.node != message.node
+                    && it.line <= self.from
+                    && self.to <= it.ended()
+                    && !has_hung(it.line)
             };
             rival.role.style.held_max() == 1
                 && self.record.is_steady(rival, message.node, self.from, self.to - 1)

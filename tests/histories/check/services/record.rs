@@ -6,11 +6,12 @@ use std::ops::Range;
 use mainspring::Seq;
 use mainspring::node::{Gap, Slow, Undeliverable};
 
+use super::sends::{self, Stays};
 use super::{Verdict, Violation};
 use crate::check::facts::{Facts, NEVER};
 use crate::log::{Entry, Line, Log};
 use crate::message::{Job, JobId};
-use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Refusal, Role, Route, Team};
+use crate::services::{Act, Fill, Key, Note, Outcome, Policy, Refusal, Role, Route, Team, Ticket};
 use crate::step::{Run, Step, Sub};
 use crate::world::TICK_MS_MAX;
 
@@ -28,6 +29,7 @@ pub struct Record<'a> {
     pub players: BTreeMap<Sub, Player<'a>>,
     pub published: BTreeMap<JobId, Message<'a>>,
     pub asked: BTreeMap<JobId, Message<'a>>,
+    pub stays: Stays,
     /// For a worker and a node with a time limit: where the worker was busy for about that long, or longer.
     long_spans: BTreeMap<(Sub, Run), Vec<Range<Line>>>,
 }
@@ -74,6 +76,7 @@ pub struct Message<'a> {
 pub struct Receipt<'a> {
     pub line: Line,
     pub sub: Sub,
+    pub ticket: Ticket,
     pub repeats: u32,
     /// Where the job was finished, or the reply was sent or dropped.
     pub finished: Line,
@@ -138,6 +141,7 @@ impl<'a> Record<'a> {
             players: BTreeMap::new(),
             published: BTreeMap::new(),
             asked: BTreeMap::new(),
+            stays: Stays::new(),
             long_spans: BTreeMap::new(),
         };
         for (line, entry) in log.entries() {
@@ -146,10 +150,15 @@ impl<'a> Record<'a> {
             }
         }
         notes.iter().try_for_each(|(line, note)| record.add_note(*line, note))?;
+        record.stays = sends::gather(&record);
         for worker in record.players.values() {
             for &node in record.policies.keys() {
                 let Some(limit) = record.limit_at(worker, node) else { continue };
-                let mut spans = record.busy_spans(worker, node);
+                let own = record.visits(worker).filter(|(it, _)| it.node == node);
+                let running = own.map(|(_, it)| it.line..it.ended().min(record.gone(worker)));
+                let mut spans: Vec<_> = running.chain(record.full_spans(worker)).collect();
+                spans.sort_by_key(|it| (it.start, it.end));
+                spans.dedup();
                 spans.retain(|it| record.ms(it.start, it.end) + DELAY_MS >= limit);
                 record.long_spans.insert((worker.sub, node), spans);
             }
@@ -157,31 +166,17 @@ impl<'a> Record<'a> {
         Ok(record)
     }
 
-    /// Returns where a worker has run each job of a node, and where other jobs have kept it from beginning one.
-    fn busy_spans(&self, worker: &Player<'_>, node: Run) -> Vec<Range<Line>> {
-        let mut running = Vec::new();
-        let mut full = Vec::<Range<Line>>::new();
+    /// Returns where a worker has held so many jobs that it could not begin another one.
+    pub fn full_spans(&self, worker: &Player<'_>) -> Vec<Range<Line>> {
+        let mut spans = Vec::new();
         let mut ends = BTreeSet::new();
-        for (message, receipt) in self.visits(worker) {
-            let end = receipt.ended().min(self.gone(worker));
-            if message.node == node {
-                running.push(receipt.line..end);
-            }
-
+        for (_, receipt) in self.visits(worker) {
             ends.retain(|(end, _)| receipt.line < *end);
-            ends.insert((end, receipt.line));
+            ends.insert((receipt.ended().min(self.gone(worker)), receipt.line));
             let is_full = ends.len() >= worker.role.style.held_max();
-            let Some(&(freed, _)) = ends.first().filter(|_| is_full) else { continue };
-            match full.last_mut() {
-                Some(last)
-                    if message.node != node && self.ms(last.end, receipt.line) <= TICK_MS_MAX =>
-                {
-                    last.end = freed;
-                }
-                _ => full.push(receipt.line..freed),
-            }
+            spans.extend(ends.first().filter(|_| is_full).map(|(freed, _)| receipt.line..*freed));
         }
-        [running, full].concat()
+        spans
     }
 
     fn add_act(&mut self, line: Line, node: Run, act: Act) {
@@ -216,7 +211,7 @@ impl<'a> Record<'a> {
                 self.asked.insert(job.id, Message::new(line, node, job, key));
             }
             Note::Numbered(it) => self.find(line, it.job)?.number(line, it.node, it.seq)?,
-            Note::Received { sub, ref job, position, repeats } => {
+            Note::Received { sub, ref job, ticket, position, repeats } => {
                 let message = self.find(line, job.id)?;
                 demand!(message.job == job, "equal values", "line {line}: job {job:?} differs");
                 if let Some(it) = position {
@@ -225,6 +220,7 @@ impl<'a> Record<'a> {
                 let receipt = Receipt {
                     line,
                     sub,
+                    ticket,
                     repeats,
                     finished: NEVER,
                     refused: None,
@@ -257,6 +253,7 @@ impl<'a> Record<'a> {
             }
             Note::Closed { sub } => self.player(sub).closed = line,
             Note::Blocked { .. }
+            | Note::Sent { .. }
             | Note::GiveBack { .. }
             | Note::Flushed { .. }
             | Note::Drained { .. } => {}
@@ -422,11 +419,19 @@ impl<'a> Record<'a> {
 
     /// Whether a node may have taken a worker for hung, at some time between two lines.
     pub fn may_hang(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> bool {
-        let Some(limit) = self.limit_at(player, at) else { return false };
+        self.limit_at(player, at).is_some() && self.facts.has_fault(from, to)
+            || self.hangs(player, at, from, to) > 0
+    }
+
+    /// How often a node may have taken a worker for hung between two lines, on a healthy network.
+    pub fn hangs(&self, player: &Player<'_>, at: Run, from: Line, to: Line) -> usize {
+        let Some(limit) = self.limit_at(player, at) else { return 0 };
         let since = self.facts.log.before(from, DELAY_MS);
         let is_long =
-            |it: &Range<Line>| since < it.end && self.ms(it.start, to) + DELAY_MS >= limit;
-        self.facts.has_fault(from, to) || self.long_spans[&(player.sub, at)].iter().any(is_long)
+            |it: &&Range<Line>| since < it.end && self.ms(it.start, to) + DELAY_MS >= limit;
+        let poll_ms = player.role.style.poll_ms();
+        let sleeps = if poll_ms + DELAY_MS >= limit { 1 + self.ms(from, to) / poll_ms } else { 0 };
+        self.long_spans[&(player.sub, at)].iter().filter(is_long).count() + sleeps as usize
     }
 
     /// How often the workers of a pool may have failed at a job before a line, without being lost.

@@ -3,9 +3,9 @@
 use mainspring::node::Slow;
 
 use super::violations;
-use crate::log::Log;
+use crate::log::{Entry, Log};
 use crate::message::Flaw;
-use crate::services::{Act, Batch, Part, Policy, Role, Route, Style};
+use crate::services::{Act, Batch, Note, Part, Policy, Role, Route, Style};
 use crate::step::{AMPLE_MS, Call, Fault, Run, Settings, Step, Sub};
 use crate::world::World;
 use crate::written::{record, settings, take};
@@ -128,4 +128,121 @@ fn a_leaving_node_does_not_wait_for_its_dropped_worker() {
         world.take(act(Act::Drop { sub: 1 }));
     });
     assert!(log.entries().all(|(line, _)| log.time_ms(line) < AMPLE_MS), "{log}");
+}
+
+/// A job takes 100 ms on average, so a full queue takes much longer than a publisher waits before a move.
+const SLOW: Role = Role { prefetch: 8, work_ms: 200, ..WORKER };
+
+/// Starts three nodes. Node 1 has the policy, and the workers are on node 3.
+pub fn begin_crowd(world: &mut World, policy: Policy, role: Role, workers: usize) {
+    for (nth, policy) in [(1, policy), (2, POLICY), (3, POLICY)] {
+        let (node, settings) = (nth.into(), Settings { capacity: 1024, ..settings(nth) });
+        take(world, [Step::Start { node, settings }, Step::Act { node, act: Act::Open(policy) }]);
+    }
+    (1..=workers).for_each(|sub| world.take(join_as(3, sub, role)));
+    world.take(Step::Settle);
+}
+
+/// Node 2 keeps the workers busy with `count` messages. Node 1 sends a single one.
+pub fn send_beside_busy_node(world: &mut World, send: fn(Batch) -> Act, count: usize) {
+    let busy = Step::Act { node: 2, act: send(Batch { odd_len: 0, ..batch(count, 0) }) };
+    take(world, [busy, Step::Wait { ms: 200 }, act(send(batch(1, 0))), Step::Wait { ms: 1000 }]);
+}
+
+#[test]
+fn the_job_of_a_quiet_publisher_begins_beside_a_busy_one() {
+    play(|world| {
+        begin_crowd(world, POLICY, SLOW, 3);
+        send_beside_busy_node(world, Act::Publish, 270);
+    });
+}
+
+#[test]
+fn the_request_of_a_quiet_asker_begins_beside_a_busy_one() {
+    play(|world| {
+        begin_crowd(world, POLICY, Role { part: Part::Server { is_careless: false }, ..SLOW }, 3);
+        send_beside_busy_node(world, |batch| Act::Ask { batch, patience_ms: None }, 270);
+    });
+}
+
+#[test]
+fn a_job_with_a_time_limit_begins_behind_those_of_another_publisher() {
+    play(|world| {
+        begin_crowd(world, Policy { job_timeout_ms: Some(1000), ..POLICY }, SLOW, 1);
+        send_beside_busy_node(world, Act::Publish, 110);
+    });
+}
+
+#[test]
+fn a_time_limit_sends_no_job_again() {
+    let log = play(|world| {
+        begin_crowd(
+            world,
+            Policy { job_timeout_ms: Some(1000), ..POLICY },
+            Role { prefetch: 64, ..SLOW },
+            1,
+        );
+        world.take(act(Act::Publish(batch(40, 0))));
+    });
+    let sends = log.entries().filter(|(_, it)| matches!(it, Entry::Note(Note::Sent { .. })));
+    assert_eq!(sends.count(), 40, "{log}");
+}
+
+/// Two workers look for jobs in turns, once a second each. Node 1 sends one job before a look of each.
+fn poll_in_turns(job_timeout_ms: Option<u64>, keys: u8) {
+    const WAIT_MS: u64 = 15_500;
+    let role = Role { style: Style::Polling { ms: 1000 }, prefetch: 1, work_ms: 0, ..WORKER };
+    let log = play(|world| {
+        begin(world, Policy { job_timeout_ms, ..POLICY });
+        take(world, [Step::Settle, join_as(2, 1, role), Step::Wait { ms: 500 }]);
+        take(world, [join_as(2, 2, role), Step::Settle]);
+        for _ in 0..2 {
+            take(world, [act(Act::Publish(batch(1, keys))), Step::Wait { ms: WAIT_MS }]);
+        }
+        // A drain ends the moves of a job that has not begun, so that the checks can say what it has waited for.
+        take(world, [Step::Act { node: 2, act: Act::Drain { sub: 1 } }, Step::Wait { ms: 3000 }]);
+    });
+
+    // The checks allow a further send for each time that a worker seems to hang.
+    let mut published_ms = 0;
+    for (line, entry) in log.entries() {
+        match entry {
+            Entry::Note(Note::Published { .. }) => published_ms = log.time_ms(line),
+            Entry::Note(Note::Sent { .. }) => {
+                assert!(log.time_ms(line) < published_ms + 5000, "{log}line {line} is too late");
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn workers_that_poll_get_each_job() {
+    poll_in_turns(None, 0);
+}
+
+#[test]
+fn workers_that_poll_less_often_than_the_time_limit_get_each_job() {
+    poll_in_turns(Some(200), 0);
+}
+
+#[test]
+fn workers_that_poll_less_often_than_the_time_limit_get_each_job_with_a_key() {
+    poll_in_turns(Some(200), 1);
+}
+
+/// The limit is 1 s. The worker finishes a job after 0.7 s, while node 1 is suspended from 0.6 s to 2.6 s.
+pub fn finish_in_pause(world: &mut World, redeliver: u32) {
+    begin(world, Policy { job_timeout_ms: Some(1000), redeliver, ..POLICY });
+    let stall = Step::Fault { fault: Fault::Stall { sub: 1 }, ms: 700 };
+    take(world, [join_as(2, 1, WORKER), Step::Settle, stall, act(Act::Publish(batch(1, 0)))]);
+    let pause = Step::Fault { fault: Fault::Suspend { node: 1 }, ms: 2000 };
+    take(world, [Step::Wait { ms: 600 }, pause, Step::Wait { ms: 3000 }]);
+}
+
+#[test]
+fn a_job_that_is_finished_while_its_publisher_is_paused_does_not_time_out() {
+    for redeliver in [0, 1] {
+        play(|world| finish_in_pause(world, redeliver));
+    }
 }
