@@ -388,8 +388,11 @@ impl InFlight {
 
     /// Tells the pool what has changed, so that the worker has credit again.
     pub(super) fn update(&mut self) {
-        if !self.abilities.has_queries() && !self.finished.is_empty() {
-            self.watch.note_progress(self.finished.len() as u64);
+        if !self.finished.is_empty() {
+            if !self.abilities.has_queries() {
+                self.watch.note_progress(self.finished.len() as u64);
+            }
+            self.watch.note_finished();
         }
         self.health.occupation = self.watch.occupation();
         self.health.begun_total = self.watch.begun_total();

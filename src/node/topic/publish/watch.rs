@@ -14,6 +14,8 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 const WHOLE_TICK: Tick = 2;
 /// At a worker without queries, a recall finds out whether a job has begun after such a part of its time limit.
 const PROBES_PER_LIMIT: Tick = 8;
+/// A worker that was stuck and has gone on may stall so many times as long before it is stuck again.
+const STUCK_FACTOR: Tick = 4;
 
 /// A count of ticks.
 pub(super) type Tick = u64;
@@ -41,6 +43,9 @@ pub(super) struct Watch {
     begun_total: u64,
     /// For how long the worker has begun no job, although the publisher waits for that.
     stalled: Tick,
+    /// After how many time limits of such a stall the worker is stuck. Without its growth, a job could go back and
+    /// forth for ever between workers that always take longer than the limit to ask for their next job.
+    limits_until_stuck: Tick,
 }
 
 impl Watch {
@@ -54,6 +59,7 @@ impl Watch {
             last_total: None,
             begun_total: 0,
             stalled: 0,
+            limits_until_stuck: 1,
         }
     }
 
@@ -101,7 +107,15 @@ impl Watch {
     /// The worker does not hang, and has begun so many further jobs.
     pub(super) fn note_progress(&mut self, begun: u64) {
         self.begun_total = self.begun_total.wrapping_add(begun);
+        if self.is_stuck() {
+            self.limits_until_stuck = self.limits_until_stuck.saturating_mul(STUCK_FACTOR);
+        }
         self.stalled = 0;
+    }
+
+    /// The worker has finished a job of this publisher.
+    pub(super) fn note_finished(&mut self) {
+        self.limits_until_stuck = 1;
     }
 
     pub(super) fn occupation(&self) -> Option<Occupation> {
@@ -127,9 +141,10 @@ impl Watch {
         self.limit.is_some()
     }
 
-    /// Whether the worker has been stalled for a whole time limit.
+    /// Whether the worker has been stalled for a whole time limit, or for longer if it was stuck before.
     pub(super) fn is_stuck(&self) -> bool {
-        self.limit.is_some_and(|limit| self.stalled >= limit)
+        self.limit
+            .is_some_and(|limit| self.stalled >= limit.saturating_mul(self.limits_until_stuck))
     }
 
     /// Whether a job has exceeded its time limit. Without an answer, the limit also counts for a job that may wait.
