@@ -102,7 +102,14 @@ fn exactness(record: &Record<'_>, message: &Message<'_>) -> Verdict {
         record.may_have_got(pool, message, last.line)
             && !record.team(Some(pool)).any(has_surely_finished)
     });
-    let mut most = subscribers.count() + pools.count();
+    // A late subscriber that was declared dead goes on after its last number, so it can get a retained message again.
+    let replays = |player: &Player<'_>| {
+        let window = record.facts.window(line, last.line);
+        let faults = record.facts.faults.iter().filter(|it| window.contains(it));
+        let is_late = player.role.part != Part::Subscriber(Start::Now);
+        if is_late && record.policies[&node].retain > 0 { faults.count() } else { 0 }
+    };
+    let mut most = subscribers.map(|it| 1 + replays(it)).sum::<usize>() + pools.count();
     if record.sends_to_one(node) {
         most = most.min(usize::from(!record.players.values().any(has_surely_finished)));
     }
