@@ -214,8 +214,14 @@ fn a_status_arrives_unless_it_names_jobs_that_were_not_sent() {
     let mut link = Link::new(0);
     (1..=3).for_each(|seq| link.push(seq));
     link.write();
-    let status = Status { query: 2, begun_below: 3, begun_total: u64::MAX, is_idle: true };
-    assert_eq!(status.to_request()[..4], [22, 13, 2, 3]);
+    let status = Status {
+        query: 2,
+        begun_below: 3,
+        begun_total: u64::MAX,
+        others_waiting: 9,
+        is_idle: true,
+    };
+    assert_eq!(status.to_request()[..4], [22, 14, 2, 3]);
     assert_eq!(link.outgoing.handle_data(&status.to_request()), Ok(vec![Request::Status(status)]));
     let ahead = Status { begun_below: 4, ..status };
     assert_eq!(link.outgoing.handle_data(&ahead.to_request()), Err(Malformed));

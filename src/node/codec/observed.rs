@@ -10,7 +10,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::tuples::{Form, Unfilled, note};
+use super::tuples::{Form, Kind, Unfilled, note};
 
 type Name = &'static str;
 type Names = &'static [&'static str];
@@ -33,11 +33,11 @@ impl<'o> Observer<'o> {
     }
 
     fn visitor<V>(self, inner: V) -> ObservedVisitor<'o, V> {
-        self.tuple(inner, false, 0)
+        self.tuple(inner, Kind::Plain, 0)
     }
 
-    fn tuple<V>(self, inner: V, is_named: bool, fields: usize) -> ObservedVisitor<'o, V> {
-        ObservedVisitor { inner, observer: self, is_named, fields }
+    fn tuple<V>(self, inner: V, kind: Kind, fields: usize) -> ObservedVisitor<'o, V> {
+        ObservedVisitor { inner, observer: self, kind, fields }
     }
 }
 
@@ -50,7 +50,7 @@ struct Observed<'o, T> {
 struct ObservedVisitor<'o, V> {
     inner: V,
     observer: Observer<'o>,
-    is_named: bool,
+    kind: Kind,
     /// How many fields the tuple has. 0 for any other value.
     fields: usize,
 }
@@ -90,7 +90,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Observed<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.inner.deserialize_tuple(len, self.observer.tuple(visitor, false, len))
+        self.inner.deserialize_tuple(len, self.observer.tuple(visitor, Kind::Plain, len))
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -99,7 +99,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Observed<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.inner.deserialize_tuple_struct(name, len, self.observer.tuple(visitor, true, len))
+        self.inner.deserialize_tuple_struct(
+            name,
+            len,
+            self.observer.tuple(visitor, Kind::Struct(name), len),
+        )
     }
 
     fn is_human_readable(&self) -> bool {
@@ -143,13 +147,8 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for ObservedVisitor<'_, V> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        let Self { inner, observer, is_named, fields } = self;
-        inner.visit_seq(Elements {
-            inner: access,
-            observer,
-            form: Form { is_named, len: 0 },
-            fields,
-        })
+        let Self { inner, observer, kind, fields } = self;
+        inner.visit_seq(Elements { inner: access, observer, form: Form { kind, len: 0 }, fields })
     }
 }
 
@@ -231,6 +230,6 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Observed<'_, A> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.inner.tuple_variant(len, self.observer.tuple(visitor, true, len))
+        self.inner.tuple_variant(len, self.observer.tuple(visitor, Kind::Variant, len))
     }
 }

@@ -66,13 +66,20 @@ impl Owner {
     }
 }
 
-/// What a writer and a reader both know of a tuple.
-#[derive(Clone, Copy, PartialEq, Hash)]
+/// What a reader knows of a tuple.
+#[derive(Clone, Copy, PartialEq)]
 pub(super) struct Form {
-    /// It is a tuple struct or a tagged variant.
-    pub(super) is_named: bool,
+    pub(super) kind: Kind,
     /// How many elements were written.
     pub(super) len: usize,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    Plain,
+    Struct(&'static str),
+    /// A tagged variant.
+    Variant,
 }
 
 /// The last element that a tuple has written.
@@ -107,9 +114,17 @@ impl Last {
             && !has_moved
     }
 
-    fn may_come_from(&self, field: &Unfilled) -> bool {
-        field.tuple == Form { is_named: self.name.is_some(), len: self.len }
-            && self.element.may_come_from(&field.element)
+    /// Returns whether this element, which is one of `all`, can have been in the `field`.
+    fn may_come_from(&self, field: &Unfilled, all: &[Self]) -> bool {
+        let is_of_tuple = match field.tuple.kind {
+            Kind::Plain => self.name.is_none(),
+            // A struct can have another name for writing.
+            Kind::Struct(name) if all.iter().any(|it| it.name == Some(name)) => {
+                self.name == Some(name)
+            }
+            Kind::Struct(_) | Kind::Variant => self.name.is_some(),
+        };
+        is_of_tuple && self.len == field.tuple.len && self.element.may_come_from(&field.element)
     }
 }
 
@@ -154,7 +169,7 @@ pub(super) fn compare(original: &[Last], copy: &[Last], unfilled: &[Unfilled]) -
             Likeness::Equal
         } else if !copy.iter().any(|it| last.may_be(it)) {
             Likeness::Changed
-        } else if unfilled.iter().any(|field| last.may_come_from(field)) {
+        } else if unfilled.iter().any(|field| last.may_come_from(field, original)) {
             Likeness::Ambiguous
         } else {
             Likeness::Equal

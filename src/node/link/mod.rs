@@ -94,6 +94,8 @@ pub struct Status {
     pub begun_below: u64,
     /// How many jobs of all publishers the worker has begun.
     pub begun_total: u64,
+    /// How many jobs of other publishers wait at the worker.
+    pub others_waiting: u64,
     /// The worker has asked for a job, and has none to begin.
     pub is_idle: bool,
 }
@@ -102,7 +104,8 @@ impl Status {
     /// Returns the bytes of the request that carries the status.
     pub fn to_request(self) -> Vec<u8> {
         let mut rest = Vec::new();
-        for number in [self.begun_below, self.begun_total, self.is_idle.into()] {
+        for number in [self.begun_below, self.begun_total, self.others_waiting, self.is_idle.into()]
+        {
             varint::put(&mut rest, number);
         }
         let mut request = Vec::new();
@@ -115,6 +118,7 @@ impl Status {
             query: take_number(body)?,
             begun_below: take_number(body)?,
             begun_total: take_number(body)?,
+            others_waiting: take_number(body)?,
             is_idle: take_number(body)? != 0,
         })
     }

@@ -228,3 +228,22 @@ fn a_full_reader_still_takes_the_repeated_packets() {
         }
     });
 }
+
+/// A query waits behind the jobs before it, and that must not count as the silence of their worker.
+#[test]
+fn the_transfer_of_large_jobs_does_not_count_for_their_time_limit() {
+    const JOBS: usize = 12;
+    run(DEFAULT_UNHANDLED_MAX, async |pair| {
+        let theirs = pair.far.topic::<Bytes>("jobs").unwrap();
+        let mut worker = theirs.subscribe_options().pool("workers").open().unwrap();
+        tokio::spawn(async move { while worker.recv_async().await.is_ok() {} });
+
+        let options =
+            pair.near.topic_options().job_timeout(Duration::from_millis(200)).redeliver(0);
+        let jobs = options.open::<Bytes>("jobs").unwrap();
+        jobs.wait_for_subscribers(1).await.unwrap();
+        jobs.broadcaster().send_batch(vec![Bytes::from(vec![0; 256 << 10]); JOBS]).unwrap();
+        jobs.flush().await;
+        assert_eq!(jobs.stats().undelivered, 0);
+    });
+}

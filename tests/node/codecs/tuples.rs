@@ -115,6 +115,15 @@ fn types_tell_the_fields_of_a_tuple_without_an_address_apart() {
 }
 
 #[test]
+fn the_omitted_field_of_one_struct_refuses_no_other_struct() {
+    messages! {
+        struct Span(Option<u32>, Option<u32>);
+        struct Item(u8, u8, #[serde(default, skip_serializing_if = "Option::is_none")] Option<u32>);
+    }
+    kept((Item(1, 2, None), vec![Span(None, Some(3))]));
+}
+
+#[test]
 fn a_function_that_reads_or_writes_a_field_hides_no_move() {
     mod plain {
         use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,6 +1,6 @@
 //! A stuck or lost worker does not use up the limits of its pool, and the limits hide no job.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mainspring::Receiver;
@@ -91,6 +91,27 @@ fn a_stuck_worker_takes_no_patience_from_the_others() {
         });
         (0..200).for_each(|_| assert_eq!(next(&mut quick).len(), 50));
         assert!((11..20).contains(&jobs.stats().undelivered));
+    }
+}
+
+#[test]
+fn a_key_that_waits_for_its_stuck_former_owner_takes_no_patience_from_other_keys() {
+    let (here, there) = pair();
+    let options = here.topic_options().slow(Slow::Skip).patience(Duration::from_secs(1));
+    let jobs = options.capacity(8).open("jobs").unwrap();
+    let (mut stuck, mut publisher) = (worker(&there, "w", 1), jobs.publisher());
+    publisher.send_keyed("held", job(1)).unwrap();
+    next(&mut stuck);
+
+    // The later process owns all keys of the id. A patience for each job would exceed `LONG`.
+    let mut quick = worker(&here, "w", 1);
+    done(jobs.wait_for_subscribers(2)).unwrap();
+    let began = Instant::now();
+    for _ in 0..100 {
+        publisher.send_keyed("held", job(1)).unwrap();
+        publisher.send_keyed("other", job(3)).unwrap();
+        assert_eq!(next(&mut quick).len(), 3);
+        assert!(began.elapsed() < LONG);
     }
 }
 

@@ -97,18 +97,21 @@ fn the_job_of_a_quiet_publisher_leaves_a_stuck_worker_while_no_worker_is_idle() 
 }
 
 #[test]
-fn an_idle_worker_gets_only_its_share_of_the_recalled_jobs() {
+fn each_worker_that_joins_gets_one_of_the_recalled_jobs() {
     far_and_near(|here, there| {
-        let (mut old, jobs) = (worker(there, "a", 64), here.topic::<u32>("jobs").unwrap());
+        let (mut first, jobs) = (worker(there, "a", 64), here.topic::<u32>("jobs").unwrap());
         let mut publisher = jobs.publisher();
         (0..41).for_each(|job| publisher.send(job).unwrap());
-        assert_eq!(next(&mut old).message, 0);
-        until(|| old.len() == 40);
+        assert_eq!(next(&mut first).message, 0);
+        until(|| first.len() == 40);
 
-        let mut new = worker(there, "a", 64);
-        assert_eq!(next(&mut new).message, 1);
-        assert!(matches!(held(&jobs)[..], [1, 20 | 21]), "{:?}", held(&jobs));
-        assert!(next(&mut old).message > 20);
+        // Each worker stays in its first job. One more may wait there, and the others wait in the pool.
+        let mut workers = vec![first];
+        for _ in 0..5 {
+            workers.push(worker(there, "a", 64));
+            next(workers.last_mut().unwrap());
+            assert!(held(&jobs).iter().all(|held| *held <= 2), "{:?}", held(&jobs));
+        }
     });
 }
 

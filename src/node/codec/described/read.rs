@@ -11,7 +11,7 @@ use crate::node::codec::depth::{Depth, on_large_stack};
 use crate::node::codec::error::{Error, Result};
 use crate::node::codec::message::Message;
 use crate::node::codec::tokens::{Number, Token};
-use crate::node::codec::tuples::{Form, Unfilled, note};
+use crate::node::codec::tuples::{Form, Kind, Unfilled, note};
 
 type Names = &'static [&'static str];
 
@@ -108,11 +108,11 @@ impl<'de> Reader<'de> {
     /// Gives the next value to the visitor of a tuple with so many fields.
     fn tuple<V: Visitor<'de>>(
         &mut self,
-        is_named: bool,
+        kind: Kind,
         fields: usize,
         visitor: V,
     ) -> Result<V::Value> {
-        let form = Form { is_named, len: 0 };
+        let form = Form { kind, len: 0 };
         match self.input.next()? {
             Token::Some => self.nested(|reader| visitor.visit_some(reader)),
             Token::Array => self
@@ -284,16 +284,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {
-        self.tuple(false, len, visitor)
+        self.tuple(Kind::Plain, len, visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &'static str,
         len: usize,
         visitor: V,
     ) -> Result<V::Value> {
-        self.tuple(true, len, visitor)
+        self.tuple(Kind::Struct(name), len, visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -455,7 +455,7 @@ impl<'de> de::VariantAccess<'de> for &mut Reader<'de> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {
-        self.tuple(true, len, visitor)
+        self.tuple(Kind::Variant, len, visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {

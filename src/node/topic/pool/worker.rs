@@ -50,6 +50,10 @@ pub(in crate::node::topic) struct Health {
     /// How many of the jobs that it holds are known to have begun.
     pub(in crate::node::topic) running: usize,
     pub(in crate::node::topic) waiting: Waiting,
+    /// How many jobs of this publisher it has finished between the last two ticks.
+    pub(in crate::node::topic) finished_lately: usize,
+    /// How many jobs of other publishers waited there at its last answer.
+    pub(in crate::node::topic) others_waiting: usize,
 }
 
 /// What a worker did at its last answer. In the order of preference for a job that was moved.

@@ -197,6 +197,11 @@ impl InFlight {
         }
     }
 
+    /// The stream has taken a part of the jobs in front of a question.
+    pub(super) fn note_transfer(&mut self) {
+        self.watch.note_transfer();
+    }
+
     /// Returns the questions that a new stream has to repeat.
     pub(super) fn open_questions(&self) -> impl Iterator<Item = Question> + use<> {
         let recall = self.recall.map(|(jobs, _)| Question::Recall(jobs));
@@ -210,7 +215,7 @@ impl InFlight {
 
     /// Returns the cause of a recall, if one is due.
     fn tick(&mut self) -> Option<Recall> {
-        self.watch.tick(self.held.has_unbegun() || self.health.is_paused);
+        self.watch.tick(self.held.has_unbegun() || self.health.is_paused, self.held.len() > 0);
         self.health.has_just_refused = false;
         while let Some((index, job)) = self.held.pop_if(|since| self.watch.is_overdue(since)) {
             self.overdue.push(index);
@@ -389,13 +394,9 @@ impl InFlight {
     /// Tells the pool what has changed, so that the worker has credit again.
     pub(super) fn update(&mut self) {
         if !self.finished.is_empty() {
-            if !self.abilities.has_queries() {
-                self.watch.note_progress(self.finished.len() as u64);
-            }
-            self.watch.note_finished();
+            self.watch.note_finished(self.finished.len());
         }
-        self.health.occupation = self.watch.occupation();
-        self.health.begun_total = self.watch.begun_total();
+        self.watch.report(&mut self.health);
         self.health.running = self.held.count_running();
         self.health.waiting = self.held.waiting();
         self.health.overdue = self.overdue.len();

@@ -135,7 +135,10 @@ impl Publishing {
                 }
                 Step::Read(Some(0)) => ControlFlow::Break(self.subscribers_reason),
                 Step::Read(Some(len)) => self.hear(&requests[..len]),
-                Step::Written(true) => ControlFlow::Continue(()),
+                Step::Written(true) => {
+                    self.account.note_written();
+                    ControlFlow::Continue(())
+                }
                 Step::Written(false) => {
                     // The subscriber may still say how far it has come.
                     (streams.send, streams.writing) = (None, [Bytes::new()]);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::node::link::Status;
-use crate::node::topic::pool::{Occupation, Wait};
+use crate::node::topic::pool::{Health, Occupation, Wait};
 
 /// The least time between two ticks.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -46,6 +46,10 @@ pub(super) struct Watch {
     /// After how many time limits of such a stall the worker is stuck. Without its growth, a job could go back and
     /// forth for ever between workers that always take longer than the limit to ask for their next job.
     limits_until_stuck: Tick,
+    /// How many jobs of this publisher the worker has finished since the last tick, and in the tick before.
+    finished: usize,
+    finished_lately: usize,
+    others_waiting: usize,
 }
 
 impl Watch {
@@ -60,6 +64,9 @@ impl Watch {
             begun_total: 0,
             stalled: 0,
             limits_until_stuck: 1,
+            finished: 0,
+            finished_lately: 0,
+            others_waiting: 0,
         }
     }
 
@@ -67,9 +74,12 @@ impl Watch {
         self.now
     }
 
-    /// `is_awaited` says that the worker has to begin a job of this publisher, or to pass recalled ones.
-    pub(super) fn tick(&mut self, is_awaited: bool) {
+    /// `is_awaited` says that the worker has to begin a job of this publisher, or to pass recalled ones. This may be
+    /// the last tick for a long time, unless the worker `holds_jobs`.
+    pub(super) fn tick(&mut self, is_awaited: bool, holds_jobs: bool) {
         self.now += 1;
+        self.finished_lately = if holds_jobs { self.finished } else { 0 };
+        self.finished = 0;
         self.stalled = if is_awaited { self.stalled + 1 } else { 0 };
         if self.is_silent() {
             self.occupation = Some(Occupation::Still);
@@ -96,6 +106,7 @@ impl Watch {
         if begun != Some(0) {
             self.note_progress(begun.unwrap_or(0));
         }
+        self.others_waiting = status.others_waiting.min(u32::MAX.into()) as usize;
         self.occupation = Some(match begun {
             _ if status.is_idle => Occupation::Idle,
             Some(1..) => Occupation::Moving,
@@ -113,17 +124,28 @@ impl Watch {
         self.stalled = 0;
     }
 
-    /// The worker has finished a job of this publisher.
-    pub(super) fn note_finished(&mut self) {
+    /// The worker has finished so many jobs of this publisher.
+    pub(super) fn note_finished(&mut self, jobs: usize) {
+        if self.occupation.is_none() {
+            self.note_progress(jobs as u64);
+        }
+        self.note_transfer();
+        self.finished = self.finished.saturating_add(jobs);
         self.limits_until_stuck = 1;
     }
 
-    pub(super) fn occupation(&self) -> Option<Occupation> {
-        self.occupation
+    /// Jobs still get through. An open query may only wait behind large ones, so its time begins again.
+    pub(super) fn note_transfer(&mut self) {
+        self.query = self.query.map(|(count, _)| (count, self.now));
+        self.stalled = 0;
     }
 
-    pub(super) fn begun_total(&self) -> u64 {
-        self.begun_total
+    /// Writes what the pool has to know of the worker.
+    pub(super) fn report(&self, health: &mut Health) {
+        health.occupation = self.occupation;
+        health.begun_total = self.begun_total;
+        health.finished_lately = self.finished_lately;
+        health.others_waiting = self.others_waiting;
     }
 
     /// Whether a query has had no answer for a whole tick.

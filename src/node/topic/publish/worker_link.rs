@@ -180,6 +180,13 @@ impl Source for WorkerLink {
         self.outgoing.next_write()
     }
 
+    fn note_written(&mut self) {
+        // A stream that is cut still takes the jobs behind a question, up to its window. That proves nothing.
+        if self.outgoing.has_unwritten() {
+            self.in_flight.note_transfer();
+        }
+    }
+
     fn resume(&mut self, received: u64) -> Result<(), Malformed> {
         self.outgoing.resume(received)?;
         self.in_flight.open_questions().for_each(|it| ask(&mut self.outgoing, it));

@@ -153,11 +153,13 @@ impl Handover {
     /// Returns the answer to a query. The publisher must get it behind the rejections of the jobs that were recalled.
     pub(in crate::node::topic) fn status(&self, query: u64, activity: &Activity) -> Status {
         let decided = self.sink.decided().min(self.placed);
+        let unread = self.sink.unread_in_all_lanes();
         Status {
             query,
             begun_below: decided + self.gaps_before(decided),
             begun_total: activity.begun(),
-            is_idle: activity.is_idle() && self.sink.has_empty_receiver(),
+            others_waiting: unread.saturating_sub(self.sink.unread()),
+            is_idle: activity.is_idle() && unread == 0,
         }
     }
 

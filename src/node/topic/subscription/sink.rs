@@ -53,8 +53,8 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
 
     fn unread(&self) -> u64;
 
-    /// Whether no lane of the subscriber has an unread message.
-    fn has_empty_receiver(&self) -> bool;
+    /// Returns how many unread messages all lanes of the subscriber have.
+    fn unread_in_all_lanes(&self) -> u64;
 
     fn is_closed(&self) -> bool;
 
@@ -124,8 +124,8 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
         self.0.len() as u64
     }
 
-    fn has_empty_receiver(&self) -> bool {
-        self.0.address().unread() == 0
+    fn unread_in_all_lanes(&self) -> u64 {
+        self.0.address().unread()
     }
 
     fn is_closed(&self) -> bool {

@@ -18,6 +18,8 @@ const FIRST_STALL: Duration = Duration::from_secs(2);
 const STALL_FACTOR: u32 = 4;
 /// A worker falls behind while it begins less than such a part of its share of the jobs.
 const SLOWNESS: u64 = 4;
+/// A worker takes a further moved job for so many jobs of other publishers that wait there.
+const OTHERS_PER_JOB: usize = 4;
 /// The links of several workers can want a survey in each tick. One is enough.
 const SURVEY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -120,8 +122,11 @@ impl Schedule {
             // An earlier release does not say. With a smaller difference, jobs would go back and forth.
             None => 2 * other.load() <= holder.load(),
         };
-        let is_better =
-            |other: &Worker| is_overtaken || is_idle(other) && self.credit_for(other, job.tag) > 0;
+        // An idle worker first gets the jobs that wait here.
+        let needs_job = |other: &Worker| {
+            self.unkeyed.is_empty() && is_idle(other) && self.credit_for(other, job.tag) > 0
+        };
+        let is_better = |other: &Worker| is_overtaken || needs_job(other);
         job.tag.key.is_none() && self.rivals(job, holder).any(is_better)
     }
 
@@ -132,8 +137,8 @@ impl Schedule {
 
     /// Chooses the worker for a job that was moved, among those that are `free`. None if the job has to wait here.
     ///
-    /// A worker gets no more than its even share of all waiting jobs. Otherwise it would get all that were recalled,
-    /// and they would have to move again when their last worker is free.
+    /// A worker gets only what it will soon begin. The other jobs stay here, where the next free worker can have them
+    /// without a further move.
     pub(super) fn choose_for_moved(
         &self,
         free: impl Iterator<Item = usize> + Clone,
@@ -144,17 +149,18 @@ impl Schedule {
         };
         let best = free.clone().map(occupation).min()?;
 
-        let unbegun = |worker: &Worker| worker.held.saturating_sub(worker.health.running);
-        let at_workers: usize = self.workers.iter().map(unbegun).sum();
-        let share =
-            (self.unkeyed.len() + self.repeated.len() + at_workers).div_ceil(self.workers.len());
-        // An earlier release does not say what has begun, so it might never get below its share.
-        let has_space =
-            |worker: &Worker| unbegun(worker) < share || worker.health.occupation.is_none();
-
-        free.filter(|&index| occupation(index) == best && has_space(&self.workers[index]))
+        free.filter(|&index| occupation(index) == best && takes_moved_job(&self.workers[index]))
             .min_by_key(|&index| self.workers[index].load())
     }
+}
+
+fn takes_moved_job(Worker { held, health, .. }: &Worker) -> bool {
+    // One job waits for each thread, and short jobs need some more for the round trip. Behind the jobs of other
+    // publishers, each turn takes long, so a single job in each would starve this publisher.
+    let window =
+        health.running.max(1) + health.finished_lately + health.others_waiting / OTHERS_PER_JOB;
+    // An earlier release does not say what has begun.
+    held.saturating_sub(health.running) < window || health.occupation.is_none()
 }
 
 /// Returns for how long a worker has to stall before a job with so many moves may leave it.

@@ -10,9 +10,15 @@ use crate::node::topic::pool::worker::Worker;
 /// bounded if the workers fail at each job.
 const FREE_REPEATS: usize = 4;
 
-/// Names the queue of the jobs whose keys one worker owns, or that of all other jobs.
+/// Names the queue in which a job would wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::node::topic) struct QueueId(Option<u64>);
+pub(in crate::node::topic) enum QueueId {
+    Unkeyed,
+    /// For the keys that this worker owns.
+    Owner(u64),
+    /// For the keys that have moved away from this worker, which has yet to finish their jobs.
+    Holder(u64),
+}
 
 impl Schedule {
     fn free_repeats(&self) -> usize {
@@ -45,20 +51,32 @@ impl Schedule {
 
     /// Returns the queue that a new job with this key would join.
     pub(in crate::node::topic::pool) fn queue_id(&self, key: Option<u64>) -> QueueId {
-        QueueId(self.owner(key).map(|owner| owner.id))
+        let Some(owner) = self.owner(key) else { return QueueId::Unkeyed };
+        self.former_owner(key, owner).map_or(QueueId::Owner(owner.id), QueueId::Holder)
     }
 
     /// Returns how many jobs that count a new one with this key would wait behind.
     pub(in crate::node::topic::pool) fn ahead_of(&self, key: Option<u64>) -> usize {
         let ahead = match self.owner(key) {
-            Some(owner) => owner.keyed.len() + owner.deferred.len() + self.parked(key).len(),
+            Some(owner) => {
+                owner.keyed.len()
+                    + owner.deferred.len()
+                    + self.parked(key, owner).map(Vec::len).sum::<usize>()
+            }
             None => self.unkeyed.len() + self.repeated.len(),
         };
         ahead.saturating_sub(self.free_repeats())
     }
 
-    fn parked(&self, key: Option<u64>) -> &[Job] {
-        key.and_then(|key| self.holders.get(&key)).map_or(&[], |holder| &holder.parked)
+    /// Returns the worker that still holds jobs of a key, unless that is its `owner`.
+    fn former_owner(&self, key: Option<u64>, owner: &Worker) -> Option<u64> {
+        Some(self.holders.get(&key?)?.worker).filter(|holder| *holder != owner.id)
+    }
+
+    /// Returns the jobs that wait for the same former owner as a job with this key, one list for each key.
+    fn parked(&self, key: Option<u64>, owner: &Worker) -> impl Iterator<Item = &Vec<Job>> {
+        let of_worker = |worker| self.holders.values().filter(move |it| it.worker == worker);
+        self.former_owner(key, owner).into_iter().flat_map(of_worker).map(|holder| &holder.parked)
     }
 
     /// Whether a new job with this key would go to a worker that has less than its even share of `bytes_max`.
@@ -69,7 +87,8 @@ impl Schedule {
     ) -> bool {
         let share = bytes_max.div_ceil(self.workers.len().max(1));
         if let Some(owner) = self.owner(key) {
-            let waiting = owner.keyed.iter().chain(&owner.deferred).chain(self.parked(key));
+            let waiting =
+                owner.keyed.iter().chain(&owner.deferred).chain(self.parked(key, owner).flatten());
             return owner.held_bytes + waiting.map(|job| job.tag.bytes as usize).sum::<usize>()
                 < share;
         }
