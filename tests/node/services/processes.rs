@@ -2,6 +2,11 @@
 //!
 //! The processes are copies of this test. Each one leaves at the end of its input.
 
+#![allow(
+    clippy::print_stdout,
+    reason = "the processes report through pipes, and the test prints its figure"
+)]
+
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
@@ -40,7 +45,7 @@ enum Report {
 impl Report {
     fn print(&self) {
         // The test harness may have begun a line.
-        writeln!(io::stdout(), "\n{}", serde_json::to_string(self).unwrap()).unwrap();
+        println!("\n{}", serde_json::to_string(self).unwrap());
     }
 }
 
@@ -96,7 +101,7 @@ struct Process(Child);
 impl Process {
     fn start(role: &str, folder: &Path, reports: &mpsc::Sender<Report>) -> Self {
         let mut command = Command::new(env::current_exe().unwrap());
-        command.args(["--exact", thread::current().name().unwrap()]);
+        command.args(["--nocapture", "--exact", thread::current().name().unwrap()]);
         command.env(ROLE, role).env(FOLDER, folder).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = {
             let _children = CHILDREN.read();

@@ -43,8 +43,7 @@ pub(in crate::node::topic) struct Health {
     pub(in crate::node::topic) is_failing: bool,
     /// It has refused a job just now. If it is failing, it gets not even that one.
     pub(in crate::node::topic) has_just_refused: bool,
-    /// None if its release answers no queries.
-    pub(in crate::node::topic) occupation: Option<Occupation>,
+    pub(in crate::node::topic) occupation: Occupation,
     /// Grows with each job of any publisher that it is known to have begun.
     pub(in crate::node::topic) begun_total: u64,
     /// How many of the jobs that it holds are known to have begun.
@@ -57,14 +56,17 @@ pub(in crate::node::topic) struct Health {
 }
 
 /// What a worker did at its last answer. In the order of preference for a job that was moved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::node::topic) enum Occupation {
     /// It has asked for a job, and has none.
     Idle,
     /// It has begun a job since the answer before.
     Moving,
     /// It has begun none, or has not answered.
+    #[default]
     Still,
+    /// Its release answers no queries.
+    Unknown,
 }
 
 /// The jobs that are known to wait at a worker.

@@ -33,8 +33,7 @@ pub(super) struct Watch {
     now: Tick,
     /// The time limit of a job. A whole tick is added, in which the node can read that the job is finished.
     limit: Option<Tick>,
-    /// None if the worker's release answers no queries.
-    occupation: Option<Occupation>,
+    occupation: Occupation,
     /// The count of the query that has no answer yet, and its time.
     query: Option<(u64, Tick)>,
     /// The worker's own count of begun jobs, at its last answer.
@@ -58,7 +57,7 @@ impl Watch {
         Self {
             now: 0,
             limit: limit.and_then(|limit| in_ticks(limit).ok()?.checked_add(WHOLE_TICK)),
-            occupation: has_queries.then_some(Occupation::Still),
+            occupation: if has_queries { Occupation::Still } else { Occupation::Unknown },
             query: None,
             last_total: None,
             begun_total: 0,
@@ -68,6 +67,10 @@ impl Watch {
             finished_lately: 0,
             others_waiting: 0,
         }
+    }
+
+    fn has_queries(&self) -> bool {
+        self.occupation != Occupation::Unknown
     }
 
     pub(super) fn now(&self) -> Tick {
@@ -82,13 +85,13 @@ impl Watch {
         self.finished = 0;
         self.stalled = if is_awaited { self.stalled + 1 } else { 0 };
         if self.is_silent() {
-            self.occupation = Some(Occupation::Still);
+            self.occupation = Occupation::Still;
         }
     }
 
     /// Returns the count of a new query, unless one is open or the worker would not answer.
     pub(super) fn begin_query(&mut self, given: u64) -> Option<u64> {
-        let can_ask = self.occupation.is_some() && self.query.is_none();
+        let can_ask = self.has_queries() && self.query.is_none();
         can_ask.then(|| self.query.insert((given, self.now)).0)
     }
 
@@ -107,11 +110,11 @@ impl Watch {
             self.note_progress(begun.unwrap_or(0));
         }
         self.others_waiting = status.others_waiting.min(u32::MAX.into()) as usize;
-        self.occupation = Some(match begun {
+        self.occupation = match begun {
             _ if status.is_idle => Occupation::Idle,
             Some(1..) => Occupation::Moving,
             _ => Occupation::Still,
-        });
+        };
         true
     }
 
@@ -126,7 +129,7 @@ impl Watch {
 
     /// The worker has finished so many jobs of this publisher.
     pub(super) fn note_finished(&mut self, jobs: usize) {
-        if self.occupation.is_none() {
+        if !self.has_queries() {
             self.note_progress(jobs as u64);
         }
         self.note_transfer();
@@ -181,6 +184,6 @@ impl Watch {
     /// Whether only a recall can start the time limit of a job that was given at this time.
     pub(super) fn needs_probe(&self, given_at: Tick) -> bool {
         let is_due = |limit| self.now - given_at > limit / PROBES_PER_LIMIT;
-        self.occupation.is_none() && self.limit.is_some_and(is_due)
+        !self.has_queries() && self.limit.is_some_and(is_due)
     }
 }

@@ -118,9 +118,9 @@ impl Schedule {
         // Under a steady backlog no worker is ever idle, but the others would have run the job by now.
         let is_overtaken = holder.lag.jobs > self.prefetch_sum() as u64;
         let is_idle = |other: &Worker| match other.health.occupation {
-            Some(occupation) => occupation == Occupation::Idle,
             // An earlier release does not say. With a smaller difference, jobs would go back and forth.
-            None => 2 * other.load() <= holder.load(),
+            Occupation::Unknown => 2 * other.load() <= holder.load(),
+            occupation => occupation == Occupation::Idle,
         };
         // An idle worker first gets the jobs that wait here.
         let needs_job = |other: &Worker| {
@@ -143,9 +143,10 @@ impl Schedule {
         &self,
         free: impl Iterator<Item = usize> + Clone,
     ) -> Option<usize> {
-        let occupation = |index: usize| match &self.workers[index] {
-            Worker { health, held: 0, .. } => health.occupation.unwrap_or(Occupation::Idle),
-            Worker { health, .. } => health.occupation.unwrap_or(Occupation::Moving),
+        let occupation = |index: usize| match self.workers[index].health.occupation {
+            Occupation::Unknown if self.workers[index].held == 0 => Occupation::Idle,
+            Occupation::Unknown => Occupation::Moving,
+            known => known,
         };
         let best = free.clone().map(occupation).min()?;
 
@@ -160,7 +161,7 @@ fn takes_moved_job(Worker { held, health, .. }: &Worker) -> bool {
     let window =
         health.running.max(1) + health.finished_lately + health.others_waiting / OTHERS_PER_JOB;
     // An earlier release does not say what has begun.
-    held.saturating_sub(health.running) < window || health.occupation.is_none()
+    held.saturating_sub(health.running) < window || health.occupation == Occupation::Unknown
 }
 
 /// Returns for how long a worker has to stall before a job with so many moves may leave it.
