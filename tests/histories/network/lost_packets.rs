@@ -146,7 +146,7 @@ async fn feed(pair: &Pair, load: Load, losses: &[bool], pause: Duration) {
             assert_eq!(receiver.recv_async().await.unwrap().1, message(number));
         }
     };
-    let send = async |number| _ = publisher.send_async(message(number)).await.unwrap();
+    let send = async |number| publisher.send_async(message(number)).await.unwrap();
     tokio::join!(pair.pace(load, losses, send), reading);
 }
 
@@ -156,7 +156,7 @@ const BURST: [bool; 3] = [true; 3];
 #[test]
 fn a_feed_of_small_messages_survives_one_gap() {
     run(DEFAULT_UNHANDLED_MAX, async |pair| {
-        feed(pair, ONE_ROUND_TRIP, &BURST, Duration::ZERO).await
+        feed(pair, ONE_ROUND_TRIP, &BURST, Duration::ZERO).await;
     });
 }
 

@@ -15,7 +15,8 @@
 
 use crossbeam_utils::CachePadded;
 
-use super::{Activity, Progress, ProgressCell, ProgressWaiters};
+use super::activity::Activity;
+use super::{Progress, ProgressCell, ProgressWaiters};
 use crate::engine::board::OnceFlags;
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;

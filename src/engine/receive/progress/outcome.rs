@@ -3,46 +3,11 @@
 //! Progress is one number, so it stays before the oldest message that a worker still has. What that number cannot say
 //! goes to the receiver's observer: a message that was finished ahead of it, given up, or recalled.
 
+use super::activity::Activity;
 use super::dependencies::{Dependencies, Outcome};
 use crate::engine::clock::Seq;
 use crate::engine::receive::Receiver;
-use crate::sync::{Arc, Count};
-
-/// What a receiver that allows recalls does, for other threads to read. It is advice: a value may be outdated.
-#[derive(Debug, Default)]
-pub(crate) struct Activity {
-    last_begun: Count,
-    begun: Count,
-    /// 1 if the receiver has found nothing since it last began a message.
-    is_idle: Count,
-}
-
-impl Activity {
-    pub(crate) fn note_begun(&self, seq: u64) {
-        self.last_begun.set(seq);
-        self.begun.increment_alone();
-        self.is_idle.set(0);
-    }
-
-    pub(crate) fn note_idle(&self) {
-        self.is_idle.set(1);
-    }
-
-    /// Returns the sequence number of the last message that the receiver has begun.
-    pub(crate) fn last_begun(&self) -> Seq {
-        Seq::new(self.last_begun.get())
-    }
-
-    /// Returns how many messages the receiver has begun.
-    pub(crate) fn begun(&self) -> u64 {
-        self.begun.get()
-    }
-
-    /// Whether the receiver has asked for a message since it last began one, and has found none.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.is_idle.get() != 0
-    }
-}
+use crate::sync::Arc;
 
 impl<T: Send + 'static> Receiver<T> {
     /// Sets the observer. It runs on the worker's thread, before the progress passes the message.

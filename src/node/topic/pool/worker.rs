@@ -4,7 +4,6 @@ use std::collections::{HashSet, VecDeque};
 use std::task::Waker;
 
 use super::job::{Job, Tag};
-use super::schedule::Lag;
 use crate::engine::key_hash::mix;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
@@ -75,6 +74,15 @@ pub(in crate::node::topic) struct Waiting {
     pub(in crate::node::topic) jobs: usize,
     /// Of the oldest one, if there is any.
     pub(in crate::node::topic) added_at_ms: u32,
+}
+
+/// How far a worker has fallen behind, since jobs have waited there.
+#[derive(Default)]
+pub(super) struct Lag {
+    /// How many jobs the pool has begun that the worker has not made up for.
+    pub(super) jobs: u64,
+    /// The counts of begun jobs of the pool and of the worker, at the last tick.
+    pub(super) totals: Option<(u64, u64)>,
 }
 
 pub(super) struct Worker {

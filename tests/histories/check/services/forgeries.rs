@@ -295,7 +295,7 @@ fn forged_waits_are_found() {
             ("bounded wait", starve),
             ("few sends", |notes| _ = notes.remove(find!(notes, Note::Sent { .. }))),
             ("few sends", |notes| {
-                (0..3).for_each(|_| repeat(notes, find!(notes, Note::Sent { .. })))
+                (0..3).for_each(|_| repeat(notes, find!(notes, Note::Sent { .. })));
             }),
         ],
     );

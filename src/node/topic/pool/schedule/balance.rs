@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::Schedule;
 use crate::node::topic::pool::job::Job;
-use crate::node::topic::pool::worker::{Occupation, Worker};
+use crate::node::topic::pool::worker::{Lag, Occupation, Worker};
 
 /// How often a job is moved without regard to a stall.
 const MOVES_MAX: u8 = 2;
@@ -39,15 +39,6 @@ pub(in crate::node::topic) struct Wait {
     pub(in crate::node::topic) stalled: Duration,
     /// That is longer than the time limit of a job.
     pub(in crate::node::topic) is_stuck: bool,
-}
-
-/// How far a worker has fallen behind, since jobs have waited there.
-#[derive(Default)]
-pub(in crate::node::topic::pool) struct Lag {
-    /// How many jobs the pool has begun that the worker has not made up for.
-    jobs: u64,
-    /// The counts of begun jobs of the pool and of the worker, at the last tick.
-    totals: Option<(u64, u64)>,
 }
 
 impl Schedule {

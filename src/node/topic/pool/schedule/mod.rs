@@ -19,7 +19,6 @@
 mod balance;
 mod space;
 
-pub(super) use balance::Lag;
 pub(in crate::node::topic) use balance::{Recall, Wait};
 pub(in crate::node::topic) use space::QueueId;
 
