@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use mainspring::node::Topic;
 
 use super::{far_and_near, next, until, worker};
-use crate::support::{done, pair};
+use crate::support::{LONG, done, pair};
 
 /// Longer than a job waits before it can be recalled.
 const RECALL: Duration = Duration::from_millis(250);
@@ -94,6 +94,27 @@ fn the_job_of_a_quiet_publisher_leaves_a_stuck_worker_while_no_worker_is_idle() 
         next(&mut busy).message == 1
     });
     assert_eq!(sent(&quiet), 2);
+}
+
+#[test]
+fn a_repeat_that_leaves_a_stuck_worker_begins_under_a_backlog() {
+    let (here, there) = pair();
+    let jobs = here.topic_options().linger(LONG).open::<u32>("jobs").unwrap();
+    let (mut lost, mut publisher) = (worker(&there, "a", 1), jobs.publisher());
+    publisher.send(1).unwrap();
+    next(&mut lost);
+    drop(lost);
+    let stuck = worker(&there, "a", 1);
+    until(|| !stuck.is_empty());
+
+    (0..50).for_each(|_| publisher.send(0).unwrap());
+    let mut busy = worker(&there, "a", 16);
+    until(|| {
+        // The work of a job. The worker's queue stays longer than what it finishes in a tick.
+        thread::sleep(RECALL / 10);
+        publisher.send(0).unwrap();
+        next(&mut busy).message == 1
+    });
 }
 
 #[test]

@@ -103,6 +103,7 @@ impl Idle<'_> {
             Some(key) => it.has_key(message, key),
             None => {
                 !it.is_avoided(message)
+                    && !sends::misses_its_job(self.record, self.worker, message, it.from..to)
                     && !sends::may_be_pinned(self.record, self.team, visit, it.from..to, allowed_ms)
             }
         });

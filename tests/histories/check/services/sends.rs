@@ -143,6 +143,23 @@ pub fn may_be_pinned(
     })
 }
 
+/// Whether a worker that polls had a job of the same publisher between two lines, and lost it before its next look.
+/// Under a backlog the other workers overtake it, so the pool has not left it idle.
+pub fn misses_its_job(
+    record: &Record<'_>,
+    worker: &Player<'_>,
+    message: &Message<'_>,
+    lines: Range<Line>,
+) -> bool {
+    let own = record.stays.iter().filter(|((job, _), _)| record.message(*job).node == message.node);
+    let pairs = own.flat_map(|(_, stays)| stays.windows(2));
+    let mut recalled = pairs.filter(|pair| pair[1].recalls > 0).map(|pair| &pair[0]);
+    worker.role.style.poll_ms() > 0
+        && recalled.any(|stay| {
+            lines.contains(&stay.lines.start) && may_have(record, worker, message, stay)
+        })
+}
+
 /// Whether a stay may be at a worker. Only a job that begins shows where its link leads.
 fn may_have(record: &Record<'_>, worker: &Player<'_>, message: &Message<'_>, stay: &Stay) -> bool {
     let mut visits = record.visits(worker).filter(|(it, _)| it.node == message.node).peekable();

@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use super::Schedule;
-use crate::node::topic::pool::job::Job;
+use crate::node::topic::pool::job::{Job, Tag};
 use crate::node::topic::pool::worker::{Lag, Occupation, Worker};
 
 /// How often a job is moved without regard to a stall.
@@ -132,6 +132,7 @@ impl Schedule {
     /// without a further move.
     pub(super) fn choose_for_moved(
         &self,
+        tag: Tag,
         free: impl Iterator<Item = usize> + Clone,
     ) -> Option<usize> {
         let occupation = |index: usize| match self.workers[index].health.occupation {
@@ -141,7 +142,9 @@ impl Schedule {
         };
         let best = free.clone().map(occupation).min()?;
 
-        free.filter(|&index| occupation(index) == best && takes_moved_job(&self.workers[index]))
+        // New jobs pass a repeated one, so they would keep each queue too long for it.
+        let takes_it = |index: usize| tag.is_repeated || takes_moved_job(&self.workers[index]);
+        free.filter(|&index| occupation(index) == best && takes_it(index))
             .min_by_key(|&index| self.workers[index].load())
     }
 }

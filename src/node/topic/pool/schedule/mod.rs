@@ -351,7 +351,7 @@ impl Schedule {
             worker.duty == duty && self.credit_for(worker, tag) > 0 && !avoids.contains(&worker.id)
         });
         if tag.moves > 0 {
-            return self.choose_for_moved(free);
+            return self.choose_for_moved(tag, free);
         }
         free.min_by_key(|&index| self.workers[index].load())
     }
