@@ -123,9 +123,10 @@ impl<'a> TopicOptions<'a> {
     /// its size in postcard, and the last one may exceed the limit. The lane of each sender still holds the
     /// [capacity](Self::capacity).
     ///
-    /// Beside a slow worker, or while repeated jobs wait, a pool or a service takes up to twice as much: it still
-    /// accepts a message for a worker that has less than an even share of the limit. So a stuck worker costs only its
-    /// own jobs. For messages with keys, a pool does that only if its topic [skips](Self::slow).
+    /// Beside a slow worker, or while repeated jobs wait, a pool or a service still accepts a message for a worker that
+    /// has less than an even share of the limit. So a stuck worker costs only its own jobs. In all, that makes twice
+    /// the limit, and one message more for each worker. For messages with keys, a pool does that only if its topic
+    /// [skips](Self::slow).
     pub fn capacity_bytes(mut self, bytes: usize) -> Self {
         self.capacity_bytes = Some(bytes);
         self

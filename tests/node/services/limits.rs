@@ -59,13 +59,17 @@ fn new_jobs_do_not_wait_for_the_repeats_of_a_lost_worker() {
 }
 
 #[test]
-fn the_bytes_at_a_stuck_worker_stop_no_other_worker() {
-    for len in [1000, 10_000] {
+fn the_bytes_at_stuck_workers_stop_no_other_worker() {
+    for (stuck_workers, len) in [(1, 1000), (1, 10_000), (3, 1000)] {
         far_and_near(|here, there| {
             let jobs = here.topic_options().capacity_bytes(1000).open("jobs").unwrap();
-            let (mut stuck, mut publisher) = (worker(there, "stuck", 64), jobs.publisher());
-            publisher.send(job(len)).unwrap();
-            next(&mut stuck);
+            let mut publisher = jobs.publisher();
+            let mut stuck = Vec::new();
+            for number in 0..stuck_workers {
+                stuck.push(worker(there, &format!("stuck {number}"), 64));
+                publisher.send(job(len)).unwrap();
+                next(&mut stuck[number]);
+            }
 
             let mut quick = worker(there, "quick", 64);
             (0..50).for_each(|_| publisher.send(job(100)).unwrap());

@@ -13,6 +13,7 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
+    #[inline]
     pub(crate) fn note_begun(&self, seq: u64) {
         self.last_begun.set(seq);
         self.begun.increment_alone();

@@ -1,8 +1,8 @@
 //! How jobs and requests get into a pool, within its limits.
 //!
 //! A pool that waits has one capacity for all jobs. A service, and a pool that skips, admit each job by the queue that
-//! it would join. Beyond the limit in bytes, a pool still takes a job for a worker that has less than its even share,
-//! up to twice that limit. So a stuck worker cannot use up what the others need.
+//! it would join. Beyond the limit in bytes, a pool still takes a job for a worker that has less than its even share.
+//! So stuck workers cannot use up what the others need.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -30,8 +30,10 @@ impl Pool {
 
     fn has_bytes(&self, state: &State, is_within_share: impl FnOnce(usize) -> bool) -> bool {
         let Some(max) = self.limits.bytes else { return true };
-        let is_below_limit = state.open_bytes - state.schedule.repeat_bytes() < max;
-        state.open_bytes / 2 < max && (is_below_limit || is_within_share(max))
+        let repeat_bytes = state.schedule.repeat_bytes();
+        // Neither the limit nor a share counts the repeats that wait, so these need a bound of their own.
+        let is_bounded = repeat_bytes == 0 || state.open_bytes / 2 < max;
+        is_bounded && (state.open_bytes - repeat_bytes < max || is_within_share(max))
     }
 
     /// Whether a job would wait behind fewer than `ahead_max` others, and the limit in bytes allows it.

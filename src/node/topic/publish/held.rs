@@ -10,11 +10,14 @@
 use std::collections::VecDeque;
 
 use super::watch::{Since, Tick};
-use crate::node::topic::pool::{Job, Waiting};
+use crate::node::topic::pool::{Job, Tag, Waiting};
+use crate::node::topic::reports::discard;
 
 #[derive(Default)]
 pub(super) struct HeldJobs {
-    jobs: VecDeque<Held>,
+    jobs: VecDeque<Job>,
+    /// One for each job. They are kept apart, so that jobs arrive by one copy for all of them.
+    places: VecDeque<Place>,
     given: u64,
     begun_below: u64,
     waiting_below: u64,
@@ -22,12 +25,12 @@ pub(super) struct HeldJobs {
     added_at_ms: u32,
 }
 
-struct Held {
+#[derive(Clone, Copy)]
+struct Place {
     /// How many jobs the worker was given before.
     index: u64,
     /// When the job was given. Once it is known to have begun, when that became known.
     since: Tick,
-    job: Job,
 }
 
 impl HeldJobs {
@@ -42,45 +45,54 @@ impl HeldJobs {
 
     /// Returns the jobs with their indices.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Job)> {
-        self.jobs.iter().map(|held| (held.index, &held.job))
+        self.places.iter().map(|place| place.index).zip(&self.jobs)
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (u64, &mut Job)> {
-        self.jobs.iter_mut().map(|held| (held.index, &mut held.job))
+        self.places.iter().map(|place| place.index).zip(&mut self.jobs)
     }
 
-    #[inline]
-    pub(super) fn push(&mut self, job: Job, now: Tick) {
-        self.jobs.push_back(Held { index: self.given, since: now, job });
-        self.given += 1;
+    /// Takes all of `jobs`.
+    pub(super) fn append(&mut self, jobs: &mut VecDeque<Job>, now: Tick) {
+        let indices = self.given..self.given + jobs.len() as u64;
+        self.given = indices.end;
+        self.places.extend(indices.map(|index| Place { index, since: now }));
+        self.jobs.append(jobs);
     }
 
-    /// Takes the first job if its index is below `end`.
-    #[inline]
-    pub(super) fn pop_below(&mut self, end: u64) -> Option<Job> {
-        self.jobs.pop_front_if(|held| held.index < end).map(|held| held.job)
+    /// Drops the jobs with an index below `end`, and adds their tags to `finished`. Returns whether there were any.
+    pub(super) fn finish_below(&mut self, end: u64, finished: &mut Vec<Tag>) -> bool {
+        // The tags are read in place, which spares a copy of each whole job.
+        let count = self.count_below(end);
+        finished.extend(self.jobs.range(..count).map(|job| job.tag));
+        self.places.drain(..count);
+        self.jobs.drain(..count).for_each(|job| discard(job.message));
+        count > 0
     }
 
     /// Takes the first job and its index, if it `is_due`.
     pub(super) fn pop_if(&mut self, is_due: impl Fn(Since) -> bool) -> Option<(u64, Job)> {
-        let &Held { index, since, .. } = self.jobs.front()?;
+        let &Place { index, since } = self.places.front()?;
         let since = if self.has_begun(index) { Since::Begun(since) } else { Since::Given(since) };
-        self.jobs.pop_front_if(|_| is_due(since)).map(|held| (index, held.job))
+        is_due(since).then(|| self.remove(index)).flatten().map(|job| (index, job))
     }
 
     pub(super) fn remove(&mut self, index: u64) -> Option<Job> {
-        let position = self.jobs.binary_search_by_key(&index, |held| held.index).ok()?;
-        self.jobs.remove(position).map(|held| held.job)
+        let position = self.count_below(index);
+        self.places.get(position).filter(|place| place.index == index)?;
+        self.places.remove(position);
+        self.jobs.remove(position)
     }
 
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Job> {
-        self.jobs.drain(..).map(|held| held.job)
+        self.places.clear();
+        self.jobs.drain(..)
     }
 
     /// Returns how many jobs have an index below `end`. Short jobs are past both bounds, and need no search.
     fn count_below(&self, end: u64) -> usize {
-        match self.jobs.front() {
-            Some(first) if first.index < end => self.jobs.partition_point(|held| held.index < end),
+        match self.places.front() {
+            Some(first) if first.index < end => self.places.partition_point(|it| it.index < end),
             _ => 0,
         }
     }
@@ -89,7 +101,7 @@ impl HeldJobs {
     pub(super) fn note_begun(&mut self, end: u64, now: Tick) {
         if end > self.begun_below {
             let newly_begun = self.count_running()..self.count_below(end);
-            self.jobs.range_mut(newly_begun).for_each(|held| held.since = now);
+            self.places.range_mut(newly_begun).for_each(|place| place.since = now);
             self.begun_below = end;
         }
     }
@@ -116,7 +128,7 @@ impl HeldJobs {
 
     /// Returns the jobs that may not have begun.
     pub(super) fn unbegun(&self) -> impl Iterator<Item = &Job> + Clone {
-        self.jobs.range(self.count_running()..).map(|held| &held.job)
+        self.jobs.range(self.count_running()..)
     }
 
     pub(super) fn has_unbegun(&self) -> bool {
@@ -125,6 +137,6 @@ impl HeldJobs {
 
     /// Returns when the first job was given that may not have begun.
     pub(super) fn first_unbegun_at(&self) -> Option<Tick> {
-        self.jobs.get(self.count_running()).map(|held| held.since)
+        self.places.get(self.count_running()).map(|place| place.since)
     }
 }

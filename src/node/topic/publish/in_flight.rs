@@ -144,8 +144,8 @@ impl InFlight {
         self.held.len() as u64
     }
 
-    /// Waits for news. If the worker `can_take` jobs, these are moved to `jobs`. The caller [holds](Self::hold) or
-    /// [gives up](Self::give_up) each of them, and then calls [`review`](Self::review). Cancel safe.
+    /// Waits for news. If the worker `can_take` jobs, these are moved to `jobs`. The caller [holds](Self::hold) them,
+    /// and then calls [`review`](Self::review). Cancel safe.
     pub(super) async fn news(
         &mut self,
         can_take: bool,
@@ -170,13 +170,24 @@ impl InFlight {
         self.timer.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_some()
     }
 
-    /// The worker is given this job next.
-    pub(super) fn hold(&mut self, job: Job) {
-        self.held.push(job, self.watch.now());
+    /// Takes all of `jobs`, and has each one sent to the worker with its index. A job is given up if that fails.
+    pub(super) fn hold(
+        &mut self,
+        jobs: &mut VecDeque<Job>,
+        mut send: impl FnMut(u64, &Job) -> Result<(), Undeliverable>,
+    ) {
+        let mut sent = 0;
+        while let Some(job) = jobs.get(sent) {
+            match send(self.held.given() + sent as u64, job) {
+                Ok(()) => sent += 1,
+                Err(reason) => self.give_up(jobs.remove(sent).expect("it was found"), &reason),
+            }
+        }
+        self.held.append(jobs, self.watch.now());
     }
 
     /// No worker gets this job.
-    pub(super) fn give_up(&mut self, job: Job, reason: &Undeliverable) {
+    fn give_up(&mut self, job: Job, reason: &Undeliverable) {
         self.finished.push(job.tag);
         self.topic.give_up(vec![job], &self.node, reason, &AskError::Undeliverable(reason.clone()));
     }
@@ -318,8 +329,8 @@ impl InFlight {
         match *request {
             Request::Acknowledged(jobs) => {
                 self.overdue.retain(|index| *index >= jobs);
-                while let Some(job) = self.held.pop_below(jobs) {
-                    self.finish(job);
+                if self.held.finish_below(jobs, &mut self.finished) {
+                    self.refusals = 0;
                 }
             }
             Request::Finished(index) => {
@@ -367,7 +378,6 @@ impl InFlight {
         }
     }
 
-    #[inline(always)]
     fn finish(&mut self, job: Job) {
         self.refusals = 0;
         self.finished.push(job.tag);

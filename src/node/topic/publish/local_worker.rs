@@ -66,7 +66,7 @@ impl LocalWorker {
                 news = in_flight.news(!is_busy, &mut jobs) => news,
                 () = outcome, if is_open => Ok(News::Jobs),
             };
-            jobs.drain(..).for_each(|job| self.give(job));
+            self.give(&mut jobs);
             match news {
                 Ok(news) => self.tell_worker(news),
                 // No other worker gets the jobs of a node that has left.
@@ -90,13 +90,12 @@ impl LocalWorker {
         self.handover.has_run() || !self.unsent.is_empty()
     }
 
-    fn give(&mut self, job: Job) {
-        let Some(copy) = job.message.try_clone() else {
-            let reason = Undeliverable::NotEncodable("its `clone` has panicked".to_owned());
-            return self.in_flight.give_up(job, &reason);
-        };
-        self.unsent.push_back((job.label(), copy));
-        self.in_flight.hold(job);
+    fn give(&mut self, jobs: &mut VecDeque<Job>) {
+        self.in_flight.hold(jobs, |_, job| {
+            let panicked = || Undeliverable::NotEncodable("its `clone` has panicked".to_owned());
+            self.unsent.push_back((job.label(), job.message.try_clone().ok_or_else(panicked)?));
+            Ok(())
+        });
     }
 
     /// Recalls jobs if that is due, and tells a server what is abandoned. As on a link, both follow the jobs before.

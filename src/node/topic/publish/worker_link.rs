@@ -97,17 +97,13 @@ impl WorkerLink {
     /// Makes a chunk of the jobs that were taken.
     fn push_jobs(&mut self) {
         let Self { in_flight, agreed, outgoing, joined_at, jobs, .. } = self;
-        for job in jobs.drain(..) {
-            let number = Seq::new(joined_at.get() + in_flight.given() + 1);
-            let pushed = outgoing.push(number, |out| {
+        in_flight.hold(jobs, |index, job| {
+            let pushed = outgoing.push(Seq::new(joined_at.get() + index + 1), |out| {
                 job.label().put(out);
                 job.message.encode(agreed, out)
             });
-            match pushed {
-                Ok(()) => in_flight.hold(job),
-                Err(error) => in_flight.give_up(job, &Undeliverable::not_encoded(*error)),
-            }
-        }
+            pushed.map_err(|error| Undeliverable::not_encoded(*error))
+        });
         outgoing.flush();
     }
 
@@ -221,7 +217,7 @@ impl Source for WorkerLink {
 impl Drop for WorkerLink {
     fn drop(&mut self) {
         self.remote.stop_listening();
-        self.jobs.drain(..).for_each(|job| self.in_flight.hold(job));
+        self.in_flight.hold(&mut self.jobs, |_, _| Ok(()));
         let end = LinkEnd { reason: self.reason, messages: Some(self.in_flight.unfinished()) };
         let undelivered = self.in_flight.end(self.reason);
         self.topic.forget(&self.remote, end, undelivered);

@@ -274,7 +274,8 @@ impl Schedule {
 
     /// Of many jobs, a worker gets several at once. The later and smaller portions even that out.
     fn assign_unkeyed(&mut self, index: usize) {
-        let due = self.unkeyed.partition_point(|job| job.tag.order < self.limit());
+        let count_below = |limit| self.unkeyed.partition_point(|job| job.tag.order < limit);
+        let due = self.drain_limit.map_or(self.unkeyed.len(), count_below);
         let first = self.unkeyed[0].tag;
         let max = if first.moves > 0 { 1 } else { self.credit_for(&self.workers[index], first) };
         let count = (due / (PORTIONS * self.workers.len())).clamp(1, max);
