@@ -36,7 +36,7 @@ mod engine {
     /// Passes that are timed together with one lane, at least.
     const PASSES: usize = 16;
 
-    /// Entries of an inbox. Each lane needs more than one, because some entries may not be free yet.
+    /// Entries of an inbox: so many that no run goes to its overflow queue.
     const INBOX: usize = 4_096;
 
     fn manual_engine() -> Engine {

@@ -74,7 +74,8 @@ fn a_flag_that_a_pass_keeps_misses_no_message() {
     assert!(wake_ups.count() > 0);
 }
 
-/// The receiver has the group's shard already, so its join takes one pass.
+/// The receiver has the group's shard already, so its join takes one pass. The holder of the shard runs that pass,
+/// beside a broadcast that is sent after the join.
 fn a_parked_receiver_that_joins_misses_no_broadcast() {
     let engine = engine(2, 4);
     let (group, mut joining) = (engine.group::<u64>(), engine.receiver());
@@ -87,8 +88,10 @@ fn a_parked_receiver_that_joins_misses_no_broadcast() {
     let mut receiving = pin!(joining.recv_async());
     let wake_ups = park(&mut receiving).unwrap();
 
-    let broadcaster = thread::spawn(move || (all.send(2).unwrap(), all));
-    group.join(&address).unwrap();
+    let broadcaster = hold_shard(&address, || {
+        group.join(&address).unwrap();
+        thread::spawn(move || (all.send(2).unwrap(), all))
+    });
     let _all = broadcaster.join().unwrap();
     assert!(wake_ups.count() > 0);
 }

@@ -11,7 +11,7 @@ models! {
     progress_comes_after_forwarded_messages, 3, 14;
     the_clock_waits_for_a_joining_forwarder, 2, 300;
     two_cannot_forward_one_number, 3, 5;
-    an_ended_forwarder_overflows_in_order, 2, 8000;
+    an_ended_forwarder_overflows_in_order, 2, 1500;
     later_overflow_comes_later, 3, 10_000;
 }
 

@@ -17,7 +17,7 @@ models! {
     member_removed_while_the_broadcaster_is_parked, 2, 100;
     member_dropped_while_the_broadcaster_is_parked, 2, 100;
     member_that_reads_wakes_the_broadcaster, 2, 50;
-    assigned_for_all_members_or_for_none, 3, 20;
+    assigned_for_all_members_or_for_none, 2, 500;
     new_member_that_is_parked, 2, 100;
     member_removed_by_a_third_thread, 2, 100;
     member_removed_within_a_message, 1, 10;
@@ -25,6 +25,7 @@ models! {
     blocked_broadcaster_wakes_for_a_new_member, 2, 100;
     member_that_reads_on, 3, 20;
     first_member, 2, 100;
+    first_member_keeps_its_slot, 2, 5000;
 }
 
 type Value = Arc<u64>;
@@ -169,35 +170,28 @@ fn member_that_reads_wakes_the_broadcaster() {
     assert_eq!(*members[0].recv().unwrap().1, 2);
 }
 
-/// One member's inbox is full: the other gets neither the broadcast nor a clock beyond it.
+/// One member's ring is full, and the other's is not. When one has the broadcast, the other has it with that number.
 fn assigned_for_all_members_or_for_none() {
-    must_reach(&["the other had read", "the other had not read"]);
+    must_reach(&["before the broadcast", "after it"]);
     let engine = engine(4, 1);
     let (group, mut members) = group_of(&engine, 2);
     let mut all = group.broadcaster();
-    for value in [1, 2] {
-        all.send(Arc::new(value)).unwrap();
-        engine.run_until_idle();
-    }
-    let mut second = members.pop().unwrap();
-    let mut first = members.pop().unwrap();
-    // Both inboxes are full, with the entry for broadcasts.
-    all.send(Arc::new(3)).unwrap();
-    let reader = thread::spawn(move || {
-        let received = take(&mut second, 1);
-        (second, received)
-    });
-    let mut received = take(&mut first, 1);
-    parts::pass_each_shard(&engine);
-    let clock = engine.clock().now().get();
-    reach(if clock == 3 { "the other had read" } else { "the other had not read" });
-    received.extend(take(&mut first, 1));
-    assert_eq!((received.len(), clock >= 2), (2, true));
-    let (mut second, mut of_second) = reader.join().unwrap();
-    drop(all);
-    received.extend(take(&mut first, 3));
-    of_second.extend(take(&mut second, 4));
-    assert_eq!((received, of_second), (vec![1, 2, 3], vec![1, 2, 3]));
+    all.send_stamped(Arc::new(1)).unwrap();
+    let (mut behind, mut ahead) = (members.remove(1), members.remove(0));
+    assert_eq!(take(&mut ahead, 1), [1]);
+    let sender = thread::spawn(move || (all.send_stamped(Arc::new(2)).unwrap(), all));
+    let early = ahead.try_recv().ok();
+    assert_eq!(take(&mut behind, 1), [1]);
+    let second = if early.is_some() {
+        reach("after it");
+        behind.try_recv().unwrap()
+    } else {
+        reach("before the broadcast");
+        behind.recv().unwrap()
+    };
+    let first = early.unwrap_or_else(|| ahead.try_recv().unwrap());
+    let (seq, _all) = sender.join().unwrap();
+    assert_eq!([(first.0, *first.1), (second.0, *second.1)], [(seq, 2); 2]);
 }
 
 /// A parked receiver becomes a member: a later broadcast finds its flag, or the pass that adds the member finds the
@@ -218,9 +212,13 @@ fn new_member_that_is_parked() {
         thread::yield_now();
     }
     // The member makes no pass any more, until it is woken.
-    let joining = thread::spawn(move || group.join(&address).unwrap());
-    all.send(Arc::new(2)).unwrap();
-    joining.join().unwrap();
+    let joining = thread::spawn(move || {
+        group.join(&address).unwrap();
+        all.send(Arc::new(2)).unwrap();
+        (group, all)
+    });
+    parts::pass_each_shard(&engine);
+    let _kept = joining.join().unwrap();
     sleeper.join().unwrap();
 }
 
@@ -294,6 +292,25 @@ fn first_member() {
         [2, 3].into_iter().filter(|&value| all.try_send(Arc::new(value)).is_ok()).collect();
     let (mut member, mut received) = joining.join().unwrap();
     drop(all);
+    received.extend(take(&mut member, 2));
+    assert!(sent.ends_with(&received), "{received:?} of {sent:?}");
+    reach(if received.is_empty() { "it came too late" } else { "it read" });
+}
+
+/// The broadcaster learns of the first member only by the number that the member's pass has given to its message.
+fn first_member_keeps_its_slot() {
+    must_reach(&["it came too late", "it read"]);
+    let engine = engine(1, 4);
+    let (group, _) = group_of(&engine, 0);
+    let mut all = group.broadcaster();
+    all.send_stamped(Arc::new(0)).unwrap();
+    let sender = thread::spawn(move || {
+        let sent = [1, 2].into_iter().filter(|&value| all.try_send(Arc::new(value)).is_ok());
+        (sent.collect::<Vec<_>>(), all)
+    });
+    let mut member = group.subscribe();
+    let mut received = take(&mut member, 1);
+    let (sent, _all) = sender.join().unwrap();
     received.extend(take(&mut member, 2));
     assert!(sent.ends_with(&received), "{received:?} of {sent:?}");
     reach(if received.is_empty() { "it came too late" } else { "it read" });

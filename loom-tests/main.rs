@@ -46,12 +46,16 @@ mod idle_lanes;
 #[cfg(loom)]
 mod isolation;
 #[cfg(loom)]
+mod joins;
+#[cfg(loom)]
 #[path = "../tests/support/journal.rs"]
 mod journal;
 #[cfg(loom)]
 mod marks;
 #[cfg(loom)]
 mod merge;
+#[cfg(loom)]
+mod overflow;
 #[cfg(loom)]
 mod parked_tasks;
 #[cfg(loom)]
@@ -68,6 +72,8 @@ mod reservations;
 mod shards;
 #[cfg(loom)]
 mod shutdown;
+#[cfg(loom)]
+mod skipping;
 #[cfg(loom)]
 mod slots;
 #[cfg(loom)]
@@ -92,6 +98,7 @@ fn main() -> std::process::ExitCode {
         doorbell::MODELS,
         idle_lanes::MODELS,
         waiting::MODELS,
+        overflow::MODELS,
         barriers::MODELS,
         fences::MODELS,
         marks::MODELS,
@@ -101,6 +108,8 @@ fn main() -> std::process::ExitCode {
         parked_tasks::MODELS,
         closing::MODELS,
         groups::MODELS,
+        joins::MODELS,
+        skipping::MODELS,
         hot::MODELS,
         progress::MODELS,
         merge::MODELS,

@@ -15,7 +15,7 @@ models! {
     a_parked_task_wakes_for_a_message, 3, 30;
     a_parked_task_wakes_for_another_lane, 3, 100;
     a_task_woken_by_one_lane_sees_the_other, 3, 100;
-    a_parked_task_wakes_for_a_sender_that_was_blocked, 3, 100;
+    a_parked_task_wakes_for_the_overflow_queue, 3, 100;
     a_parked_task_wakes_for_the_end, 2, 100;
     a_task_on_fences_wakes_for_its_last_lane, 3, 100;
     a_parked_task_wakes_for_an_outbox, 3, 50;
@@ -258,9 +258,9 @@ fn a_task_woken_by_one_lane_sees_the_other() {
     let _rx = receiver.join().unwrap();
 }
 
-/// A pass finds the inbox full while the task reads what is there, and parks without a pass. The source that has to
-/// wait is an outbox: a sender would wake the task by its ring.
-fn a_parked_task_wakes_for_a_sender_that_was_blocked() {
+/// A pass finds the ring full while the task reads what is there, and parks without a pass. The source is an outbox: a
+/// sender would wake the task by its doorbell.
+fn a_parked_task_wakes_for_the_overflow_queue() {
     must_reach(&["slept"]);
     let engine = engine(2, 1);
     let (mut tx, _other, mut rx) = may_nap(&engine);

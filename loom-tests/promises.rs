@@ -18,11 +18,11 @@ models! {
     o5_clock_safety, 2, 5000;
     o5_with_a_full_inbox, 2, 200;
     o5_with_overflow, 2, 2500;
-    o5_with_overflow_at_once, 4, 5000;
+    o5_with_overflow_at_once, 2, 1000;
     o5_joining_late, 2, 700;
     o5_of_an_outbox, 2, 10_000;
     slots_are_not_reused_too_early, 2, 4000;
-    o4_by_several_targets_of_an_ended_outbox, 2, 3000;
+    o4_by_several_targets_of_an_ended_outbox, 2, 1000;
     a_mark_in_the_overflow_of_an_outbox_comes_before, 2, 100;
 }
 
@@ -136,7 +136,7 @@ fn o5_clock_safety() {
     assert_eq!(finish(&mut rx, told).len(), 1);
 }
 
-/// An inbox of one entry, two lanes: a message that does not fit has no number, and the clock does not cover it.
+/// An inbox of one entry, two lanes: the second run goes to the overflow queue, and no clock passes over it.
 fn o5_with_a_full_inbox() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
@@ -151,7 +151,7 @@ fn o5_with_a_full_inbox() {
     assert_eq!(finish(&mut rx, told).len(), 2);
 }
 
-/// The same, but the second lane ends: its rest goes past the full inbox.
+/// The same, but the second lane ends: its last run goes to the overflow queue.
 fn o5_with_overflow() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
@@ -168,9 +168,9 @@ fn o5_with_overflow() {
     assert_eq!(values, [1, 2, 3, 4]);
 }
 
-/// The rest of an ended lane that never had to wait: it goes past the inbox without a request from a full receiver.
+/// The lane that ends has been read before, so its message requests no pass: its end does, or the receiver runs one.
 fn o5_with_overflow_at_once() {
-    must_reach(&["past the full inbox, while the sender is at it"]);
+    must_reach(&["received while the sender is at it"]);
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut tx2 = tx.clone();
@@ -180,7 +180,7 @@ fn o5_with_overflow_at_once() {
     let sender = thread::spawn(move || tx.send(2).unwrap());
     let told = watch(&mut rx, 2);
     if told.iter().any(|(_, value)| *value == Some(2)) {
-        reach("past the full inbox, while the sender is at it");
+        reach("received while the sender is at it");
     }
     sender.join().unwrap();
     let values: Vec<u64> = finish(&mut rx, told).into_iter().map(|(_, value)| value).collect();
@@ -218,7 +218,7 @@ fn pair_with_outbox(
     (a, b, out, targets)
 }
 
-/// One receiver reads what an outbox sends to two of them; it ends with the other's inbox full.
+/// One receiver reads what an outbox sends to two of them; the other's ring is too small for its runs.
 fn o5_of_an_outbox() {
     let (mut a, mut b, mut out, [to_a, to_b]) = pair_with_outbox(4, 1);
     let author = thread::spawn(move || {
@@ -249,7 +249,7 @@ fn slots_are_not_reused_too_early() {
     let _tx = sender.join().unwrap();
 }
 
-/// O4 where an outbox reaches a receiver by two ways, and ends when the inbox is full: the receiver takes the rest
+/// O4 where an outbox reaches a receiver by two ways, and ends when the ring is full: the receiver takes the rest
 /// while it is still being numbered.
 fn o4_by_several_targets_of_an_ended_outbox() {
     let engine = engine(4, 1);

@@ -5,7 +5,7 @@ use std::task::{Context, Wake, Waker};
 
 use loom::thread;
 use mainspring::parts::{ClockCell, RangeCell, hold_shard, sweep};
-use mainspring::{Engine, Event, Seq};
+use mainspring::{Drive, Engine, Event, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
@@ -17,11 +17,12 @@ models! {
     a_reservation_limits_the_clock_of_its_receiver, 2, 10;
     the_floor_takes_the_place_of_a_reservation, 2, 10;
     a_sweep_beside_a_pass_forgets_no_message, 2, 100;
-    a_swept_broadcast_reaches_the_members_of_its_number, 2, 100;
     a_sweep_keeps_a_mark_of_an_outbox_in_its_place, 2, 20;
     a_sweep_passes_no_mark_that_a_pass_has_queued, 2, 100;
     a_sweep_may_meet_the_move_of_its_shard, 2, 100;
     a_waiter_for_progress_ends_beside_a_sweep, 2, 100;
+    run_until_idle_leaves_no_message_to_a_sweep, 2, 500;
+    run_until_idle_waits_for_the_pass_of_a_sweep, 2, 25;
 }
 
 /// Sweeps on a thread of its own.
@@ -98,28 +99,6 @@ fn a_sweep_beside_a_pass_forgets_no_message() {
     sweep(&engine);
     let _kept = sender.join().unwrap();
     assert_eq!(engine.clock().now(), Seq::new(4));
-}
-
-/// A member that has joined before a message was sent gets it. A later one gets it only if it is above its clock.
-fn a_swept_broadcast_reaches_the_members_of_its_number() {
-    must_reach(&["joined before the number", "joined after it"]);
-    let engine = engine(2, 2);
-    let group = engine.group::<u64>();
-    let (mut first, mut all) = (group.subscribe(), group.broadcaster());
-    all.send(0).unwrap();
-    first.recv().unwrap();
-    all.send(1).unwrap();
-    let sweeper = sweep_beside(&engine);
-    let mut second = group.subscribe();
-    let joined_at = second.caught_up_to();
-    sweeper.join().unwrap();
-    assert_eq!(first.try_recv(), Ok((Seq::new(2), 1)));
-    if let Ok(message) = second.try_recv() {
-        assert!(joined_at < message.0 && message == (Seq::new(2), 1));
-        reach("joined before the number");
-    } else {
-        reach("joined after it");
-    }
 }
 
 fn a_sweep_keeps_a_mark_of_an_outbox_in_its_place() {
@@ -201,4 +180,31 @@ fn a_waiter_for_progress_ends_beside_a_sweep() {
     let sweeper = sweep_beside(&engine);
     assert_eq!(progress.wait_for(Seq::new(2)), Ok(Seq::new(2)));
     sweeper.join().unwrap();
+}
+
+/// The sweep may hold its list, or have reserved numbers that it has yet to claim.
+fn run_until_idle_leaves_no_message_to_a_sweep() {
+    let engine = engine(2, 2);
+    let mut channels = [used_channel(&engine), used_channel(&engine)];
+    channels.iter_mut().for_each(|(tx, _)| tx.send(1).unwrap());
+    let sweeper = sweep_beside(&engine);
+    engine.run_until_idle();
+    assert_eq!(engine.clock().now(), Seq::new(4));
+    sweeper.join().unwrap();
+    assert_eq!(engine.clock().now(), Seq::new(4), "a number was claimed twice");
+}
+
+/// The sweep of `Engine::pass` locks the shard. The receiver runs no pass, so the message has to be in its inbox.
+fn run_until_idle_waits_for_the_pass_of_a_sweep() {
+    let engine = Engine::builder().capacity(2).drive(Drive::manual(|| {})).build().unwrap();
+    let (mut tx, mut rx) = engine.channel();
+    tx.send(1).unwrap();
+    let passing = thread::spawn({
+        let engine = engine.clone();
+        move || engine.pass()
+    });
+    tx.send(2).unwrap();
+    engine.run_until_idle();
+    assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((Seq::new(1), 1)), Ok((Seq::new(2), 2))]);
+    passing.join().unwrap();
 }

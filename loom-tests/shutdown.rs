@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use loom::thread;
+use mainspring::parts::hold_shard;
 use mainspring::{Closing, Drive, Engine, Receiver, RecvError};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::used_channel;
 
 models! {
     a_send_beside_a_close_is_counted_or_refused, 2, 500;
+    a_later_send_beside_a_close_is_counted_or_refused, 2, 500;
     a_close_with_time_leaves_nothing, 1, 500;
     a_send_beside_a_close_and_a_leaving_receiver, 1, 500;
     a_mark_beside_a_close_has_a_number_or_never_will, 2, 20;
@@ -22,7 +25,7 @@ models! {
     a_blocked_sender_wakes_for_a_close_before_the_drain, 2, 200;
     a_close_wakes_for_a_dropped_receiver, 2, 1000;
     a_message_that_waits_for_a_shared_lane_arrives, 3, 3_500;
-    a_number_behind_a_full_inbox_opens_a_shared_lane, 2, 1000;
+    a_late_number_opens_a_shared_lane, 2, 1000;
 }
 
 const LONG: Duration = Duration::from_secs(1_000_000);
@@ -63,6 +66,18 @@ fn a_send_beside_a_close_is_counted_or_refused() {
     }
     drop((rx, engine));
     assert_eq!(dropped.load(Ordering::Relaxed), 1);
+}
+
+/// A lane's first message changes the lane's flags, which orders it with the close. For a later one, only barriers do.
+fn a_later_send_beside_a_close_is_counted_or_refused() {
+    must_reach(&["left", "refused"]);
+    let engine = engine(2, 2);
+    let (mut tx, _rx) = used_channel(&engine);
+    let author = thread::spawn(move || (tx.send(1).is_ok(), tx));
+    let report = engine.close(Duration::ZERO);
+    let (is_sent, _tx) = author.join().unwrap();
+    assert!(left_in(&report) >= u64::from(is_sent));
+    reach(if is_sent { "left" } else { "refused" });
 }
 
 /// What counts as sent is received, also if it was published when the drain seemed complete.
@@ -237,16 +252,18 @@ fn a_message_that_waits_for_a_shared_lane_arrives() {
     drop(author.join().unwrap());
 }
 
-/// The number comes when the receiver has freed an entry; the message behind it waits for that.
-fn a_number_behind_a_full_inbox_opens_a_shared_lane() {
+/// The number comes when another thread has released the shard; the message behind it waits for that.
+fn a_late_number_opens_a_shared_lane() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel();
     let shared = tx.clone().into_shared();
     tx.send(0).unwrap();
-    let author = thread::spawn(move || {
-        let seq = shared.send_stamped(1).unwrap();
-        shared.send(2).unwrap();
-        (seq, shared)
+    let author = hold_shard(&rx.address(), || {
+        thread::spawn(move || {
+            let seq = shared.send_stamped(1).unwrap();
+            shared.send(2).unwrap();
+            (seq, shared)
+        })
     });
     let (mut sum, mut numbered) = (0, 0);
     for _ in 0..3 {

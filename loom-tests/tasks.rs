@@ -29,7 +29,7 @@ models! {
     waits_for_different_progress_end, 1, 600;
     a_wait_for_the_progress_of_another_lane_ends, 2, 10;
     a_dispatcher_thread_wakes_for_each_send, 1, 5000;
-    a_dispatcher_thread_wakes_for_a_free_slot, 0, 500;
+    a_dispatcher_thread_wakes_a_waiter_for_the_clock, 0, 500;
     a_dispatcher_thread_wakes_for_its_end, 2, 10;
     a_dispatcher_thread_wakes_for_a_gate, 1, 10;
     an_ending_dispatcher_thread_leaves_no_thread_parked, 1, 1000;
@@ -346,10 +346,9 @@ fn a_dispatcher_thread_wakes_for_each_send() {
     drop(engine);
 }
 
-/// A lane of two and an inbox of one: the second message gets its number when the receiver has freed an entry. The
-/// receiver only takes what is there, and the thread that waits for the number is parked, or nearly, as is the
-/// dispatcher thread.
-fn a_dispatcher_thread_wakes_for_a_free_slot() {
+/// The second message gets its number from the dispatcher thread, while the thread that waits for that number parks.
+/// The receiver only takes what is there.
+fn a_dispatcher_thread_wakes_a_waiter_for_the_clock() {
     let engine = with_thread(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     tx.send_stamped(0).unwrap();

@@ -12,8 +12,7 @@ models! {
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;
     a_stamping_sender_gets_its_number, 2, 400;
-    a_message_behind_a_full_inbox_arrives, 3, 100;
-    a_parked_receiver_behind_a_full_inbox_wakes, 2, 700;
+    a_full_inbox_delays_no_other_target, 3, 600;
     a_receiver_of_events_wakes_for_the_clock, 2, 10;
     what_was_sent_before_is_found, 2, 20;
 }
@@ -82,7 +81,7 @@ fn a_wait_for_the_clock_ends_beside_a_busy_receiver() {
     drop((tx, rx));
 }
 
-/// An inbox of one entry, filled by another lane: the number comes when the receiver has freed it.
+/// The sender assigns the number itself, or waits for the pass of the receiver, which reads another lane first.
 fn a_stamping_sender_gets_its_number() {
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
@@ -98,30 +97,10 @@ fn a_stamping_sender_gets_its_number() {
     let _tx = sender.join().unwrap();
 }
 
-/// An outbox: a message for a parked receiver is behind one for a full inbox, whose receiver then reads.
-fn a_message_behind_a_full_inbox_arrives() {
+/// An outbox: a message for a parked receiver is behind one for a full inbox, whose receiver never reads.
+fn a_full_inbox_delays_no_other_target() {
     let engine = engine(4, 1);
-    let (mut a, mut b) = (engine.receiver::<u64>(), engine.receiver::<u64>());
-    let mut out = engine.outbox();
-    let (to_a, to_b) = (out.add(&a.address()).unwrap(), out.add(&b.address()).unwrap());
-    let mut filler = engine.sender(&b.address()).unwrap();
-    send_with_pass(&mut filler, 0).unwrap();
-    let author = thread::spawn(move || {
-        out.send(to_b, 1).unwrap();
-        out.send(to_a, 2).unwrap();
-        assert_eq!(a.recv().unwrap().1, 2);
-        (a, out)
-    });
-    // Takes only what is there; no other call asks for a pass, so only this one can release the others.
-    assert_eq!(b.recv().unwrap().1, 0);
-    let _ends = author.join().unwrap();
-    drop((filler, b));
-}
-
-/// The same, where the receiver was parked all along, and the sender is not.
-fn a_parked_receiver_behind_a_full_inbox_wakes() {
-    let engine = engine(4, 1);
-    let (mut a, mut b) = (engine.receiver::<u64>(), engine.receiver::<u64>());
+    let (mut a, b) = (engine.receiver::<u64>(), engine.receiver::<u64>());
     let mut out = engine.outbox();
     let (to_a, to_b) = (out.add(&a.address()).unwrap(), out.add(&b.address()).unwrap());
     let mut filler = engine.sender(&b.address()).unwrap();
@@ -130,14 +109,9 @@ fn a_parked_receiver_behind_a_full_inbox_wakes() {
         assert_eq!(a.recv().unwrap().1, 2);
         a
     });
-    let author = thread::spawn(move || {
-        assert_eq!(out.send_batch(to_b, [1]).unwrap(), 1);
-        out.send(to_a, 2).unwrap();
-        out
-    });
-    assert_eq!(b.recv().unwrap().1, 0);
-    let _ends = (sleeper.join().unwrap(), author.join().unwrap());
-    drop((filler, b));
+    assert_eq!(out.send_batch(to_b, [1]).unwrap(), 1);
+    out.send(to_a, 2).unwrap();
+    let _a = sleeper.join().unwrap();
 }
 
 /// Nothing comes for the receiver but the clock.

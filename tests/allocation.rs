@@ -6,6 +6,8 @@
 #![cfg(not(loom))]
 #![expect(unsafe_code, reason = "an allocator is unsafe to implement")]
 
+#[path = "allocation/backlogs.rs"]
+mod backlogs;
 #[path = "allocation/cluster.rs"]
 mod cluster;
 #[path = "allocation/events.rs"]
@@ -343,7 +345,7 @@ fn a_lane_takes_its_memory_with_its_first_message() {
 }
 
 /// Goal: broadcasting allocates nothing, nor does receiving, by a clone that allocates nothing itself, by reference,
-/// and in batches; nor do a full lane and a full inbox. Method: three members, two broadcasters, a sender beside them.
+/// and in batches; nor do a full lane and a backlog. Method: three members, two broadcasters, a sender beside them.
 #[test]
 fn broadcasting_allocates_nothing() {
     let engine = Engine::builder().capacity(8).inbox(2).build().unwrap();
@@ -361,7 +363,6 @@ fn broadcasting_allocates_nothing() {
         }
         alone.try_send([9; 3]).ok();
         way += 1;
-        // The messages that wait for a full inbox come when all members have read.
         while broadcasters.iter().any(|all| !all.is_empty()) {
             for (nth, rx) in members.iter_mut().enumerate() {
                 match (way + nth) % 3 {

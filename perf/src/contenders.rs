@@ -67,7 +67,7 @@ pub(crate) trait FanIn: Contender {
     fn receiver<T: Message>(&self, load: &Load) -> Result<Addressed<Self, T>>;
     fn sender<T: Message>(&self, to: &Self::Address<T>) -> Result<Self::Sender<T>>;
 
-    /// Opens a receiver whose channels hold `capacity` messages, and whose inbox holds as many runs.
+    /// Opens a receiver whose channels hold `capacity` messages.
     fn small<T: Message>(&self, load: &Load, capacity: usize) -> Result<Addressed<Self, T>> {
         self.receiver(&Load { capacity, ..*load })
     }

@@ -68,6 +68,10 @@ impl<T> Mutex<T> {
         self.0.lock().expect("loom ends a model at its first panic")
     }
 
+    pub(crate) fn try_lock(&self) -> Option<loom::sync::MutexGuard<'_, T>> {
+        self.0.try_lock().ok()
+    }
+
     pub(crate) fn get_mut(&mut self) -> &mut T {
         self.0.get_mut().expect("loom ends a model at its first panic")
     }

@@ -48,7 +48,8 @@ fn marks_leave_nothing_behind() {
 #[test]
 fn gates_leave_nothing_behind() {
     let set_up = |engine: &Engine| (engine.marker(), engine.channel::<u64>());
-    assert_leaves_nothing(20_000, set_up, |engine, (marker, (_, rx))| {
+    // The engine forgets ended senders 32 at a time.
+    assert_leaves_nothing(640 * 32, set_up, |engine, (marker, (_, rx))| {
         let mut tx = engine.sender(&rx.address()).unwrap();
         let (author, memory) = ([tx.source()], Box::new(7));
         let gate = marker.gate(&author).unwrap();

@@ -66,7 +66,8 @@ fn a_skipping_member_that_never_reads_keeps_its_memory_level() {
     let quotes = Engine::new().options::<u64>().capacity(1 << 10).inbox(8).group().unwrap();
     let (_chart, mut feeds) = (quotes.subscribe_skipping(), [(); 3].map(|()| quotes.broadcaster()));
     let mut send = |nth: usize| _ = feeds[nth % 3].send_stamped(0).unwrap();
-    (0..100).for_each(&mut send);
+    // Each lane has been full a few times.
+    (0..10_000).for_each(&mut send);
     assert_eq!(asked_by(|| (0..20_000).for_each(&mut send)), (0, 0));
 }
 
@@ -75,8 +76,9 @@ fn broadcasters_that_come_and_go_leave_nothing_at_a_skipping_member() {
     let quotes = Engine::new().options::<u64>().capacity(1 << 10).inbox(4).group().unwrap();
     let (mut chart, _open) = (quotes.subscribe_skipping(), quotes.broadcaster());
     let visit = |quote| _ = quotes.broadcaster().send_stamped(quote).unwrap();
-    (0..500).for_each(visit);
-    let grown = kept_by(|| (500..3_000).for_each(visit));
+    // The member keeps one capacity of their messages.
+    (0..1_500).for_each(visit);
+    let grown = kept_by(|| (1_500..4_000).for_each(visit));
     assert!(grown < 100 << 10, "{grown} bytes");
     assert_eq!(chart.try_recv().map(|(_, quote)| quote), Ok(chart.missed()));
 }

@@ -1,4 +1,4 @@
-//! Full lanes and inboxes: which end waits, which gets the next free place, and which is not blocked. Found by trying
+//! Full lanes and backlogs: which end waits, which gets the next free slot, and which is not blocked. Found by trying
 //! to break the engine.
 
 use std::sync::mpsc::channel;
@@ -7,10 +7,10 @@ use std::thread;
 use crate::support::{OnDrop, to_the_end};
 use mainspring::{Drive, Engine};
 
-/// Goal: each taken message frees its entry at once, though the receiver does not come back. Method: an inbox that is
-/// one short of full; the receiver takes one and joins the thread that needs two entries.
+/// Goal: no message waits for its number until the receiver comes back. Method: the ring of an inbox is one short of
+/// full; the receiver takes one message and joins a thread that sends three, of which the last overflows.
 #[test]
-fn a_read_entry_is_free_though_the_receiver_does_not_return() {
+fn messages_get_numbers_though_the_receiver_does_not_return() {
     to_the_end(|| {
         let engine = Engine::builder().capacity(64).inbox(8).build().unwrap();
         let (mut tx, mut rx) = engine.channel();
@@ -18,16 +18,16 @@ fn a_read_entry_is_free_though_the_receiver_does_not_return() {
             tx.send_stamped(n).unwrap();
         }
         assert_eq!(rx.recv().unwrap().1, 0);
-        let sender = thread::spawn(move || [7, 8].map(|n| tx.send_stamped(n).unwrap().get()));
-        assert_eq!(sender.join().unwrap(), [8, 9]);
-        assert_eq!(rx.messages().map(|(_, n)| n).collect::<Vec<_>>(), (1..9).collect::<Vec<_>>());
+        let sender = thread::spawn(move || [7, 8, 9].map(|n| tx.send_stamped(n).unwrap().get()));
+        assert_eq!(sender.join().unwrap(), [8, 9, 10]);
+        assert_eq!(rx.messages().map(|(_, n)| n).collect::<Vec<_>>(), (1..10).collect::<Vec<_>>());
     });
 }
 
-/// Goal: a lane that waits at a full inbox beside an outbox gets its share. Method: an inbox of four entries which an
-/// outbox keeps full; two entries become free at a time (an entry of a full window is 32 messages here).
+/// Goal: a lane gets its share of a slow receiver beside an outbox. Method: the outbox keeps its lane of 256 full, and
+/// the receiver reads 64 messages a round. So a message of the other lane is read within five rounds.
 #[test]
-fn an_outbox_does_not_take_an_entry_reserved_for_a_lane() {
+fn a_lane_beside_a_busy_outbox_gets_its_share() {
     let drive = Drive::manual(|| {});
     let engine = Engine::builder().capacity(256).inbox(4).drive(drive).build().unwrap();
     let mut rx = engine.receiver();
@@ -48,7 +48,7 @@ fn an_outbox_does_not_take_an_entry_reserved_for_a_lane() {
         }
         while elsewhere.try_recv().is_ok() {}
     }
-    assert!(of_lane >= 50, "the lane was served {of_lane} times in 500 rounds");
+    assert!(of_lane >= 100, "the lane was served {of_lane} times in 500 rounds");
 }
 
 /// Goal: a leaving receiver frees its full senders before it runs a destructor. Method: a destructor that joins a

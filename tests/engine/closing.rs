@@ -98,7 +98,7 @@ fn a_receiver_gets_the_clock_of_messages_that_went_elsewhere() {
 }
 
 /// Goal: a closed receiver still yields what was sent before the end, by each call. Method: the senders and the outbox
-/// end first; more was sent than the inbox holds.
+/// end first; more was sent than the inbox's ring holds.
 #[test]
 fn a_closed_receiver_still_yields_what_was_sent() {
     to_the_end(|| {
@@ -355,7 +355,7 @@ fn a_leaving_receiver_drops_what_is_sent_while_it_drops() {
 }
 
 /// Goal: a sender that waits for a free slot learns that there will be none. Method: a sender and an outbox are parked
-/// on full lanes, inboxes full or not; the receiver goes.
+/// on full lanes, with small and large inboxes; the receiver goes.
 #[test]
 fn a_sender_on_a_full_lane_is_freed_by_its_receivers_drop() {
     for (round, inbox) in [64, 1].repeat(20).into_iter().enumerate() {

@@ -92,7 +92,7 @@ fn orders() -> Vec<[usize; 6]> {
 }
 
 /// Goal: no order of leaving loses a value or drops it twice. Method: all 720 orders, with values in every stage, an
-/// inbox with free entries and a full one, passes by hand and by callers.
+/// inbox that overflows and one that does not, passes by hand and by callers.
 #[test]
 fn every_order_of_leaving_drops_each_value_once() {
     let orders = orders();

@@ -78,7 +78,7 @@ fn what_is_refused_comes_back() {
     let error = tx.send_timeout(Plain(2), Duration::ZERO).unwrap_err();
     assert!(error.is_timeout() && !error.is_closed());
     assert!(error.into_inner() == Plain(2));
-    // The inbox is full: this message has no number, and no other fits.
+    // The outbox has a lane of its own, which this message fills.
     assert!(out.send(target, Plain(3)).is_ok());
     assert!(matches!(out.try_send(target, Plain(4)), Err(TrySendError::Full(Plain(4)))));
     assert!(!tx.is_closed());

@@ -266,10 +266,10 @@ fn a_blocked_broadcaster_names_the_slowest_member() {
     });
 }
 
-/// Goal: a sender that a full inbox blocks reports whose inbox it is. Method: an outbox of one word, held by one of two
-/// receivers; a sender on its own lane, which is full because another sender's message fills the inbox.
+/// Goal: a blocked outbox reports the receiver that it waits for. Method: lanes of one message; one of two receivers
+/// has an unread message of another sender, and the outbox sends it three more.
 #[test]
-fn a_sender_that_a_full_inbox_blocks_is_reported() {
+fn a_blocked_outbox_names_the_receiver_of_its_full_lane() {
     to_the_end(|| {
         let engine = small();
         let (mut held, _other) = (engine.receiver(), engine.receiver::<u8>());

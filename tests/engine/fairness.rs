@@ -1,5 +1,5 @@
-//! When each message is served, and what other lanes cost: counted in passes, requests for passes, entries and numbers,
-//! never in time.
+//! When each message is served, and what other lanes cost: counted in passes, requests for passes and numbers, never in
+//! time.
 //!
 //! Nearly every test is one thread with passes by hand. The constants say what is bounded, and by how much.
 
@@ -13,7 +13,7 @@ use std::thread;
 use crate::support::{Drops, to_the_end, until_kicked_since};
 use mainspring::{Drive, Engine, Event, Receiver, Sender, TrySendError, parts};
 
-/// Passes until a message has its number, whatever other lanes send, if its receiver's inbox has free entries.
+/// Passes until a message has its number, whatever other lanes send.
 const PASSES: u64 = 1;
 
 /// Messages of each other source that can get their numbers first in that pass.
@@ -81,7 +81,7 @@ fn fill(tx: &mut Sender<&'static str>) {
 
 /// Goal: a lane that sends rarely has its number in the very next pass, after at most one burst of every other lane.
 /// Method: before each pass all other lanes, to its receiver and to another, and an outbox, are filled with more than
-/// one burst; all inboxes have free entries.
+/// one burst.
 #[test]
 fn a_rare_message_has_its_number_in_the_next_pass() {
     let by_hand = ByHand::new(64, 2 * BURST as usize);
@@ -110,10 +110,10 @@ fn a_rare_message_has_its_number_in_the_next_pass() {
     }
 }
 
-/// Goal: at a full inbox a lane waits only for the lanes that came before it: of `waiting` lanes each gets one entry
-/// before it. Method: an inbox of four entries and lanes that never stop; the clock is known after each consumed entry.
+/// Goal: in a backlog a message waits only for those that were sent before it. Method: an inbox whose ring of four
+/// entries is full, and lanes that never stop: they are filled again after each message that is read.
 #[test]
-fn a_rare_message_at_a_full_inbox_waits_for_earlier_ones() {
+fn a_rare_message_in_a_backlog_waits_only_for_earlier_ones() {
     const ENTRIES: u64 = 4;
     const RUN: u64 = 8;
     for waiting in [0, 1, 2, 5, 20] {
@@ -130,37 +130,24 @@ fn a_rare_message_at_a_full_inbox_waits_for_earlier_ones() {
         engine.run_until_idle();
         rare.send("rare").unwrap();
         engine.run_until_idle();
-        assert_eq!(by_hand.clock(), ENTRIES);
-        let mut entries = 0;
-        let mut left = 0;
-        loop {
-            let (seq, text) = rx.try_recv().unwrap();
-            if text == "rare" {
-                assert_eq!(entries, ENTRIES + waiting);
-                assert_eq!(seq.get(), ENTRIES + waiting * RUN + 1);
-                break;
-            }
-            if left == 0 {
-                // The first message of an entry frees another entry.
-                entries += 1;
-                left = if text == "busy" { RUN } else { 1 };
-                by_hand.pass_once();
-                if entries <= waiting + 1 {
-                    let runs = entries.min(waiting) * RUN + entries / (waiting + 1);
-                    assert_eq!(by_hand.clock(), ENTRIES + runs);
-                }
-            }
-            left -= 1;
+        let earlier = ENTRIES + waiting * RUN;
+        assert_eq!(by_hand.clock(), earlier + 1);
+        for number in 1..=earlier {
+            let text = if number <= ENTRIES { "filler" } else { "busy" };
+            assert_eq!(rx.try_recv(), Ok((number.into(), text)));
             lanes.iter_mut().for_each(fill);
+            by_hand.pass_once();
+            // Each slot that was freed has a new message, and that has its number.
+            assert_eq!(by_hand.clock(), earlier + 1 + number.saturating_sub(ENTRIES));
         }
+        assert_eq!(rx.try_recv(), Ok(((earlier + 1).into(), "rare")));
     }
 }
 
 /// Goal: the same holds as long as it goes on, also beside an outbox. Method: a hundred rare messages; the number of
-/// each is above the clock by at most one run of each lane that can wait before it. One or several entries become free
-/// at a time.
+/// each is above the clock by at most one run of each other source. The receiver reads one or many messages at a time.
 #[test]
-fn a_full_inbox_stays_fair() {
+fn a_backlog_stays_fair() {
     const RUN: u64 = 128;
     for (entries, lanes) in [(1, 5), (2, 5), (4, 5), (4, 2), (4, 0)] {
         let by_hand = ByHand::new(entries, RUN as usize);
@@ -307,9 +294,9 @@ fn parked_receivers_cost_others_no_extra_pass() {
     });
 }
 
-/// All that can wait for a receiver that does not read: a full lane, an outbox, an ended lane, other waiting lanes.
-fn jam(engine: &Engine) -> impl Sized {
-    let stuck = engine.options().capacity(2).inbox(1).receiver().unwrap();
+/// A receiver with several full lanes, an outbox, and an ended lane. Unless `is_jammed`, it reads all of them.
+fn jam(engine: &Engine, is_jammed: bool) -> impl Sized {
+    let mut stuck = engine.options().capacity(2).inbox(1).receiver().unwrap();
     let mut lanes: Vec<_> = (0..8).map(|_| engine.sender(&stuck.address()).unwrap()).collect();
     let mut out = engine.outbox();
     let target = out.add(&stuck.address()).unwrap();
@@ -321,6 +308,9 @@ fn jam(engine: &Engine) -> impl Sized {
     drop(lanes.pop());
     engine.run_until_idle();
     assert_eq!(stuck.len(), 18);
+    if !is_jammed {
+        (0..18).for_each(|_| _ = stuck.try_recv().unwrap());
+    }
     (stuck, lanes, out)
 }
 
@@ -337,7 +327,8 @@ struct Costs {
 
 fn costs(by_hand: &ByHand, is_by_hand: bool, jammed: bool) -> Costs {
     let engine = &by_hand.engine;
-    let _jam = jammed.then(|| jam(engine));
+    // The ends are there in any case, since `run_until_idle` passes every shard.
+    let _jam = jam(engine, jammed);
     let (mut tx, mut rx) = engine.channel();
     engine.run_until_idle();
     let begin = engine.clock().now().get();
@@ -370,7 +361,8 @@ fn costs(by_hand: &ByHand, is_by_hand: bool, jammed: bool) -> Costs {
 }
 
 /// Goal: a receiver that does not read costs senders to other receivers nothing. Method: the same script beside a jam
-/// and without one takes the same passes, requests and calls of the hook; by hand, and where callers drive.
+/// and beside a receiver that has read takes the same passes, requests and calls of the hook; by hand, and where
+/// callers drive.
 #[test]
 fn a_stuck_receiver_costs_the_others_nothing() {
     for is_by_hand in [true, false] {
@@ -387,9 +379,9 @@ fn a_stuck_receiver_costs_the_others_nothing() {
 }
 
 /// Goal: a receiver that leaves with unread messages in many lanes disturbs no other end, and takes few passes. Method:
-/// a thousand full lanes, most of which wait at a full inbox. Beside them a lane that has sent, and an outbox that
-/// waits for the leaving receiver with more for one that stays. All values of the full lanes are dropped once, and
-/// later ones come back.
+/// a thousand full lanes, most of whose runs are in the overflow queue. Beside them a lane that has sent, and an outbox
+/// with unnumbered messages for the leaving receiver and for one that stays. All values of the full lanes are dropped
+/// once, and later ones come back.
 #[test]
 fn a_receiver_leaves_many_full_lanes() {
     const LANES: usize = 1000;
@@ -406,15 +398,15 @@ fn a_receiver_leaves_many_full_lanes() {
         (0..4).for_each(|_| lane.try_send(drops.value()).unwrap());
     }
     engine.run_until_idle();
-    assert_eq!(by_hand.clock(), 16 * 4);
-    out.send(to_stays, 0).unwrap();
-    out.send(to_leaves, drops.value()).unwrap();
-    out.send(to_stays, 1).unwrap();
-    engine.run_until_idle();
+    let unread = LANES as u64 * 4;
+    assert_eq!(by_hand.clock(), unread);
     (100..150).for_each(|n| tx.send(n).unwrap());
     engine.run_until_idle();
     (150..200).for_each(|n| tx.send(n).unwrap());
-    assert_eq!(out.len(), 2);
+    out.send(to_stays, 0).unwrap();
+    out.send(to_leaves, drops.value()).unwrap();
+    out.send(to_stays, 1).unwrap();
+    assert_eq!(out.len(), 3);
 
     let before = (parts::pass_requests(engine), by_hand.passes());
     drop(leaves);
@@ -424,7 +416,7 @@ fn a_receiver_leaves_many_full_lanes() {
     assert!(by_hand.passes() - before.1 <= 3, "{} passes", by_hand.passes() - before.1);
     let came = take(&mut stays);
     let numbers: Vec<u64> = came.iter().map(|&(number, _)| number).collect();
-    assert_eq!(numbers, (65..65 + 102).collect::<Vec<_>>());
+    assert_eq!(numbers, (unread + 1..=unread + 102).collect::<Vec<_>>());
     let of = |from: u64, to: u64| {
         came.iter().map(|&(_, n)| n).filter(|n| (from..to).contains(n)).collect::<Vec<_>>()
     };
@@ -443,7 +435,7 @@ fn a_receiver_leaves_many_full_lanes() {
     engine.run_until_idle();
     // Each pass applies 256 changes.
     assert!(by_hand.passes() - before <= 2 + LANES as u64 / 256 + 1);
-    assert_eq!(by_hand.clock(), 65 + 101);
+    assert_eq!(by_hand.clock(), unread + 102);
 }
 
 /// Goal: a message for many receivers wakes all of them, also more than one pass wakes at a time. Method: parked

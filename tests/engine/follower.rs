@@ -179,7 +179,8 @@ fn gaps_are_committed_with_the_number_above() {
     assert_eq!(told(&mut other), [(u64::MAX, None)]);
 }
 
-/// Goal: the clock reaches a number that two receivers share when both have it. Method: one inbox is full.
+/// Goal: the clock reaches a number that two receivers share when both have it. Method: one forwarder is a pass late,
+/// and its receiver gets the number through the overflow queue.
 #[test]
 fn a_number_for_two_receivers_is_committed_when_both_have_it() {
     let follower = follower_by_hand(8, 1);
@@ -187,14 +188,14 @@ fn a_number_for_two_receivers_is_committed_when_both_have_it() {
     let (mut to_b, mut b) = follower.channel();
     forward(&mut to_b, 1);
     forward(&mut to_a, 2);
-    forward(&mut to_b, 2);
     follower.run_until_idle();
     assert_eq!(follower.clock().now(), seq(1));
-    assert_eq!(a.try_recv(), Ok((seq(2), 2)));
-    assert_eq!(told(&mut b), [(1, Some(1))]);
+    assert_eq!(a.try_recv(), Err(TryRecvError::Empty));
+    forward(&mut to_b, 2);
     follower.run_until_idle();
     assert_eq!(follower.clock().now(), seq(2));
-    assert_eq!(told(&mut b), [(2, Some(2))]);
+    assert_eq!(a.try_recv(), Ok((seq(2), 2)));
+    assert_eq!(told(&mut b), [(1, Some(1)), (2, Some(2))]);
     // It got the number with the message.
     assert_eq!(told(&mut a), []);
 }
@@ -365,9 +366,9 @@ fn a_blocked_forwarder_waits_for_a_free_slot() {
     });
 }
 
-/// Goal: a full inbox stops everything above, and nothing below; the merge goes on when an entry is free.
+/// Goal: only forwarders limit the merge. Method: a receiver that does not read gets more runs than its ring holds.
 #[test]
-fn a_full_inbox_stops_the_merge() {
+fn an_unread_receiver_does_not_stop_the_merge() {
     let follower = follower_by_hand(8, 1);
     let (mut to_a, mut a) = follower.channel();
     let (mut to_b, mut b) = follower.channel();
@@ -376,26 +377,19 @@ fn a_full_inbox_stops_the_merge() {
     forward(&mut to_a, 3);
     forward(&mut to_b, 4);
     follower.run_until_idle();
-    assert_eq!(follower.clock().now(), seq(2));
-    assert_eq!(b.try_recv(), Ok((seq(2), 2)));
-    follower.run_until_idle();
-    assert_eq!(told(&mut b), []);
-    let stats = follower.stats();
-    assert_eq!(stats.receivers[0].lanes[0].held_up, Some(mainspring::HeldUp::InboxFull));
-    assert_eq!(told(&mut a), [(1, Some(1)), (2, None)]);
-    follower.run_until_idle();
-    assert_eq!(follower.stats().receivers[0].lanes[0].held_up, None);
     // The forwarder that sent 3 last may still forward 4 to another receiver.
-    assert_eq!(told(&mut a), [(3, Some(3))]);
-    assert_eq!(told(&mut b), [(3, None)]);
+    assert_eq!(follower.clock().now(), seq(3));
+    assert_eq!(told(&mut b), [(2, Some(2)), (3, None)]);
+    assert_eq!(follower.stats().receivers[0].lanes[0].held_up, None);
+    assert_eq!(told(&mut a), [(1, Some(1)), (3, Some(3))]);
     drop(to_a);
     follower.run_until_idle();
     assert_eq!(told(&mut b), [(4, Some(4))]);
 }
 
-/// Goal: ended forwarders never wait for a full inbox, keep the order among each other, and wait for open ones.
+/// Goal: ended forwarders keep the order among each other in the overflow queue, and wait for open ones.
 #[test]
-fn ended_forwarders_go_past_a_full_inbox() {
+fn ended_forwarders_keep_their_order_in_the_overflow_queue() {
     let follower = follower_by_hand(8, 1);
     let (mut live, mut rx) = follower.channel();
     let (mut elsewhere, mut other) = follower.channel();
@@ -423,11 +417,9 @@ fn ended_forwarders_go_past_a_full_inbox() {
     live.advance(seq(250)).unwrap();
     elsewhere.advance(seq(400)).unwrap();
     follower.run_until_idle();
-    let mut received = told(&mut rx);
+    let received = told(&mut rx);
     assert_eq!(received[..6], expected[1..]);
-    follower.run_until_idle();
-    received = told(&mut rx);
-    assert_eq!(received, [(96, Some(96)), (200, Some(200)), (250, None)]);
+    assert_eq!(received[6..], [(96, Some(96)), (200, Some(200)), (250, None)]);
     drop(live);
     follower.run_until_idle();
     assert_eq!(told(&mut rx), [(300, Some(300)), (400, None)]);

@@ -126,7 +126,7 @@ fn a_member_that_does_not_read_is_removed() {
 }
 
 #[test]
-fn a_full_inbox_of_a_member_stops_the_merge() {
+fn an_unread_member_does_not_stop_the_merge() {
     let follower = follower_by_hand(16, 1);
     let group = follower.group();
     let (mut one, mut other) = (group.subscribe(), group.subscribe());
@@ -139,19 +139,12 @@ fn a_full_inbox_of_a_member_stops_the_merge() {
         then.advance(seq(number)).unwrap();
     }
     follower.run_until_idle();
-    assert_eq!(follower.clock().now(), seq(2));
-    assert_eq!(numbers(&mut one), [1, 2]);
-    follower.run_until_idle();
-    assert_eq!(follower.clock().now(), seq(2));
-    assert_eq!(numbers(&mut other), [1, 2]);
-    follower.run_until_idle();
-    assert_eq!(follower.clock().now(), seq(4));
-    // Ended forwarders wait for no other.
+    assert_eq!(follower.clock().now(), seq(6));
+    assert_eq!(numbers(&mut one), [1, 2, 3, 4, 5, 6]);
     drop((all, more));
     follower.run_until_idle();
-    assert_eq!(follower.clock().now(), seq(6));
-    assert_eq!(numbers(&mut one), [3, 4, 5, 6]);
-    assert_eq!(numbers(&mut other), [3, 4, 5, 6]);
+    assert_eq!(numbers(&mut one), [0; 0]);
+    assert_eq!(numbers(&mut other), [1, 2, 3, 4, 5, 6]);
     assert!(one.is_closed() && other.is_closed());
 }
 

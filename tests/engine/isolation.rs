@@ -234,7 +234,7 @@ fn a_batch_has_what_the_fast_path_has_left() {
     assert_eq!(rx.recv_batch(8, |_, _| ()), Ok(2));
 }
 
-/// Goal: shards that become one lose nothing. Method: both have sources that wait at a full inbox, and a closed gate.
+/// Goal: shards that become one lose nothing. Method: both have runs in an overflow queue, and a closed gate.
 #[test]
 fn shards_that_are_united_keep_their_queues_and_gates() {
     let engine = Engine::builder().capacity(4).inbox(1).build().unwrap();

@@ -6,6 +6,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::support::executors::stall;
 use crate::support::to_the_end;
 use mainspring::{Drive, Engine, Follower, Merge, Receiver, ReceiverStats, Seq};
 
@@ -281,8 +282,8 @@ fn a_lag_under_traffic_is_possible() {
     });
 }
 
-/// Goal: the fill of an inbox is the number of its waiting entries. Method: an inbox of four, filled by lanes that send
-/// in turn, and read.
+/// Goal: the fill of an inbox is the number of its waiting runs, and its capacity is no less. Method: a ring of four
+/// entries gets six runs, which are read.
 #[test]
 fn an_inbox_has_a_fill() {
     let builder = Engine::builder().drive(Drive::manual(|| {})).inbox(4);
@@ -297,11 +298,11 @@ fn an_inbox_has_a_fill() {
         for n in 1..=6 {
             tx.send(n).unwrap();
             engine.run_until_idle();
-            assert_eq!(fill(&rx).0, (n as usize).min(4));
+            assert_eq!(fill(&rx), (n as usize, (n as usize).max(4)));
         }
         for n in 1..=3 {
             assert_eq!(rx.try_recv().unwrap().1, n);
-            assert_eq!(fill(&rx).0, 4 - n as usize);
+            assert_eq!(fill(&rx), (6 - n as usize, (6 - n as usize).max(4)));
         }
         while rx.try_recv().is_ok() {}
         engine.run_until_idle();
@@ -352,16 +353,17 @@ fn the_text_shows_the_lag_in_time() {
     assert_eq!(stats.to_string().lines().nth(1), Some(line));
 }
 
-/// Goal: the stalls of a lane stay counted when the lane is forgotten. Method: a lane at a full inbox, which ends and
-/// is read to its end.
+/// Goal: the stalls of a lane stay counted when the lane is forgotten. Method: a sender waits for its full lane, which
+/// ends and is read to its end.
 #[test]
 fn stalls_of_lanes_that_have_gone_stay_counted() {
-    let engine = Engine::builder().drive(Drive::manual(|| {})).inbox(1).build().unwrap();
+    let engine = Engine::builder().drive(Drive::manual(|| {})).capacity(1).build().unwrap();
     let (mut tx, mut rx) = engine.channel();
     let mut passing = tx.clone();
     tx.send(1).unwrap();
     engine.run_until_idle();
     passing.send(2).unwrap();
+    stall(passing.send_async(3));
     engine.run_until_idle();
     let stats = of(&engine, &rx);
     assert_eq!((stats.stalls, stats.lanes.len()), (1, 2));

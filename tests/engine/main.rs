@@ -18,6 +18,7 @@ mod follower;
 mod follower_groups;
 mod frames;
 mod groups;
+mod inbox;
 mod isolation;
 mod lag;
 mod lost_by_a_stage;

@@ -47,10 +47,10 @@ fn every_schedule_keeps_the_promises() {
     result.unwrap();
 }
 
-/// Goal: O2 and O4 past a full inbox. Method: by hand, an outbox ends with messages for two receivers, one of which is
-/// full, and is followed by a sender that ends, too.
+/// Goal: O2 and O4 through an overflow queue. Method: by hand, an outbox ends with messages for two receivers, one of
+/// which has a backlog, and is followed by a sender that ends, too.
 #[test]
-fn an_outbox_that_ends_while_an_inbox_is_full_keeps_its_order() {
+fn an_outbox_that_ends_into_a_backlog_keeps_its_order() {
     let setup = Setup { capacity: 4, inbox: 1, callers: false, start: 0, settle: true, ending: 7 };
     let receiver = Op::Receiver { boxed: false, capacity: 4, inbox: 1 };
     let send = |target| Op::OutSend { out: 0, target };
@@ -79,7 +79,7 @@ fn an_outbox_that_ends_while_an_inbox_is_full_keeps_its_order() {
 }
 
 /// Goal: the rest of an ended outbox is numbered without the messages to dropped receivers. Method: by hand, a receiver
-/// goes between two messages to one whose inbox is full; then the outbox ends.
+/// goes between two messages to one with a backlog; then the outbox ends.
 #[test]
 fn the_rest_of_an_outbox_skips_what_is_for_receivers_that_have_gone() {
     let setup = Setup { capacity: 4, inbox: 1, callers: false, start: 0, settle: true, ending: 7 };

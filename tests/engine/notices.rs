@@ -103,10 +103,10 @@ fn a_notice_does_not_end_a_stream() {
     assert_eq!(told(read(Merge::from(filled()).events()).1), [1, 2, 3, 4, 5, 6]);
 }
 
-/// Goal: a notice gets into a full inbox, before everything younger and after everything older, whatever lanes wait
-/// there. Method: an inbox of one entry, waiting senders, notices between.
+/// Goal: a notice comes before everything younger and after everything older, whatever backlog the receiver has.
+/// Method: a ring of one entry, several senders, notices between.
 #[test]
-fn a_full_inbox_takes_notices() {
+fn notices_keep_their_places_in_a_backlog() {
     let engine = by_hand();
     let mut rx = engine.options().capacity(8).inbox(1).receiver().unwrap();
     let mut senders: Vec<_> = (0..3).map(|_| engine.sender(&rx.address()).unwrap()).collect();
@@ -140,7 +140,7 @@ fn a_full_inbox_takes_notices() {
 }
 
 /// Goal: a notice keeps its place among what ended lanes and outboxes left in the overflow queue. Method: some that end
-/// at a full inbox, a notice after each.
+/// while the ring is full, a notice after each.
 #[test]
 fn notices_stand_among_what_has_overflown() {
     let engine = by_hand();

@@ -224,7 +224,7 @@ fn a_report_is_written_whole() {
     other.send(1).unwrap();
     engine.run_until_idle();
     tx.send(2).unwrap();
-    router.send(target, 3).unwrap();
+    router.send_batch(target, [3, 4]).unwrap();
     engine.run_until_idle();
     nameless.try_recv().unwrap();
     assert!(nameless.try_recv().is_err());
@@ -247,7 +247,7 @@ fn a_report_is_written_whole() {
         let lag: f64 = of("receiver_lag_seconds").parse().unwrap();
         assert_eq!(lag, rx.lag_time.unwrap().as_secs_f64());
     }
-    assert_eq!(told("receiver_depth").of("name", "orders"), "3");
+    assert_eq!(told("receiver_depth").of("name", "orders"), "4");
     assert_eq!(told("discarded").samples, [(BTreeMap::new(), "1".to_owned())]);
     assert_eq!(told("receiver_lag_seconds").of("id", &ids[1]), "0.0");
     assert!(told("clock_age_seconds").samples[0].1.contains(['.', 'e']));
@@ -256,7 +256,7 @@ fn a_report_is_written_whole() {
     let of_orders = held.iter().filter(|(labels, _)| labels["id"] == ids[0]);
     let of_orders: Vec<_> =
         of_orders.map(|(labels, value)| (labels["reason"].as_str(), value.as_str())).collect();
-    assert_eq!(of_orders, [("lane_full", "0"), ("inbox_full", "2"), ("behind", "0")]);
+    assert_eq!(of_orders, [("lane_full", "2"), ("inbox_full", "0"), ("behind", "0")]);
     for outbox in &stats.outboxes {
         let of = |name: &str| told(name).of("id", &outbox.id.to_string()).to_owned();
         assert_eq!(of("outbox_sent"), outbox.sent.to_string());
@@ -264,7 +264,7 @@ fn a_report_is_written_whole() {
         assert_eq!(of("outbox_capacity"), outbox.capacity.to_string());
         assert_eq!(of("outbox_stalls"), outbox.stalls.to_string());
     }
-    assert_eq!(told("outbox_sent").of("name", "router"), "1");
+    assert_eq!(told("outbox_sent").of("name", "router"), "2");
     assert_eq!(told("outbox_sent").of("id", &idle.id().to_string()), "0");
     let [(labels, value)] = &told("outbox_held_by").samples[..] else { panic!("one is held") };
     assert_eq!((labels["name"].as_str(), labels["receiver"].as_str()), ("router", "orders"));

@@ -86,10 +86,10 @@ fn progress_may_be_asked_for_at_any_time() {
     assert_eq!(rx.progress().now(), seq(2));
 }
 
-/// Goal: messages past a full inbox count as received: of a lane, and of an outbox, whose numbers come one by one.
-/// Method: inboxes of one entry; the sources end.
+/// Goal: messages in the overflow queue count as handed out: of a lane, and of an outbox, whose numbers are not
+/// adjacent. Method: rings of one entry; the sources end.
 #[test]
-fn overflow_past_a_full_inbox_is_delivered() {
+fn the_overflow_queue_is_delivered() {
     let engine = Engine::builder().inbox(1).drive(Drive::manual(|| {})).build().unwrap();
     let (mut tx, mut rx) = engine.channel();
     let mut second = tx.clone();

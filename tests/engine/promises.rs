@@ -324,10 +324,10 @@ fn o5_clock_safety_while_others_pass() {
     });
 }
 
-/// **O5**, with a full inbox. Goal: the clock does not cover messages that wait for a free entry. Method: an inbox of
-/// one entry beside a large one, four lanes of two messages each to both, a slow reader.
+/// **O5**, with a backlog. Goal: no clock overtakes the messages in an overflow queue. Method: an inbox of one entry
+/// beside a larger one, four lanes of two messages each to both, a slow reader.
 #[test]
-fn o5_clock_safety_with_a_full_inbox() {
+fn o5_clock_safety_with_a_slow_reader() {
     let each = 1500;
     let engine = Engine::builder().capacity(2).build().unwrap();
     to_the_end(move || {
@@ -356,9 +356,9 @@ fn o5_clock_safety_with_a_full_inbox() {
     });
 }
 
-/// **O5**, with overflow. Goal: what an ended lane or outbox leaves gets its numbers past a full inbox, in order, and
-/// no clock covers what is not there yet. Method: hundreds of authors that come, send a few letters to two small
-/// inboxes, and end; in turn with senders and with an outbox.
+/// **O5**, with overflow. Goal: what an ended lane or outbox leaves in the overflow queue comes in order, and no clock
+/// covers what is not there yet. Method: hundreds of authors that come, send a few letters to two small inboxes, and
+/// end; in turn with senders and with an outbox.
 #[test]
 fn o5_clock_safety_with_overflow() {
     let (authors, lives, each) = (3, 120, 6);

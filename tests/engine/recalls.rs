@@ -79,7 +79,7 @@ fn a_recalled_message_is_dropped_and_counts_as_handled() {
 }
 
 #[test]
-fn a_full_inbox_keeps_no_message_from_its_number() {
+fn messages_in_the_overflow_queue_can_be_recalled() {
     let engine = Engine::new();
     let mut rx = engine.options().inbox(2).receiver().unwrap();
     allow_recalls(&mut rx);

@@ -23,25 +23,11 @@ fn a_receiver_takes_one_of_1025_and_joins_its_senders_thread() {
     });
 }
 
-/// Goal: the entries of a full inbox are freed at once, too. Method: as above, where each message has a run of its own.
+/// Goal: lanes that wait for one slow receiver are served in the order in which they came; a rotating start served two
+/// of them 0 : 10,000. Method: by hand, four lanes of one message that are always full: the order in which they are
+/// served repeats itself.
 #[test]
-fn a_receiver_takes_one_of_1025_numbered_and_joins_its_senders_thread() {
-    to_the_end(|| {
-        let engine = Engine::builder().inbox(1024).capacity(2048).build().unwrap();
-        let (mut tx, mut rx) = engine.channel();
-        (0..1024).for_each(|n| assert_eq!(tx.send_stamped(n).unwrap().get(), n + 1));
-        assert_eq!(rx.recv().unwrap(), (Seq::new(1), 0));
-        let sender = thread::spawn(move || tx.send_stamped(1024).unwrap());
-        assert_eq!(sender.join().unwrap(), Seq::new(1025));
-        assert_eq!(rx.messages().count(), 1024);
-    });
-}
-
-/// Goal: lanes that wait for one full inbox are served in the order in which they came; a rotating start served two of
-/// them 0 : 10,000. Method: by hand, one entry, four lanes of one message that are always full: the order in which they
-/// are served repeats itself.
-#[test]
-fn a_full_inbox_serves_its_lanes_in_turn() {
+fn a_slow_receiver_serves_its_lanes_in_turn() {
     let engine = by_hand_with(1, 1);
     let (tx, mut rx) = engine.channel();
     let mut lanes = [tx.clone(), tx.clone(), tx.clone(), tx];
@@ -59,22 +45,22 @@ fn a_full_inbox_serves_its_lanes_in_turn() {
     assert!((0..4).all(|lane| turns[0].contains(&lane)), "{:?}", turns[0]);
 }
 
-/// Goal: an ended lane never waits for a full inbox, so a full receiver does not delay what follows for others. Nothing
-/// of the lane is lost, and a lane that goes on is served after it. Method: an inbox of one entry without a reader.
+/// Goal: the end of a lane does not wait for its receiver, and delays nothing that follows for others. Nothing of the
+/// lane is lost, and a lane that goes on is served after it. Method: an inbox of one entry without a reader.
 #[test]
-fn a_lane_ends_into_a_full_inbox() {
+fn a_lane_ends_into_the_overflow_queue() {
     to_the_end(|| {
         let engine = Engine::new();
         let mut stuck = engine.options().inbox(1).receiver().unwrap();
         let mut goes_on = engine.sender(&stuck.address()).unwrap();
         let mut ends = goes_on.clone();
         goes_on.send_stamped(1).unwrap();
-        goes_on.send(6).unwrap();
         ends.send_batch(2..=5).unwrap();
         drop(ends);
         let (mut other, mut receiver) = engine.channel();
         assert_eq!(other.send_stamped("moves on").unwrap(), Seq::new(6));
         assert_eq!(receiver.recv().unwrap(), (Seq::new(6), "moves on"));
+        assert_eq!(goes_on.send_stamped(6).unwrap(), Seq::new(7));
         for number in 1..=5 {
             assert_eq!(stuck.recv().unwrap(), (Seq::new(number), number));
         }
@@ -84,20 +70,20 @@ fn a_lane_ends_into_a_full_inbox() {
     });
 }
 
-/// Goal: the messages that an ended outbox leaves before full inboxes have their places in the one order, also beside
+/// Goal: the messages that an ended outbox leaves to overflow queues have their places in the one order, also beside
 /// dropped targets, whether the end was seen before or after. Method: by hand; the numbers are known one by one.
 #[test]
-fn an_outbox_ends_into_full_inboxes_of_several_targets() {
+fn an_outbox_ends_into_overflow_queues_of_several_targets() {
     for gone_before in [true, false] {
         let engine = by_hand_with(64, 1);
         let mut receivers: Vec<Receiver<u64>> = (0..4).map(|_| engine.receiver()).collect();
         let mut out = engine.outbox();
         let targets: Vec<_> = receivers.iter().map(|rx| out.add(&rx.address()).unwrap()).collect();
         let order = [0, 1, 2, 3, 3, 0, 2, 1, 1, 3, 0, 0, 2, 3, 1];
-        for &to in order.iter().chain(&[0, 1, 2, 3]).rev() {
-            // The last of these are the first in order: one for each inbox, which is full then.
+        for (sent, &to) in order.iter().chain(&[0, 1, 2, 3]).rev().enumerate() {
+            // The last of these are the first in order: one for each inbox, whose ring is full then.
             out.send(targets[to], 0).unwrap();
-            if out.len() == 4 {
+            if sent == 3 {
                 engine.run_until_idle();
             }
         }
@@ -131,7 +117,7 @@ fn an_outbox_ends_into_full_inboxes_of_several_targets() {
 }
 
 /// Goal: a message that will never have a number blocks nothing, when only the next sender drives. Method: one thread;
-/// receivers go with a message under way, of a sender and of an outbox, also before a full inbox.
+/// receivers go with a message under way, of a sender and of an outbox.
 #[test]
 fn a_message_to_a_receiver_that_goes_leaves_the_clock_moving() {
     to_the_end(|| {
@@ -328,8 +314,8 @@ fn a_parked_receiver_costs_a_busy_pair_no_extra_pass() {
 }
 
 /// Goal: a later lane gets the index of an earlier one at their receiver only when nothing names the earlier one any
-/// more. Method: thousands of senders come and go, some without a message, some into a full inbox; the whole set is
-/// there.
+/// more. Method: thousands of senders come and go, some without a message, some into the overflow queue; the whole set
+/// is there.
 #[test]
 fn an_index_of_a_lane_is_used_again_by_later_lanes() {
     let (authors, lives) = (2, 2500);
@@ -434,7 +420,7 @@ fn an_outbox_adds_a_target_and_ends_while_a_pass_is_under_way() {
                 let mut out = engine.outbox();
                 let first = out.add(&receivers[0].address()).unwrap();
                 for _ in 0..2 {
-                    // One entry each, and two are free.
+                    // One run each, so that the ring of the inbox is full.
                     out.send(first, 0).unwrap();
                     until(|| out.is_empty() || idle.is_closed());
                 }

@@ -23,7 +23,7 @@ fn unread_messages_get_their_numbers_without_a_pass() {
     let engine = Engine::builder().capacity(4096).inbox(2).build().unwrap();
     let (mut tx, mut rx) = used_channel(&engine);
     let passes = parts::shard_passes(&rx.address());
-    // More runs than the inbox has entries, and one that takes several turns.
+    // More runs than the inbox's ring has entries, and one that takes several turns.
     let mut sent = 1;
     for len in [1, 2, 3000, 1, 1] {
         (0..len).for_each(|offset| tx.send(sent + 1 + offset).unwrap());
@@ -142,7 +142,6 @@ fn a_swept_message_keeps_its_number_when_its_shard_is_absorbed_or_closed() {
     assert_eq!(rx.try_recv_event(), Ok(Event::Message(seq(2), 2)));
 }
 
-/// The second source waits at the full inbox. The first has a clear flag, so only a sweep finds its next message.
 #[test]
 fn the_next_event_is_a_swept_message_and_not_the_clock_before_it() {
     let engine = Engine::new();
@@ -165,8 +164,10 @@ fn a_value_that_has_returned_to_its_outbox_gets_no_number() {
     assert_eq!(sweep(&engine), 1);
 }
 
+/// The run of the second source is in the overflow queue. The first has a clear flag, so only a sweep finds its next
+/// message.
 #[test]
-fn a_sweep_lets_no_message_overtake_at_a_full_inbox() {
+fn a_swept_message_does_not_overtake_the_overflow_queue() {
     for has_several_receivers in [false, true] {
         let engine = Engine::builder().inbox(1).build().unwrap();
         let (mut first, mut rx) = engine.channel();
@@ -181,7 +182,7 @@ fn a_sweep_lets_no_message_overtake_at_a_full_inbox() {
             engine.pass();
         }
         first.send(3).unwrap();
-        assert_eq!(sweep(&engine), 1);
+        assert_eq!(sweep(&engine), 3);
         assert_eq!(received(&mut rx), [(1, 1), (2, 2), (3, 3)]);
     }
 }

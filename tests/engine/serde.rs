@@ -21,7 +21,7 @@ fn stands_for<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, exp
 
 /// A report without empty fields.
 fn report() -> Stats {
-    let builder = Engine::builder().drive(Drive::manual(|| {})).inbox(1).timestamps(true);
+    let builder = Engine::builder().drive(Drive::manual(|| {})).capacity(1).timestamps(true);
     let engine = builder.build().unwrap();
     let (mut tx, rx) = engine.options().name("orders").channel().unwrap();
     let mut out = engine.named_outbox("router");
@@ -97,7 +97,7 @@ fn a_report_has_these_fields() {
     );
     assert_eq!((&receiver["name"], &receiver["depth"]), (&json!("orders"), &json!(2)));
     assert_eq!((&outbox["name"], &outbox["held_by"]), (&json!("router"), &json!(0)));
-    assert_eq!(receiver["lanes"][1]["held_up"], json!("inbox_full"));
+    assert_eq!(receiver["lanes"][1]["held_up"], json!("lane_full"));
 }
 
 /// Goal: a written report reads back. Method: by its text and its debug form; one of another version, with missing or

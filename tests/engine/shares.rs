@@ -206,7 +206,7 @@ fn everything_that_an_outbox_sends_is_in_one_order() {
 }
 
 #[test]
-fn what_an_ended_outbox_leaves_to_full_inboxes_is_received_in_order() {
+fn what_an_ended_outbox_leaves_to_overflow_queues_is_received_in_order() {
     let engine = Engine::builder().inbox(1).capacity(64).build().unwrap();
     let group = engine.group::<u64>();
     let mut members: Vec<_> = (0..3).map(|_| group.subscribe()).collect();
@@ -252,7 +252,6 @@ fn an_outbox_waits_for_the_numbers_of_what_it_has_sent() {
             out.send_all(to, value).unwrap();
             out.send(to_alone, value).unwrap();
             out.send_keyed(to, &value, value).unwrap();
-            // The member's inbox cannot hold all of them.
             while member.try_recv().is_ok() {
                 count += 1;
             }

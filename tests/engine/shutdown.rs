@@ -2,6 +2,7 @@
 
 mod again;
 mod blocked;
+mod jobs;
 mod pipelines;
 mod quiet;
 mod storm;
@@ -188,14 +189,15 @@ fn the_report_names_what_is_left_and_where() {
             (left.receiver.to_string(), left.unread, left.unnumbered, holders)
         })
         .collect();
-    let slow_itself = vec!["slow".to_owned()];
-    assert_eq!(
-        left,
-        [("slow".to_owned(), 1, 2, slow_itself.clone()), ("fast".to_owned(), 0, 1, slow_itself)]
-    );
+    // The close assigns the missing numbers, and no receiver keeps a message from another.
+    let unread = |name: &str, count| (name.to_owned(), count, 0, vec![name.to_owned()]);
+    assert_eq!(left, [unread("slow", 3), unread("fast", 1)]);
     // Messages that were handed out can still be read.
-    assert_eq!(slow.recv(), Ok((1.into(), 1)));
+    for number in 1..=3 {
+        assert_eq!(slow.recv(), Ok((number.into(), number)));
+    }
     assert_eq!(slow.recv(), Err(RecvError::Closed));
+    assert_eq!(fast.recv(), Ok((4.into(), 4)));
     assert_eq!(fast.recv(), Err(RecvError::Closed));
 }
 
@@ -207,6 +209,7 @@ fn a_close_ends_every_wait() {
         let (mut stamping, mut empty) = (tx.clone(), engine.receiver::<u32>());
         let shared = tx.clone().into_shared();
         tx.send(0).unwrap();
+        stamping.send(0).unwrap();
         engine.pass();
         let clock = engine.clock();
         let (told, tells) = mpsc::channel();
@@ -220,7 +223,7 @@ fn a_close_ends_every_wait() {
                 thread::spawn(move || tell(tx.send(1).is_err_and(|error| error.value == 1)))
             },
             {
-                let tell = tell("number");
+                let tell = tell("stamped");
                 thread::spawn(move || {
                     tell(stamping.send_stamped(2).is_err_and(|error| error.value == 2));
                 })

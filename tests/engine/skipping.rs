@@ -51,7 +51,7 @@ fn a_member_that_does_not_read_keeps_the_newest_half() {
 
             let (_, lost) = expect_gap(chart.try_recv_event());
             assert_eq!(read_all(&mut chart), Vec::from_iter(lost..1_000));
-            assert!(1_000 - lost >= capacity.min(inbox).div_ceil(2) as u64, "{lost} are lost");
+            assert!(1_000 - lost >= capacity.div_ceil(2) as u64, "{lost} are lost");
             assert_eq!((chart.missed(), chart.try_recv()), (lost, Err(TryRecvError::Closed)));
         }
     }
@@ -93,22 +93,25 @@ fn only_the_message_that_is_being_read_makes_a_broadcaster_wait() {
     drop(lent);
     feed.try_send(16).unwrap();
 
-    // A batch by reference keeps no message but the one that it lends.
+    // A batch by reference keeps no message but the one that it lends: each step frees the slot before.
     let mut lent = Vec::new();
     let lend = |_, quote: &u64| {
-        lent.push(*quote);
-        while feed.try_send(0).is_ok() {}
+        let free_slots = std::iter::from_fn(|| feed.try_send(0).ok()).count();
+        lent.push((*quote, free_slots));
     };
-    assert_eq!(chart.try_recv_batch_ref(4, lend), Ok(1));
-    assert_eq!((lent, feed.try_send(0)), (vec![8], Ok(())));
+    assert_eq!(chart.try_recv_batch_ref(4, lend), Ok(4));
+    assert_eq!(lent, [(1, 0), (2, 1), (3, 1), (4, 1)]);
+    // The sends that failed have cost the member nothing.
+    assert_eq!((chart.try_recv().unwrap().1, chart.missed()), (5, 0));
+    send_all(&mut feed, 0..100);
 }
 
 #[test]
 fn notices_and_the_members_own_senders_lose_nothing() {
-    let (engine, quotes) = group_of(64, 2);
+    let (engine, quotes) = group_of(16, 2);
     let (mut chart, mut feed) = (quotes.subscribe_skipping(), quotes.broadcaster());
     let mut control = engine.sender(&chart.address()).unwrap();
-    let mut flood = || (0..20).for_each(|_| _ = feed.send_stamped(0).unwrap());
+    let mut flood = || (0..100).for_each(|_| _ = feed.send_stamped(0).unwrap());
     control.send_stamped(7).unwrap();
     flood();
     engine.notify(&chart.address(), Notice::new(())).unwrap().wait().unwrap();
@@ -117,10 +120,11 @@ fn notices_and_the_members_own_senders_lose_nothing() {
 
     assert_eq!(chart.try_recv(), Ok((seq(1), 7)));
     assert_eq!(chart.try_recv(), Err(TryRecvError::Notice));
-    assert_eq!(chart.missed(), 20);
-    assert!(matches!(chart.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq(22)));
+    assert_eq!(chart.missed(), 100);
+    assert!(matches!(chart.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq(102)));
     let rest = read_all(&mut chart);
-    assert_eq!((rest.last(), rest.len() as u64 - 1 + chart.missed()), (Some(&8), 40));
+    // Quotes are lost eight at a time, so the last of 200 has filled the lane.
+    assert_eq!((rest, chart.missed()), ([[0; 16].as_slice(), &[8]].concat(), 184));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
+use crate::support::executors::stall;
 use crate::support::{by_hand_with, to_the_end};
 use mainspring::{
     Drive, Engine, HeldUp, LaneStats, OutboxStats, Receiver, ReceiverStats, SendTimeoutError,
@@ -129,10 +130,10 @@ fn a_full_lane_is_held_up() {
     });
 }
 
-/// Goal: a lane that waits at a full inbox is reported as long as it waits, and each wait is counted. Method: an inbox
-/// of one entry and three lanes; the receiver reads one after the other, and leaves the last.
+/// Goal: a lane is reported as long as it is full, each wait is counted, and a backlog alone blocks no lane. Method: an
+/// inbox of one entry and three lanes of two; the last is filled twice.
 #[test]
-fn a_lane_at_a_full_inbox_is_held_up() {
+fn in_a_backlog_only_a_full_lane_is_held_up() {
     let engine = by_hand_with(2, 1);
     let (tx, mut rx) = engine.channel();
     let mut lanes = [tx.clone(), tx.clone(), tx];
@@ -142,35 +143,28 @@ fn a_lane_at_a_full_inbox_is_held_up() {
         // The report lists the last of these lanes first.
         lanes.iter().cycle().skip(1).take(3).map(|lane| (lane.stalls, lane.held_up)).collect()
     };
-    let (free, stalled) = ((0, None), (1, Some(HeldUp::InboxFull)));
+    let (free, full) = ((0, None), Some(HeldUp::LaneFull));
     for tx in &mut lanes {
         tx.send(0).unwrap();
         engine.run_until_idle();
     }
-    assert_eq!(held(), [free, stalled, stalled]);
-    assert_eq!(figures(&engine.stats(), 0), (0, 3, 1));
-    // The lane is full, and its messages wait at the inbox: the report says the latter.
+    assert_eq!(held(), [free; 3]);
+    assert_eq!(figures(&engine.stats(), 0), (0, 3, 3));
+
     lanes[2].send(1).unwrap();
-    assert_eq!(held(), [free, stalled, stalled]);
-    rx.try_recv().unwrap();
+    assert_eq!(held(), [free, free, (0, full)]);
+    stall(lanes[2].send_async(2));
     engine.run_until_idle();
-    assert_eq!(held(), [free, (1, None), stalled]);
-    rx.try_recv().unwrap();
-    assert_eq!(held(), [free, (1, None), stalled]);
-    engine.run_until_idle();
-    assert_eq!(held(), [free, (1, None), (1, Some(HeldUp::LaneFull))]);
-    rx.try_recv().unwrap();
-    assert_eq!(held(), [free, (1, None), (1, None)]);
-    // An ended lane waits no longer.
-    for tx in &mut lanes[..2] {
-        tx.send(2).unwrap();
-        engine.run_until_idle();
+    // The messages of the other lanes come first.
+    for _ in 0..3 {
+        assert_eq!(held(), [free, free, (1, full)]);
+        rx.try_recv().unwrap();
     }
-    assert_eq!(held()[1], (2, Some(HeldUp::InboxFull)));
-    let [_first, second, _third] = lanes;
-    drop(second);
-    engine.run_until_idle();
-    assert_eq!(held()[1], (2, None));
+    assert_eq!(held(), [free, free, (1, None)]);
+
+    lanes[2].send(2).unwrap();
+    stall(lanes[2].send_async(3));
+    assert_eq!(held(), [free, free, (2, full)]);
 }
 
 /// Goal: a blocked outbox names the receiver that blocks it, and no other. Method: the receivers' places in the report
@@ -196,7 +190,6 @@ fn a_blocked_outbox_names_the_full_receiver() {
         (sent, depth, stalls, held_by)
     };
     assert_eq!(look(), (0, 0, 0, None));
-    // Several messages in a row, so that each row has an entry of its own.
     for target in targets {
         out.send(target, 0).unwrap();
         engine.run_until_idle();
@@ -207,24 +200,31 @@ fn a_blocked_outbox_names_the_full_receiver() {
     }
     assert_eq!(look(), (7, 4, 0, None));
     engine.run_until_idle();
-    assert_eq!(look(), (7, 4, 1, Some(1)));
+    assert_eq!(look(), (7, 0, 0, None));
+    out.send_batch(targets[1], 2..8).unwrap();
+    engine.run_until_idle();
+    assert_eq!(look(), (13, 0, 0, Some(1)));
     let held_up = [0, 1, 2].map(|rx| engine.stats().receivers[rx].lanes[0].held_up);
-    assert_eq!(held_up, [HeldUp::Behind, HeldUp::InboxFull, HeldUp::Behind].map(Some));
+    assert_eq!(held_up, [None, Some(HeldUp::LaneFull), None]);
     first.try_recv().unwrap();
-    engine.run_until_idle();
-    assert_eq!(look(), (7, 4, 1, Some(1)));
+    assert_eq!(look(), (13, 0, 0, Some(1)));
     second.try_recv().unwrap();
-    engine.run_until_idle();
-    assert_eq!(look(), (7, 3, 2, Some(2)));
+    assert_eq!(look(), (13, 0, 0, None));
+    out.send_batch(targets[2], 3..8).unwrap();
+    assert_eq!(look(), (18, 5, 0, Some(2)));
     assert!(engine.stats().to_string().contains("held up by third"));
     let lanes = [0, 1, 2].map(|rx| engine.stats().receivers[rx].lanes[0].clone());
     assert_eq!(lanes.each_ref().map(|lane| lane.outbox), [Some(1); 3]);
-    assert_eq!(lanes.map(|lane| (lane.sent, lane.depth)), [(2, 1), (2, 1), (3, 3)]);
+    assert_eq!(lanes.map(|lane| (lane.sent, lane.depth)), [(2, 1), (8, 7), (8, 8)]);
     drop(third);
-    assert_eq!(look(), (7, 3, 2, None));
+    assert_eq!(look(), (18, 5, 0, None));
+    // The outbox itself is full now, which no receiver is to blame for.
+    out.send_batch(targets[0], 2..5).unwrap();
+    stall(out.send_async(targets[0], 5));
+    assert_eq!(look(), (21, 8, 1, None));
     engine.run_until_idle();
-    assert_eq!(look(), (7, 0, 2, None));
-    assert_eq!(figures(&engine.stats(), 0), (1, 1, 1));
+    assert_eq!(look(), (21, 0, 1, None));
+    assert_eq!(figures(&engine.stats(), 0), (1, 4, 4));
 }
 
 /// Goal: an outbox whose lane to a receiver is full names that receiver, and no other. Method: lanes of two, read by
@@ -348,21 +348,23 @@ fn a_report_has_a_line_for_each() {
     engine.run_until_idle();
     out.send(target, 4).unwrap();
     other.send(2).unwrap();
+    stall(other.send_async(3));
     engine.run_until_idle();
+    out.send(target, 5).unwrap();
     let (passes, kicks) = (parts::passes(&engine).unwrap(), parts::pass_requests(&engine));
-    let mean = 4.0 / passes as f64;
+    let mean = 6.0 / passes as f64;
     let report = engine.stats().to_string();
     let lines: Vec<&str> = report.lines().collect();
     let engine_line = format!(
-        "clock 4: {passes} passes and 0 short ways, {mean:.1} messages each; {kicks} kicks"
+        "clock 6: {passes} passes and 0 short ways, {mean:.1} messages each; {kicks} kicks"
     );
     assert_eq!(
         lines,
         [
             engine_line.as_str(),
-            "orders: received 1, depth 3, lag 2; lanes 2, held up 2, stalls 0",
-            "receiver 1: received 0, depth 2, lag 1; lanes 1, held up 1, stalls 1",
-            "outbox 0: sent 1, depth 1, stalls 1, held up by orders",
+            "orders: received 1, depth 4, lag 3; lanes 2, held up 2, stalls 0",
+            "receiver 1: received 0, depth 2, lag 2; lanes 1, held up 1, stalls 1",
+            "outbox 0: sent 2, depth 1, stalls 0, held up by orders",
             "outbox 1: sent 0, depth 0, stalls 0",
         ]
     );

@@ -160,8 +160,8 @@ fn the_clock_moves_without_a_waiting_end() {
     }
 }
 
-/// Goal: with nothing to do the thread parks, and makes no pass. It is woken by a send, a join, an end, a leave, and a
-/// free entry in a full inbox, and parks again. Method: passes are counted between; the effect of each is waited for.
+/// Goal: with nothing to do the thread parks, and makes no pass. It is woken by a send, a join, an end and a leave, and
+/// parks again. Method: passes are counted between; the effect of each is waited for.
 #[test]
 fn the_dispatcher_thread_parks_when_idle_and_misses_nothing() {
     to_the_end(|| {
@@ -178,17 +178,15 @@ fn the_dispatcher_thread_parks_when_idle_and_misses_nothing() {
             tx.send(number).unwrap();
             until(|| clock.now().get() == number);
             woken(&engine);
-            // A second lane to an inbox of one: its message has no number until an entry is free.
+            // A second lane to an inbox of one: its message goes to the overflow queue.
             let mut second = engine.sender(&rx.address()).unwrap();
             woken(&engine);
             second.send(number + 1).unwrap();
-            woken(&engine);
-            assert_eq!(clock.now().get(), number);
-            assert_eq!(rx.try_recv().map(|(seq, n)| (seq.get(), n)), Ok((number, number)));
             until(|| clock.now().get() == number + 1);
             woken(&engine);
-            assert_eq!(rx.try_recv().map(|(_, n)| n), Ok(number + 1));
-            // Now the entry of that message is free, too.
+            for number in [number, number + 1] {
+                assert_eq!(rx.try_recv(), Ok((Seq::new(number), number)));
+            }
             assert!(rx.try_recv().is_err());
             let late = engine.receiver::<u64>();
             until(|| late.joined_at() == Some(clock.now()));

@@ -51,9 +51,9 @@ fn one_receiver_by_several_ways_has_one_order() {
     assert_eq!(drain(&mut rx), expected);
 }
 
-/// Goal: the same for what an outbox leaves to a full inbox.
+/// Goal: the same for what an outbox leaves to the overflow queue.
 #[test]
-fn one_receiver_by_several_ways_has_one_order_past_a_full_inbox() {
+fn one_receiver_by_several_ways_has_one_order_in_the_overflow_queue() {
     let engine = by_hand();
     let mut rx = engine.options::<u64>().inbox(1).receiver().unwrap();
     let group = engine.group();

@@ -8,7 +8,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Drops, repeats, to_the_end, until, until_kicked_since};
+use crate::support::{Drops, by_hand_with, repeats, to_the_end, until, until_kicked_since};
 use mainspring::{
     AddressError, Drive, Engine, Event, Reason, RecvError, RecvTimeoutError, SendTimeoutError, Seq,
     StampedError, TryRecvError, TrySendError, WaitError, WaitTimeoutError, parts,
@@ -244,8 +244,8 @@ fn idle_threads_use_no_processor() {
         let (_open_too, mut events) = engine.channel::<u32>();
         let (mut full, _unread) = engine.channel();
         full.send_stamped(0).unwrap();
-        let (mut unnumbered, _unread_too) = engine.channel();
-        unnumbered.send_stamped(0).unwrap();
+        let (mut other, _unread_too) = engine.channel();
+        other.send_stamped(0).unwrap();
         let mut out = engine.outbox();
         let target = out.add(&_unread_too.address()).unwrap();
         let clock = engine.clock();
@@ -321,7 +321,7 @@ fn with_passes_by_hand_blocking_calls_wait_for_one() {
         dues();
         assert_eq!((engine.clock().now(), stamps.is_finished()), (Seq::new(1), false));
         engine.run_until_idle();
-        // Now it has its number, and waits for a free entry.
+        // Now it has its number, and waits for a free slot.
         dues();
         assert_eq!(rx.try_recv(), Ok((Seq::new(2), "two")));
         let (stamped, sent, tx) = stamps.join().unwrap();
@@ -391,18 +391,19 @@ fn passes_by_hand_drive_everything() {
     }
 }
 
-/// Goal: when a pass has panicked every call gets `Closed`, values come back, and every wait ends. Method: one wait of
-/// each kind; then everything is tried once more.
+/// Goal: when a pass has panicked every call gets `Closed`, values come back, and every wait ends. Method: passes by
+/// hand, and one wait of each kind; then everything is tried once more.
 #[test]
 fn a_poisoned_engine_is_closed_for_all_handles() {
     to_the_end(|| {
-        let engine = Engine::builder().capacity(1).inbox(1).build().unwrap();
+        let engine = by_hand_with(1, 1);
         let drops = Drops::default();
         let (mut open, mut messages) = engine.channel();
         let (_open, mut events) = engine.channel::<u32>();
         let (mut full, unread) = engine.channel();
-        full.send_stamped(drops.value()).unwrap();
+        full.send(drops.value()).unwrap();
         let mut unnumbered = full.clone();
+        engine.run_until_idle();
         let (clock, clock_too) = (engine.clock(), engine.clock());
         let kicks = parts::pass_requests(&engine);
         let waits = [
@@ -418,16 +419,13 @@ fn a_poisoned_engine_is_closed_for_all_handles() {
         let sends = thread::spawn(move || (full.send(value).map_err(|error| error.value), full));
         let value = drops.value();
         let stamps = thread::spawn(move || {
-            // The inbox has no free entry for it, so it has no number.
+            // No pass runs, so it gets no number.
             let result = unnumbered.send_stamped(value).map_err(|error| error.value);
             (result, unnumbered)
         });
         until(|| parts::pass_requests(&engine) >= kicks + 6);
-        until(|| {
-            // Not if another thread passes at this moment.
-            parts::poison(&engine);
-            open.is_closed()
-        });
+        parts::poison(&engine);
+        assert!(open.is_closed());
         waits.into_iter().for_each(|wait| wait.join().unwrap());
         let (sent, mut full) = sends.join().unwrap();
         let (stamped, mut unnumbered) = stamps.join().unwrap();

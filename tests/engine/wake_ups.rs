@@ -145,7 +145,7 @@ fn a_broadcaster_wakes_when_a_member_goes_in_the_middle_of_a_pass() {
     assert_eq!(poll_once(&mut *sending.lock(), Waker::noop()), Poll::Ready(Ok(())));
 }
 
-/// Goal: a `try_` call finds a message whose lane has waited for an inbox entry that the end of another lane took.
+/// Goal: a `try_` call finds a message in the overflow queue, when the end of another lane has filled the ring.
 #[test]
 fn a_try_finds_the_message_behind_the_end_of_a_lane() {
     let engine = Engine::builder().drive(Drive::thread(Idle::Park)).inbox(1).build().unwrap();

@@ -87,15 +87,10 @@ struct Handles<M: Carrier> {
 }
 
 impl<M: Carrier> Handles<M> {
-    async fn change_route(&mut self, route: Route) {
+    fn change_route(&mut self, route: Route) {
         let last = std::mem::replace(&mut self.last_route, route);
         if last != route && !(last.uses_outbox() && route.uses_outbox()) {
             self.engine.run_until_idle();
-            // A message to one subscriber also waits for an entry in its inbox.
-            while !self.outbox.is_empty() {
-                sleep(Duration::from_millis(5)).await;
-                self.engine.run_until_idle();
-            }
         }
     }
 
@@ -151,7 +146,7 @@ impl<M: Carrier> Outlet<M> {
         answer_of: Option<(Sub, JobId)>,
     ) -> Option<JobId> {
         let Self { node, name: topic, .. } = *self;
-        handles.change_route(route).await;
+        handles.change_route(route);
 
         // A send takes effect in its last poll, and no other task runs during a poll.
         let mut members = Vec::new();

@@ -174,7 +174,7 @@ fn a_stuck_subscriber_hides_no_message_from_the_account_of_another() {
     let (topic, receiver) = connect::<u32>(&here, &there);
     let _stuck = topic.subscribe().unwrap();
     let mut undelivered = topic.undelivered();
-    // More runs than the inbox of the stuck one holds.
+    // So many runs that the inbox of the stuck one overflows.
     let mut senders = [(); 3].map(|()| topic.broadcaster());
     for number in 0..3000 {
         senders[number as usize % 3].send_stamped(number).unwrap();

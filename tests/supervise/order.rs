@@ -38,7 +38,7 @@ fn d11_the_notice_follows_the_last_message_of_the_last_sender() {
 }
 
 #[test]
-fn neither_leaked_senders_nor_a_full_inbox_delay_the_end() {
+fn neither_leaked_senders_nor_a_backlog_delay_the_end() {
     to_the_end(|| {
         let (engine, device) = (by_hand_with(4, 1), Device::new());
         let (mut tx, mut rx) = engine.channel();

@@ -47,7 +47,7 @@ impl FanIn for Mainspring {
     }
 
     fn small<T: Message>(&self, _: &Load, capacity: usize) -> Result<Addressed<Self, T>> {
-        let options = self.0.options().capacity(capacity).inbox(capacity);
+        let options = self.0.options().capacity(capacity);
         let receiver = options.receiver().map_err(Failure::set_up)?;
         Ok((receiver.address(), receiver))
     }

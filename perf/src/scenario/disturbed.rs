@@ -50,7 +50,7 @@ pub(super) fn parked_neighbours<C: FanIn, T: Message>(load: &Load, asleep: [usiz
 
 /// A pair beside a receiver that never receives, and blocks two senders and a router.
 pub(super) fn slow_receiver<C: FanIn, T: Message>(load: &Load) -> Figures {
-    /// The capacity of the blocked channels and of the inbox, which the three sources fill.
+    /// The capacity of the blocked channels, which the three sources fill.
     const SMALL: usize = 2;
 
     let contender = C::open(load)?;

@@ -37,10 +37,10 @@ pub(crate) use mark::{ANSWER_WAITER, Callback, Mark, MarkKind, Origin, TICKET_WA
 pub(crate) use mark_queue::{Chain, DONE_LINK, QUEUE_LINK};
 pub use read_points::{ReadPoints, ReadPointsView};
 pub(crate) use read_points::{VersionStore, weak_store};
-pub(crate) use report::{AnyReceiver, Registry};
+pub(crate) use report::{Alive, AnyReceiver, LaneReport, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
-pub(crate) use reservations::{Backlog, Reservation};
-pub(crate) use topology::{Change, Membership, Topology, TopologyGuard};
+pub(crate) use reservations::Reservation;
+pub(crate) use topology::{Change, Join, Membership, Sent, Topology, TopologyGuard};
 
 use std::num::NonZeroU64;
 

@@ -5,10 +5,11 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use crate::engine::clock::Seq;
 use crate::engine::lane::{LaneCounts, TargetLog};
-use crate::engine::trace::Label;
-use crate::sync::{Arc, Mutex};
+use crate::sync::{Arc, Cleanup, Mutex, shrink_list};
 
 /// A report on a receiver.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +46,9 @@ pub struct ReceiverStats {
     pub handled: Option<Seq>,
     /// How many runs of messages are in the inbox.
     pub inbox_len: usize,
-    /// How many runs the inbox can hold.
+    /// For how many runs the inbox has allocated ahead, or `inbox_len` if that is higher.
+    ///
+    /// It is no limit: an inbox grows.
     pub inbox_capacity: usize,
     /// How often a source of this receiver had to wait: the sum of [`LaneStats::stalls`], also of lanes that have gone.
     pub stalls: u64,
@@ -67,16 +70,16 @@ pub struct LaneStats {
     pub unnumbered: u64,
     /// How many messages the lane can hold.
     pub capacity: usize,
-    /// How often the lane had to wait: its sender for a free slot, or its messages for a free entry in the inbox.
+    /// How often the lane's sender had to wait for a free slot.
     pub stalls: u64,
     /// The outbox that the lane belongs to, as an index into [`Stats::outboxes`](crate::Stats::outboxes). None for the
     /// lane of a sender.
     pub outbox: Option<usize>,
-    /// Why the lane is blocked, if it is.
+    /// Why the lane is blocked, if it is. A skipping member blocks it only while it reads the oldest message.
     pub held_up: Option<HeldUp>,
-    /// The receiver whose full inbox blocks the lane, as an index into [`Stats::receivers`](crate::Stats::receivers).
+    /// The receiver that blocks the lane, as an index into [`Stats::receivers`](crate::Stats::receivers).
     ///
-    /// For a lane of an outbox, [`OutboxStats::held_by`](crate::OutboxStats::held_by) has this.
+    /// That is the lane's own receiver, or another member of its group.
     pub held_by: Option<usize>,
     /// For the lane of a live [`Forwarder`](crate::Forwarder): the number up to which it will forward nothing more.
     ///
@@ -91,44 +94,43 @@ pub struct LaneStats {
 #[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum HeldUp {
-    /// The lane is full: its sender cannot send.
+    /// The lane is full of messages that this receiver has not read: its sender cannot send.
     LaneFull,
-    /// The receiver's inbox is full: the messages in the lane get no sequence numbers.
+    /// No report has this reason, since an inbox takes any number of runs. Earlier releases had it.
     InboxFull,
-    /// Another receiver blocks the messages in the lane, so that they get no sequence numbers.
+    /// The lane broadcasts to a group, and is full of messages that another member has not read.
     ///
-    /// Either an earlier message in the same outbox is blocked, and
-    /// [`OutboxStats::held_by`](crate::OutboxStats::held_by) names that message's receiver. Or the lane broadcasts to a
-    /// group, and the inbox of another member is full.
+    /// [`LaneStats::held_by`] names that member.
     Behind,
 }
 
+/// What a receiver knows of one of its lanes.
+pub(crate) struct LaneReport {
+    pub(crate) counts: LaneCounts,
+    /// The same for all receivers of the lane.
+    pub(crate) id: usize,
+    /// Whether the receiver blocks the sender if it is a whole lane behind.
+    pub(crate) blocks: bool,
+    pub(crate) stalls: u64,
+    pub(crate) capacity: usize,
+    pub(crate) outbox: Option<usize>,
+    pub(crate) passed: Option<Seq>,
+}
+
 impl ReceiverStats {
-    /// Adds a lane. `blocked_by` is the id of the full inbox that blocks the lane, and whether that is this receiver's.
-    pub(crate) fn add_lane(
-        &mut self,
-        counts: LaneCounts,
-        stalls: u64,
-        blocked_by: Option<(usize, bool)>,
-        capacity: usize,
-        outbox: Option<usize>,
-        passed: Option<Seq>,
-    ) {
+    pub(crate) fn add_lane(&mut self, lane: LaneReport) {
+        let LaneReport { counts, id, blocks, stalls, capacity, outbox, passed } = lane;
         let LaneCounts { sent, assigned, received } = counts;
         // The senders go on meanwhile, so the counts can disagree.
         let depth = sent.saturating_sub(received).min(capacity as u64);
-        let held_up = match blocked_by {
-            Some((_, true)) => Some(HeldUp::InboxFull),
-            Some((_, false)) => Some(HeldUp::Behind),
-            None => (depth >= capacity as u64).then_some(HeldUp::LaneFull),
-        };
+        let held_up = (blocks && depth >= capacity as u64).then_some(HeldUp::LaneFull);
         self.received += received;
         self.stalls += stalls;
         self.depth += depth;
         self.lag += assigned.saturating_sub(received).min(depth);
         let unnumbered = sent.saturating_sub(assigned.max(received));
-        // The id of an inbox. `Stats` turns it into an index.
-        let held_by = blocked_by.map(|(inbox, _)| inbox);
+        // `Stats` replaces the lane's id when it has the reports of all receivers.
+        let held_by = Some(id);
         self.lanes.push(LaneStats {
             sent,
             depth,
@@ -153,15 +155,12 @@ impl ReceiverStats {
 
 /// A receiver of messages of any type, for reports.
 pub(crate) trait AnyReceiver: Send + Sync {
-    /// The id of the receiver's inbox.
-    fn inbox_id(&self) -> usize;
-
-    /// The receiver's name in traces.
-    fn label(&self) -> Label;
-
     /// Whether the receiver has gone, or has received everything that was sent to it. With a `Progress`, it also has to
     /// have handled everything.
     fn is_drained(&self) -> bool;
+
+    /// Returns the receiver's id if the program holds a `Progress` of it, and it has not handled all its messages.
+    fn unfinished_id(&self) -> Option<u64>;
 
     /// Whether a lane to the receiver has a message that no pass has handed out. True if the receiver has gone.
     fn has_unassigned(&self) -> bool;
@@ -176,9 +175,13 @@ pub(crate) trait AnyReceiver: Send + Sync {
     ) -> Option<ReceiverStats>;
 }
 
+/// The objects of a [`Registry`].
+pub(crate) type Alive<T> = SmallVec<[Arc<T>; 16]>;
+
 /// Weak references to all objects of a kind.
 pub(crate) struct Registry<T: ?Sized> {
     entries: Mutex<Entries<T>>,
+    cleanup: Cleanup,
 }
 
 struct Entries<T: ?Sized> {
@@ -191,7 +194,10 @@ struct Entries<T: ?Sized> {
 
 impl<T: ?Sized> Default for Registry<T> {
     fn default() -> Self {
-        Self { entries: Mutex::new(Entries { list: Vec::new(), sweep_len: 16, added: 0 }) }
+        Self {
+            entries: Mutex::new(Entries { list: Vec::new(), sweep_len: 16, added: 0 }),
+            cleanup: Cleanup::default(),
+        }
     }
 }
 
@@ -201,11 +207,25 @@ impl<T: ?Sized> Registry<T> {
         // An entry keeps the memory of its object. The newest objects are dropped first, most often.
         while entries.list.pop_if(|entry| entry.strong_count() == 0).is_some() {}
         if entries.list.len() >= entries.sweep_len {
-            entries.list.retain(|entry| entry.strong_count() > 0);
-            entries.sweep_len = 2 * entries.list.len().max(8);
+            self.remove_dropped(&mut entries);
         }
         entries.list.push(Arc::downgrade(entry));
         entries.added += 1;
+    }
+
+    /// An object may have been dropped. After many, their entries are removed. Never waits.
+    pub(crate) fn note_drop(&self) {
+        if let Some(mut entries) = self.cleanup.is_due().then(|| self.entries.try_lock()).flatten()
+        {
+            self.remove_dropped(&mut entries);
+        }
+    }
+
+    fn remove_dropped(&self, entries: &mut Entries<T>) {
+        entries.list.retain(|entry| entry.strong_count() > 0);
+        shrink_list(&mut entries.list, 0);
+        entries.sweep_len = 2 * entries.list.len().max(8);
+        self.cleanup.restart(entries.list.len());
     }
 
     /// How many objects were ever added.
@@ -219,12 +239,8 @@ impl<T: ?Sized> Registry<T> {
         entries.added == added && act()
     }
 
-    /// The first result of `find` among all objects, in the order in which they were added.
-    pub(crate) fn find_map<R>(&self, find: impl Fn(&T) -> Option<R>) -> Option<R> {
-        self.all().iter().find_map(|entry| find(entry))
-    }
-
-    pub(crate) fn all(&self) -> Vec<Arc<T>> {
+    /// Returns the objects that are alive. For a few, that does not allocate.
+    pub(crate) fn all(&self) -> Alive<T> {
         self.entries.lock().list.iter().filter_map(Weak::upgrade).collect()
     }
 }

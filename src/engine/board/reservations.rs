@@ -26,7 +26,7 @@
 
 use crate::engine::clock::RangeCell;
 use crate::engine::wait::{Node, Stack};
-use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// In `above`: no sweep has come since the last pass began.
@@ -43,8 +43,8 @@ pub(crate) struct Reservations {
 /// What a sweep has to know of a shard. Written by the holder of the shard.
 #[derive(Default)]
 pub(crate) struct Description {
-    /// A [`Backlog`].
-    backlog: AtomicU8,
+    /// Whether another pass follows the last one.
+    needs_pass: AtomicBool,
     /// Whether a reservation may concern only some of the shard's receivers, or none.
     may_be_for_others: AtomicBool,
 }
@@ -63,18 +63,6 @@ pub(crate) struct Reservation {
     /// The time of the claim, or 0 without timestamps.
     pub(crate) at: u64,
     pub(crate) numbers: RangeCell,
-}
-
-/// What a shard's last pass has left, as far as a sweep has to know it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Backlog {
-    None,
-    /// Another pass follows.
-    Work,
-    /// Sources wait at the shard's only inbox. Its receiver requests a pass when it reads.
-    OnlyInbox,
-    /// Sources wait at one of several inboxes. Only a pass knows whether a message has to wait behind them.
-    SomeInbox,
 }
 
 impl Default for Reservations {
@@ -138,10 +126,9 @@ impl Reservations {
 }
 
 impl Description {
-    pub(crate) fn backlog(&self) -> Backlog {
+    pub(crate) fn needs_pass(&self) -> bool {
         // Relaxed: the caller has found the shard free. If a pass has begun since, the commit fails.
-        [Backlog::None, Backlog::Work, Backlog::OnlyInbox, Backlog::SomeInbox]
-            [usize::from(self.backlog.load(Relaxed))]
+        self.needs_pass.load(Relaxed)
     }
 
     /// Whether a reservation that limits the [`cap`](Reservations::cap) may be for others than a given receiver.
@@ -151,9 +138,9 @@ impl Description {
     }
 
     /// Tells the sweeper what a pass has left.
-    pub(crate) fn set(&self, backlog: Backlog, may_be_for_others: bool) {
+    pub(crate) fn set(&self, needs_pass: bool, may_be_for_others: bool) {
         // Relaxed, both: the release of the shard publishes them.
-        self.backlog.store(backlog as u8, Relaxed);
+        self.needs_pass.store(needs_pass, Relaxed);
         self.may_be_for_others.store(may_be_for_others, Relaxed);
     }
 }

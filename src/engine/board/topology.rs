@@ -6,14 +6,15 @@
 
 use std::collections::VecDeque;
 
-use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, SubscriberCursor, TargetLog};
+use super::mark::Origin;
+use crate::engine::lane::{AnyLane, ExplicitSeqs, Inbox, LaneState, SubscriberCursor, TargetLog};
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 
 /// A change of the topology.
 pub(crate) enum Change {
-    /// A receiver joins, with its memberships in lanes of its group.
-    AddReceiver { inbox: Arc<Inbox>, memberships: Vec<Membership> },
+    /// A receiver joins the engine, and maybe a group.
+    AddReceiver { inbox: Arc<Inbox>, join: Join },
     /// A sender joins. `key` is the lane's key at the receiver.
     AddLane { lane: Arc<LaneState>, inbox: Arc<Inbox>, key: u32 },
     /// A sender was cloned after its receiver had closed. It sends nothing, but a gate can wait for its end.
@@ -21,8 +22,8 @@ pub(crate) enum Change {
     /// A broadcaster joins, with its members. If it was made from a sender, its messages come after the sender's lane
     /// `after`, which has ended.
     AddBroadcaster { lane: Arc<LaneState>, after: Option<Arc<LaneState>>, members: Vec<Membership> },
-    /// Receivers become members of lanes.
-    AddMembers { memberships: Vec<Membership> },
+    /// A receiver joins a group.
+    AddMembers { join: Join },
     /// Receivers are removed from lanes.
     RemoveMembers { memberships: Vec<Membership> },
     /// A forwarder joins.
@@ -46,8 +47,7 @@ pub(crate) enum Change {
         lane: Arc<LaneState>,
         members: Vec<Membership>,
     },
-    /// A sender or broadcaster has ended. The lane's tail has this too, but passes do not poll a lane that waits for
-    /// free entries in an inbox.
+    /// A sender or broadcaster has ended. The lane's tail has this too, but passes do not poll an idle lane.
     EndLane { lane: Arc<LaneState> },
     /// An outbox has ended, as the tail of its log says.
     EndOutbox { log: Arc<TargetLog> },
@@ -57,6 +57,38 @@ pub(crate) enum Change {
     RetireTarget { log: Arc<TargetLog>, lane: Arc<LaneState> },
     /// A receiver has left.
     RemoveReceiver { inbox: Arc<Inbox> },
+}
+
+/// How a receiver joins a group.
+#[derive(Default)]
+pub(crate) struct Join {
+    /// One for each lane of the group.
+    pub(crate) memberships: Vec<Membership>,
+    /// The broadcasts that the receiver must not get, and that may have no sequence numbers yet.
+    pub(crate) sent: Vec<Sent>,
+}
+
+/// What a broadcaster, or an outbox, had sent at one moment.
+#[derive(Clone)]
+pub(crate) struct Sent {
+    pub(crate) origin: Origin,
+    pub(crate) tail: u64,
+}
+
+impl Sent {
+    /// Reads how far the writer of a lane has come.
+    pub(crate) fn on(lane: &dyn AnyLane) -> Self {
+        let of_lane = || Origin::Lane(lane.state().clone());
+        let origin = lane.target_log().cloned().map_or_else(of_lane, Origin::Outbox);
+        Self { tail: origin.state().published().0, origin }
+    }
+
+    /// Whether each of these messages has its sequence number, or never gets one.
+    pub(crate) fn is_assigned(&self) -> bool {
+        let state = self.origin.state();
+        // The tail falls if the writer takes a message back.
+        state.is_released() || state.assigned() >= state.published().0.min(self.tail)
+    }
 }
 
 /// The membership of one receiver in a lane with several readers: that of a broadcaster, or of an outbox whose target
@@ -69,8 +101,6 @@ pub(crate) struct Membership {
     pub(crate) cursor: Arc<SubscriberCursor>,
     /// A forwarder's sequence numbers, and the position of the first message that this receiver gets.
     pub(crate) explicit_seqs: Option<(Arc<ExplicitSeqs>, u64)>,
-    /// In a group with an owner: the lane's tail when the receiver joined. It gets no message before. Otherwise 0.
-    pub(crate) not_before: u64,
     pub(crate) inbox: Arc<Inbox>,
     /// The lane's key at the receiver.
     pub(crate) key: u32,

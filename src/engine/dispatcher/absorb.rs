@@ -1,11 +1,10 @@
 //! One shard takes over the sources and receivers of another, when a group, an outbox or a merge connects them.
 //!
 //! Both are between two passes. Sources, destinations and gates get new ids, and everything that names one is
-//! rewritten. A source that waits for a free entry keeps its place in the queue. The cost depends only on the absorbed
-//! shard.
+//! rewritten. The cost depends only on the absorbed shard.
 
 use super::Dispatcher;
-use super::source::{Broadcast, Phase, Route, SourceKind, SourceState, TopologyCheck};
+use super::source::{Broadcast, Route, SourceKind, SourceState, TopologyCheck};
 use crate::engine::board::TopologyGuard;
 
 /// The new id of each entry of a table, by its old id.
@@ -60,10 +59,9 @@ impl Dispatcher {
         self.sequencer.absorb(&other.sequencer);
 
         let destinations = self.destinations.absorb(&mut other.destinations);
-        let (sources, tickets) =
-            self.sources.absorb(&mut other.sources, &destinations, &self.board.ready);
+        let sources = self.sources.absorb(&mut other.sources, &destinations, &self.board.ready);
         for &id in destinations.0.iter().flatten() {
-            self.destinations[id].renumber(id, &sources, tickets);
+            self.destinations.renumber(id, &sources);
         }
         if self.serves_spinning() {
             self.prepare_for_spinning();
@@ -72,16 +70,11 @@ impl Dispatcher {
 }
 
 impl SourceState {
-    /// Rewrites what the source names, for the shard that absorbs it. `tickets` were drawn there before.
-    pub(super) fn renumber(&mut self, destinations: &NewIds, gates: &NewIds, tickets: u64) {
+    /// Rewrites what the source names, for the shard that absorbs it.
+    pub(super) fn renumber(&mut self, destinations: &NewIds, gates: &NewIds) {
         // The generations of two shards cannot be compared.
         self.checked = TopologyCheck::default();
-        self.ticket = self.ticket.map(|ticket| ticket + tickets);
         self.gates.iter_mut().for_each(|gate| gates.rewrite(gate));
-        if let Phase::Blocked { ticket, destination } = &mut self.phase {
-            *ticket += tickets;
-            destinations.rewrite(destination);
-        }
 
         let rewrite = |route: &mut Route| destinations.rewrite(&mut route.destination);
         let rewrite_members = |broadcast: &mut Broadcast| {

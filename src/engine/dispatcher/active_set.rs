@@ -30,6 +30,7 @@ use slab::Slab;
 
 use super::source::{Phase, SourceState};
 use crate::engine::wait::ReadySet;
+use crate::sync::shrink_list;
 
 /// So many sources of a shard never become idle. Most shards have no more, and need no ready set.
 const ALWAYS_ACTIVE: usize = 4;
@@ -95,6 +96,12 @@ impl ActiveSet {
         }
     }
 
+    /// Frees the memory that so many sources do not need.
+    pub(super) fn shrink(&mut self, sources: usize) {
+        shrink_list(&mut self.list, sources);
+        shrink_list(&mut self.ready, sources);
+    }
+
     /// Adds a source that has joined.
     pub(super) fn join(&mut self, id: usize, source: &mut SourceState, pass: u64) {
         self.list.push(id);
@@ -104,10 +111,9 @@ impl ActiveSet {
         }
     }
 
-    /// Adds a source that was idle, or has waited for a free entry.
+    /// Adds a source that was idle.
     pub(super) fn add(&mut self, id: usize, source: &mut SourceState) {
         source.phase = Phase::Active;
-        source.state().stalls.end_wait();
         self.list.push(id);
     }
 
@@ -120,7 +126,8 @@ impl ActiveSet {
     #[inline]
     pub(super) fn remove_stale(&mut self, sources: &Slab<SourceState>) {
         if std::mem::take(&mut self.is_stale) {
-            self.list.retain(|&id| sources.get(id).is_some_and(|source| source.phase.is_polled()));
+            self.list
+                .retain(|&id| sources.get(id).is_some_and(|source| source.phase != Phase::Idle));
         }
     }
 
@@ -211,9 +218,9 @@ impl ActiveSet {
     /// no passes. So the next message of each source has to request one.
     ///
     /// Returns true if a flag was not set before. Then a message may have been published before its writer could see
-    /// the flag, and another pass has to look. `others`: flags of sources outside of the list were set, too.
-    pub(super) fn set_flags(&self, sources: &Slab<SourceState>, others: bool) -> bool {
-        let mut needs_barrier = others;
+    /// the flag, and another pass has to look.
+    pub(super) fn set_flags(&self, sources: &Slab<SourceState>) -> bool {
+        let mut needs_barrier = false;
         for &id in &self.list {
             needs_barrier |= sources[id].state().set_needs_pass();
         }

@@ -1,15 +1,12 @@
 //! Broadcasts: one run for several receivers, and the members that join and leave.
-//!
-//! A broadcast needs a free entry in the inbox of every member. If one inbox is full, the source waits there, and
-//! nothing is handed out. A group with an owner has other rules: see `send/owned_group.rs`.
 
 use super::destinations::Destinations;
 use super::sequencer::Sequencer;
-use super::source::{Member, Recipients, Route, SourceKind, TURN_MAX};
+use super::source::{Broadcast, Member, Recipients, Route, SourceKind, TURN_MAX};
 use super::sources::Sources;
 use crate::engine::board::Membership;
-use crate::engine::lane::{Run, Tally};
-use crate::sync::Arc;
+use crate::engine::lane::{NO_POSITION, Run};
+use crate::sync::{Arc, shrink_list};
 
 /// Whether everything has its number that a broadcaster sent before, when it was a sender. If not, the next pass goes
 /// on with the broadcaster.
@@ -31,178 +28,127 @@ pub(super) fn has_predecessor_ended(id: usize, sources: &mut Sources) -> bool {
 /// The turn of a broadcaster. True if it has more for this pass.
 pub(super) fn run_turn(
     id: usize,
-    granted: Option<usize>,
     sequencer: &mut Sequencer,
     sources: &mut Sources,
     destinations: &mut Destinations,
 ) -> bool {
-    let mut members = sources.take_members(id, None);
-    let waits =
-        !sources[id].never_waits() && must_wait(id, &members, granted, sources, destinations);
-    if !waits {
-        assign_run(id, &mut members, sequencer, sources, destinations);
-    }
-    sources.put_members(id, None, members);
-    let source = &sources[id];
-    let has_more = source.assigned < source.tail;
-    if source.ended && !has_more {
+    let keeps_flags = sources.keeps_flags();
+    let source = &mut sources[id];
+    let SourceKind::Broadcast(broadcast) = &mut source.kind else {
+        unreachable!("it is a broadcaster")
+    };
+    let (position, rest) = (source.assigned, source.tail - source.assigned);
+    let len = if source.ended { rest } else { rest.min(TURN_MAX) };
+    let run = Run { len: len as u32, last: source.ended, ..Run::default() };
+    broadcast.assign(run, position, keeps_flags, sequencer, destinations);
+    source.assigned += len;
+
+    if run.last {
+        for member in std::mem::take(&mut broadcast.members) {
+            destinations.end_broadcaster(member.route.destination, id);
+        }
         sources.release(id);
         return false;
     }
-    !waits && has_more
-}
-
-fn assign_run(
-    id: usize,
-    members: &mut Vec<Member>,
-    sequencer: &mut Sequencer,
-    sources: &mut Sources,
-    destinations: &mut Destinations,
-) {
-    let keeps_flags = sources.keeps_flags();
-    let source = &mut sources[id];
-    let (start, rest) = (source.assigned, source.tail - source.assigned);
-    let len = if source.ended { rest } else { rest.min(TURN_MAX) };
-    // Before the entries are written: a receiver that reads one may park, and set the flag again.
-    source.state().clear_needs_pass(keeps_flags || skips_member(members, start + len));
-    let first_seq = sequencer.assign(len);
-    let run = Run { len: len as u32, first_seq, last: source.ended, ..Run::default() };
-    source.assigned += len;
-    if len > 0 {
-        source.state().set_assigned(source.assigned, sequencer.last());
-    }
-    let (is_known, never_waits) = (source.assigned > 0, source.ended || source.is_reserved);
-    end_wait(id, sources, destinations);
     // The numbers alone can free slots: of messages that no member gets, and of those that a skipping member can lose
     // now. No receiver reports these slots to the writer.
-    let is_for_none = members.iter().all(|member| member.start > start);
-    if is_for_none || members.iter().any(|member| member.cursor.skips()) {
+    let is_for_none = broadcast.members.iter().all(|member| member.start > position);
+    if is_for_none || broadcast.members.iter().any(|member| member.cursor.skips()) {
         sources.wake_writer(id);
     }
-    // No receiver knows a lane that has had no message.
-    if is_known {
-        match sources[id].state().tally.get() {
-            Some(tally) => hand_out_counted(members, run, start, tally, destinations),
-            None => hand_out(members, run, start, never_waits, destinations),
+    len < rest
+}
+
+impl Broadcast {
+    /// Assigns sequence numbers to a run that begins at `position`, and hands it out.
+    pub(super) fn assign(
+        &self,
+        run: Run,
+        position: u64,
+        keeps_flags: bool,
+        sequencer: &mut Sequencer,
+        destinations: &mut Destinations,
+    ) {
+        let (len, end) = (u64::from(run.len), position + u64::from(run.len));
+        // Before the entries are written: a receiver that reads one may park, and set the flag again. A member that
+        // gets nothing of the run still relies on the flag.
+        let is_for_all = len > 0 && self.members.iter().all(|member| member.start < end);
+        self.lane.clear_needs_pass(keeps_flags || !is_for_all);
+        let first_seq = sequencer.assign(len);
+        if len > 0 {
+            self.lane.set_assigned(end, sequencer.last());
+            if let Some(tally) = self.lane.tally.get() {
+                let is_heard = self.members.iter().any(|member| member.start < end);
+                tally.add_run(sequencer.last(), if is_heard { 0 } else { len });
+            }
+        }
+        // No receiver knows a lane that has had no message.
+        if len > 0 || run.last && end > 0 {
+            self.hand_out(Run { first_seq, ..run }, position, destinations);
         }
     }
-    if run.last {
-        for member in std::mem::take(members) {
-            destinations.end_broadcaster(member.route.destination, id);
+
+    /// Hands out a run that begins at `position` to the members that have begun there. Its key is still missing.
+    pub(super) fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
+        for member in &self.members {
+            if member.start <= position {
+                member.hand_out(run, position, destinations);
+            } else if run.last {
+                member.hand_out(Run { len: 0, mask: 0, ..run }, member.start, destinations);
+            }
         }
     }
 }
 
-/// Hands out a run that begins at `position` to the members that have begun there. Its key is still missing. If the
-/// lane has not `ended`, the caller has found a free entry in each inbox.
-pub(super) fn hand_out(
-    members: &[Member],
-    run: Run,
-    position: u64,
-    ended: bool,
-    destinations: &mut Destinations,
-) {
-    for member in members {
-        let Route { destination, key } = member.route;
-        let run = match member.start <= position {
-            true => Run { key, ..run },
-            false if run.last => Run { key, len: 0, mask: 0, ..run },
-            false => continue,
-        };
-        destinations[destination].hand_out(run, ended, true);
-        destinations.wake_receiver(destination);
-    }
-}
-
-/// Hands out a run in a group with an owner: to each member from its start on, whether its inbox is full or not.
-pub(super) fn hand_out_counted(
-    members: &[Member],
-    run: Run,
-    position: u64,
-    tally: &Tally,
-    destinations: &mut Destinations,
-) {
-    let len = u64::from(run.len);
-    let mut unheard = len;
-    for member in members {
-        let skipped = member.start.saturating_sub(position).min(len);
-        unheard = unheard.min(skipped);
-        if skipped < len || run.last {
-            let Route { destination, key } = member.route;
-            let first_seq = run.first_seq + skipped;
-            let run = Run { key, len: (len - skipped) as u32, first_seq, ..run };
-            destinations[destination].hand_out(run, true, true);
-            destinations.wake_receiver(destination);
-        }
-    }
-    if len > 0 {
-        tally.add_run(run.first_seq + len - 1, unheard);
-    }
-}
-
-/// Whether a member gets nothing of a run that ends before `end`. It still relies on the lane's wake-up flag then.
-pub(super) fn skips_member(members: &[Member], end: u64) -> bool {
-    members.iter().any(|member| member.start >= end)
-}
-
-/// Whether a broadcast has to wait, because the inbox of a member is full. Then the source waits there.
-pub(super) fn must_wait(
-    id: usize,
-    members: &[Member],
-    granted: Option<usize>,
-    sources: &mut Sources,
-    destinations: &mut Destinations,
-) -> bool {
-    let full = members.iter().map(|member| member.route.destination).find(|&at| {
-        let destination = &mut destinations[at];
-        // The reserved entry may have gone to a source that has ended.
-        if granted == Some(at) {
-            destination.free_entries(1) == 0
+impl Member {
+    #[inline]
+    fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
+        let Route { destination, key } = self.route;
+        let writer = destinations.deliver_to(destination);
+        if writer.inbox().skips() {
+            writer.push_skippable(Run { key, ..run }, position, &self.cursor);
         } else {
-            destination.must_broadcast_wait(id, sources)
+            writer.push(Run { key, ..run });
         }
-    });
-    let Some(full) = full else { return false };
-    sources[id].state().clear_needs_pass(sources.keeps_flags());
-    destinations.block(full, id, sources, true);
-    true
-}
+    }
 
-/// Ends the wait of a broadcast that may have waited. The entries that were kept for it are free for other sources.
-pub(super) fn end_wait(id: usize, sources: &mut Sources, destinations: &Destinations) {
-    if sources[id].ticket.take().is_some() && destinations.has_full() {
-        sources.request_pass();
+    /// The member gets the messages from this position on. To be called before one of them is handed out.
+    fn begin(&mut self, position: u64) {
+        self.start = position;
+        self.cursor.join_at(position);
     }
 }
 
-/// Adds a member, unless its source or its receiver has gone.
+/// Adds a member, unless its source or its receiver has gone. It gets nothing until it [begins](begin_member).
 pub(super) fn add_member(
-    membership: Membership,
+    membership: &Membership,
     sources: &mut Sources,
     destinations: &mut Destinations,
 ) {
-    let Some((id, target)) = source_of(&membership) else { return };
-    if sources.broadcast_mut(id, target).is_none() {
-        return; // the lane is retired
-    }
+    let Some((id, target)) = source_of(membership) else { return };
+    // The lane may be retired.
+    let Some(broadcast) = sources.broadcast_mut(id, target) else { return };
     let Some(route) = destinations.connect(&membership.inbox, membership.key) else { return };
-    let start = match &membership.explicit_seqs {
-        Some((_, start)) => *start,
-        None => assigned(id, target, sources).max(membership.not_before),
-    };
-    let Some(broadcast) = sources.broadcast_mut(id, target) else {
-        unreachable!("the lane of a group has members")
-    };
-    // Before anything that follows is handed out.
-    membership.cursor.join_at(start);
     // The receiver has had no run of this lane, and may be parked: it relies on the flag. See `Dispatcher::collect`.
     broadcast.lane.set_needs_pass();
-    let cursor = membership.cursor;
-    broadcast.members.push(Member { cursor, route, start });
-    destinations[route.destination].add_broadcaster(id);
+    broadcast.members.push(Member { cursor: membership.cursor.clone(), route, start: NO_POSITION });
+    destinations[route.destination].broadcasters.push(id);
     // The writer may wait until the member has joined.
     sources.wake_writer(id);
     sources.set_members_joined();
+}
+
+/// Has a member get the messages that have no sequence numbers yet; in a follower, those forwarded after it joined.
+pub(super) fn begin_member(membership: &Membership, sources: &mut Sources) {
+    let Some((id, target)) = source_of(membership) else { return };
+    let start = match &membership.explicit_seqs {
+        Some((_, start)) => *start,
+        None => assigned(id, target, sources),
+    };
+    let members = sources.broadcast_mut(id, target).into_iter().flat_map(|it| &mut it.members);
+    if let Some(member) = members.rev().find(|it| Arc::ptr_eq(&it.cursor, &membership.cursor)) {
+        member.begin(start);
+    }
 }
 
 /// Removes a member that leaves, or that its group has removed.
@@ -218,29 +164,27 @@ pub(super) fn remove_member(
     let Some(at) = broadcast.members.iter().position(is_it) else { return };
     let member = broadcast.members.swap_remove(at);
     end_member(id, member, assigned(id, target, sources), sequencer, sources, destinations);
-    // The source may have waited for the inbox of this member.
-    sources.reactivate(id);
     sources.wake_writer(id);
 }
 
 /// Tells a member that nothing from `position` on is for it.
 pub(super) fn end_member(
     id: usize,
-    member: Member,
+    mut member: Member,
     position: u64,
     sequencer: &Sequencer,
     sources: &Sources,
     destinations: &mut Destinations,
 ) {
+    if member.start == NO_POSITION {
+        member.begin(position);
+    }
     member.cursor.end_at(position);
-    let Route { destination, key } = member.route;
     // A follower may have reached the highest sequence number, after which none comes.
     let is_forwarded = matches!(sources[id].kind, SourceKind::Forwarder(_));
     let first_seq = if is_forwarded { sequencer.last() } else { sequencer.next() };
-    let run = Run { key, first_seq, last: true, ..Run::default() };
-    destinations[destination].hand_out(run, true, true);
-    destinations.wake_receiver(destination);
-    destinations.end_broadcaster(destination, id);
+    member.hand_out(Run { first_seq, last: true, ..Run::default() }, position, destinations);
+    destinations.end_broadcaster(member.route.destination, id);
 }
 
 /// Removes the member whose receiver has gone.
@@ -267,11 +211,12 @@ pub(super) fn drop_member(
     let mut removed = broadcasts.filter_map(|broadcast| {
         let is_it = |member: &Member| member.route.destination == destination;
         let at = broadcast.members.iter().position(is_it)?;
-        Some(broadcast.members.swap_remove(at))
+        broadcast.members.swap_remove(at);
+        shrink_list(&mut broadcast.members, 0);
+        Some(())
     });
     if removed.next().is_some() {
-        // Without the list of destinations that have lost their last source: this receiver has gone.
-        destinations[destination].end_source();
+        destinations.end_source(destination);
         // The member may have been handed a run after its cursor had finished. It never reports those slots as free.
         sources.wake_writer(id);
     }

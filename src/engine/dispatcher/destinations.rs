@@ -1,23 +1,68 @@
-//! All destinations: the table, and lists of the destinations that need more work before the pass ends.
+//! The destinations: each receiver's inbox, their table, and those that need more work before the pass ends.
 
 use std::ops::{Index, IndexMut};
 
 use slab::Slab;
 
 use super::absorb::NewIds;
-use super::destination::Destination;
 use super::source::Route;
-use super::sources::Sources;
 use crate::engine::board::Topology;
-use crate::engine::lane::Inbox;
+use crate::engine::lane::{Inbox, InboxWriter};
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, shrink_list, shrink_table};
+
+/// A receiver, as the dispatcher sees it.
+pub(super) struct Destination {
+    writer: InboxWriter,
+    /// The sources that broadcast to this receiver among others. A source is listed once for each of its lanes.
+    pub(super) broadcasters: Vec<usize>,
+    /// How many lanes have joined and not ended.
+    sources: usize,
+    /// Whether there ever was a source.
+    had_source: bool,
+    /// Whether the receiver has left.
+    pub(super) gone: bool,
+    /// Whether the current window of an outbox has a run for this receiver.
+    pub(super) is_in_window: bool,
+    /// Whether the list of receivers to wake has this one.
+    is_to_wake: bool,
+}
+
+impl Destination {
+    pub(super) fn inbox(&self) -> &Arc<Inbox> {
+        self.writer.inbox()
+    }
+
+    /// Whether the receiver has to close: it is there, had a source, and has none now.
+    fn is_abandoned(&self) -> bool {
+        self.had_source && self.sources == 0 && !self.gone
+    }
+
+    /// Adds this destination to a list of receivers to wake, unless the list has it.
+    #[inline]
+    fn add_to_wake(&mut self, id: usize, receivers_to_wake: &mut Vec<usize>) {
+        if !std::mem::replace(&mut self.is_to_wake, true) {
+            receivers_to_wake.push(id);
+        }
+    }
+
+    /// Notes that the list no longer has this destination. Returns the receiver's parker, if the receiver may be
+    /// parked.
+    fn take_to_wake(&mut self) -> Option<&Arc<Parker>> {
+        self.is_to_wake = false;
+        Some(self.inbox().parker()).filter(|parker| parker.has_waiter())
+    }
+}
+
+/// Closes an inbox when the engine has ended, and wakes its receiver.
+pub(super) fn close_inbox(inbox: &Inbox) {
+    inbox.close();
+    inbox.parker().wake();
+}
 
 #[derive(Default)]
 pub(super) struct Destinations {
     slab: Slab<Destination>,
-    /// Destinations with a full inbox, for which sources wait.
-    full: Vec<usize>,
     /// Destinations that have lost their last source.
     closing: Vec<usize>,
     /// Destinations to which this pass has handed something out. It has to wake their receivers if they are parked.
@@ -25,19 +70,24 @@ pub(super) struct Destinations {
 }
 
 impl Destinations {
-    /// Adds a receiver. The last sequence number that was assigned before is `joined_at`.
-    pub(super) fn add(&mut self, inbox: Arc<Inbox>, joined_at: u64) {
+    /// Adds a receiver.
+    pub(super) fn add(&mut self, inbox: Arc<Inbox>) {
         let entry = super::vacant_entry(&mut self.slab);
-        let id = entry.key();
-        inbox.set_destination(super::to_id(id), joined_at);
-        entry.insert(Destination::new(id, inbox));
+        inbox.set_destination(super::to_id(entry.key()));
+        entry.insert(Destination {
+            writer: InboxWriter::new(inbox),
+            broadcasters: Vec::new(),
+            sources: 0,
+            had_source: false,
+            gone: false,
+            is_in_window: false,
+            is_to_wake: false,
+        });
         self.receivers_to_wake.reserve(self.slab.len());
     }
 
-    /// Allocates the lists for full inboxes.
-    pub(super) fn prepare_for_spinning(&mut self) {
-        self.full.reserve(self.slab.len());
-        self.slab.iter_mut().for_each(|(_, destination)| destination.prepare_for_spinning());
+    pub(super) fn prepare_for_spinning(&self) {
+        self.slab.iter().for_each(|(_, destination)| destination.inbox().set_serves_spinning());
     }
 
     pub(super) fn get_mut(&mut self, id: usize) -> Option<&mut Destination> {
@@ -50,34 +100,48 @@ impl Destinations {
     }
 
     /// Takes over the destinations of another shard. Returns their new ids. Each has to be
-    /// [renumbered](Destination::renumber).
+    /// [renumbered](Self::renumber).
     pub(super) fn absorb(&mut self, other: &mut Self) -> NewIds {
         let destinations = std::mem::take(&mut other.slab).into_iter();
         let ids: NewIds = destinations.map(|(old, it)| (old, self.slab.insert(it))).collect();
         let find = |old| ids.find(old);
-        self.full.extend(other.full.drain(..).filter_map(find));
         self.closing.extend(other.closing.drain(..).filter_map(find));
         self.receivers_to_wake.extend(other.receivers_to_wake.drain(..).filter_map(find));
         ids
     }
 
+    /// Tells a destination that was absorbed its id, and the new ids of its sources.
+    pub(super) fn renumber(&mut self, id: usize, sources: &NewIds) {
+        let destination = &mut self.slab[id];
+        if !destination.gone {
+            destination.inbox().set_destination(super::to_id(id));
+        }
+        let renumber =
+            |source: &mut usize| sources.find(*source).map(|new| *source = new).is_some();
+        destination.broadcasters.retain_mut(renumber);
+    }
+
     /// Closes everything, when the engine has ended.
     pub(super) fn close_all(&self) {
-        self.slab.iter().for_each(|(_, destination)| destination.close());
+        self.slab.iter().for_each(|(_, destination)| close_inbox(destination.inbox()));
     }
 
     // Sources come and go.
 
     /// Counts a lane among the sources of its receiver. None if the receiver has gone.
     pub(super) fn connect(&mut self, inbox: &Inbox, key: u32) -> Option<Route> {
-        let destination = inbox.destination_id()?;
-        self.slab[destination].add_source();
-        Some(Route { destination, key })
+        let id = inbox.destination_id()?;
+        let destination = &mut self.slab[id];
+        destination.sources += 1;
+        destination.had_source = true;
+        Some(Route { destination: id, key })
     }
 
     /// A lane to this destination has ended.
     pub(super) fn end_source(&mut self, id: usize) {
-        if self.slab[id].end_source() {
+        let destination = &mut self.slab[id];
+        destination.sources -= 1;
+        if destination.is_abandoned() {
             self.closing.push(id);
         }
         self.remove_if_unused(id);
@@ -85,18 +149,22 @@ impl Destinations {
 
     /// A source that broadcasts to this destination among others has ended, or no longer does.
     pub(super) fn end_broadcaster(&mut self, id: usize, source: usize) {
-        self.slab[id].remove_broadcaster(source);
+        let broadcasters = &mut self.slab[id].broadcasters;
+        if let Some(at) = broadcasters.iter().position(|&listed| listed == source) {
+            broadcasters.swap_remove(at);
+            shrink_list(broadcasters, 0);
+        }
         self.end_source(id);
     }
 
     /// Removes a destination when its receiver has gone and no source refers to it.
     pub(super) fn remove_if_unused(&mut self, id: usize) {
-        let destination = &self.slab[id];
-        if destination.gone && destination.references == 0 {
-            if destination.is_full {
-                self.full.retain(|&full| full != id);
-            }
+        if self.slab.get(id).is_some_and(|it| it.gone && it.sources == 0) {
             self.slab.remove(id);
+            if shrink_table(&mut self.slab) {
+                shrink_list(&mut self.receivers_to_wake, self.slab.len());
+                shrink_list(&mut self.closing, 0);
+            }
         }
     }
 
@@ -112,81 +180,26 @@ impl Destinations {
                 needs_pass = true;
                 return true;
             }
-            destination.add_to_wake(receivers_to_wake);
+            destination.add_to_wake(id, receivers_to_wake);
             false
         });
         needs_pass
     }
 
-    // Full inboxes.
-
-    /// Whether sources wait for a free entry of some inbox.
-    #[inline]
-    pub(super) fn has_full(&self) -> bool {
-        !self.full.is_empty()
-    }
-
-    /// Makes a source wait for a free entry of a destination's inbox.
-    ///
-    /// A source that has ended does not wait: no pass would poll it, and notice its end. The next pass goes on with it.
-    pub(super) fn block(
-        &mut self,
-        id: usize,
-        source: usize,
-        sources: &mut Sources,
-        is_broadcast: bool,
-    ) {
-        if sources[source].published().1 {
-            return sources.request_pass();
-        }
-        let ticket = sources[source].ticket.unwrap_or_else(|| sources.draw_ticket());
-        let state = &mut sources[source];
-        state.ticket = is_broadcast.then_some(ticket);
-        let destination = &mut self.slab[id];
-        destination.enqueue(source, state, ticket, is_broadcast);
-        sources.has_blocked();
-        if !destination.is_full {
-            destination.is_full = true;
-            self.full.push(id);
-        }
-    }
-
-    /// Adds the sources that have waited, and for which there is a free entry now, to `work`: in the order in which
-    /// they came, as many as there are entries.
-    pub(super) fn grant(&mut self, sources: &mut Sources, work: &mut Vec<usize>) {
-        let Self { slab, full, .. } = self;
-        full.retain(|&id| {
-            let destination = &mut slab[id];
-            while let Some(source) = destination.grant_next(sources) {
-                sources.poll_granted(source, id);
-                work.push(source);
-            }
-            destination.is_full = destination.has_waiting();
-            destination.is_full
-        });
-    }
-
-    /// Asks the receivers of full inboxes to report free entries. True if there is one already.
-    pub(super) fn request_capacity(&mut self, sources: &Sources) -> bool {
-        let mut has_capacity = false;
-        for &id in &self.full {
-            let destination = &mut self.slab[id];
-            has_capacity |= destination.has_waiting() && destination.request_capacity(sources);
-        }
-        has_capacity
-    }
-
-    /// The sources that wait for a free entry, and some that no longer wait.
-    pub(super) fn blocked_sources(&self) -> impl Iterator<Item = usize> {
-        self.full.iter().flat_map(|&id| self.slab[id].waiting_sources())
-    }
-
-    // Wake-ups.
+    // Handing out, and wake-ups.
 
     /// Notes that the pass has to wake the receiver if it is parked.
     #[inline]
     pub(super) fn wake_receiver(&mut self, id: usize) {
-        self.slab[id].add_to_wake(&mut self.receivers_to_wake);
+        self.slab[id].add_to_wake(id, &mut self.receivers_to_wake);
+    }
+
+    /// Returns the inbox to which the caller hands out a run. The pass wakes the receiver if that is parked.
+    #[inline]
+    pub(super) fn deliver_to(&mut self, id: usize) -> &mut InboxWriter {
+        let destination = &mut self.slab[id];
+        destination.add_to_wake(id, &mut self.receivers_to_wake);
+        &mut destination.writer
     }
 
     /// Takes the next receiver to wake that is parked.

@@ -9,12 +9,11 @@
 //! the entries of its inbox, until a pass has run (`driver/lock.rs`). With thousands of channels, each of these lines
 //! is a cache miss.
 //!
-//! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, sources that
-//! wait for a free entry, and busy lanes with the flag `NEEDS_PASS`. A receiver with lanes that do not ring runs a full
-//! pass now and then (`receive/fast_path.rs`), so none of these waits for long.
+//! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, and busy
+//! lanes with the flag `NEEDS_PASS`. A receiver with lanes that do not ring runs a full pass now and then
+//! (`receive/fast_path.rs`), so none of these waits for long.
 
 use super::Dispatcher;
-use super::source::Phase;
 use crate::engine::board::Board;
 use crate::engine::clock::ClockCell;
 use crate::engine::lane::{Inbox, InboxReader, LaneState};
@@ -76,7 +75,7 @@ impl Dispatcher {
         lane: &LaneState,
         inbox: &InboxReader,
     ) -> Option<OwnRun> {
-        if inbox.has_next() || self.destinations.has_full() && self.is_blocked(lane) {
+        if inbox.has_next() {
             return None;
         }
         let clock = &self.global.clock;
@@ -87,21 +86,15 @@ impl Dispatcher {
         Some(run)
     }
 
-    /// Whether the shard has only one receiver, and no source waits at its inbox.
+    /// Whether the shard has only one receiver.
     #[inline]
     pub(crate) fn is_receiver_alone(&self) -> bool {
-        self.destinations.len() == 1 && !self.destinations.has_full()
+        self.destinations.len() == 1
     }
 
     /// Notes the last number that the fast path has assigned.
     #[inline]
     pub(crate) fn note_fast_path(&mut self, last: u64) {
         self.sequencer.set_last(last);
-    }
-
-    #[cold]
-    fn is_blocked(&self, lane: &LaneState) -> bool {
-        let source = lane.id().and_then(|id| self.sources.get(id as usize));
-        source.is_none_or(|source| source.phase != Phase::Active)
     }
 }

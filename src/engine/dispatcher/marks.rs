@@ -147,7 +147,9 @@ impl Dispatcher {
     /// Delivers a notice, unless its author has, and has its receiver woken.
     fn hand_out_notice(&mut self, mark: Arc<Mark>) {
         let Some(notice) = mark.notice() else { return };
-        self.apply_changes_until(|| notice.inbox.joined_at().is_some());
+        let is_known =
+            || notice.inbox.destination_id().is_some() || notice.inbox.joined_at().is_some();
+        self.apply_changes_until(is_known);
         let Self { sequencer, destinations, wake_ups, global, .. } = self;
         if let Some(id) = notice.inbox.destination_id() {
             destinations.wake_receiver(id);

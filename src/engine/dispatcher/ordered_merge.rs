@@ -18,10 +18,6 @@
 //! forwarder reads the promised limit under the same lock. So the merge never passes a number that a live forwarder can
 //! still use.
 //!
-//! **Full inboxes.** A run for a full inbox stops the merge, because the clock cannot cover what follows and leave out
-//! this run. The receiver requests a pass when it has a free entry. A forwarder that has ended never waits: its runs go
-//! to the overflow queue.
-//!
 //! **Wake-up flags.** A parked receiver of a follower may wait for any forwarder, so each counts as waiting for the
 //! clock. A pass that can move the clock, and so wakes them, first clears the flags of the active forwarders that have
 //! published since the clock last moved. A pass that has moved nothing while a receiver is parked sets all flags.
@@ -32,7 +28,6 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
-use super::broadcast;
 use super::destinations::Destinations;
 use super::sequencer::Sequencer;
 use super::source::{Broadcast, ForwarderState, Phase, Recipients, Route, SourceKind};
@@ -46,6 +41,8 @@ pub(super) struct OrderedMerge {
     promised: u64,
     /// The highest number that any forwarder has passed, as seen before its receiver left.
     highest: u64,
+    /// How many forwarders have ever joined.
+    joined: u64,
     /// Live forwarders, by the number that they had passed at the last look.
     limits: Queue,
     /// Forwarders with messages, by the number of the next.
@@ -81,6 +78,7 @@ impl OrderedMerge {
         Self {
             promised: start,
             highest: start,
+            joined: 0,
             limits: Queue::new(),
             heads: Queue::new(),
             recent: Vec::new(),
@@ -107,8 +105,8 @@ impl OrderedMerge {
         if limit > sequencer.last() {
             self.clear_flags(sources);
         }
-        let complete = self.hand_out_up_to(limit, sources, destinations);
-        sequencer.advance_to(complete);
+        self.hand_out_up_to(limit, sources, destinations);
+        sequencer.advance_to(limit);
     }
 
     /// Clears the wake-up flags of forwarders. The receivers that wait are woken, and set the flags again.
@@ -177,19 +175,16 @@ impl OrderedMerge {
         self.promised
     }
 
-    /// Hands out messages up to `limit`. Returns the number up to which everything is complete then.
+    /// Hands out messages up to `limit`.
     fn hand_out_up_to(
         &mut self,
         limit: u64,
         sources: &mut Sources,
         destinations: &mut Destinations,
-    ) -> u64 {
+    ) {
         while let Some(&Reverse(next)) = self.heads.peek() {
             if next.seq > limit {
                 break;
-            }
-            if !has_capacity(next.id, sources, destinations) {
-                return next.seq - 1;
             }
             self.heads.pop();
             let others = self.heads.peek().map(|Reverse(other)| other.seq - 1);
@@ -198,7 +193,6 @@ impl OrderedMerge {
                 self.heads.push(Reverse(Ranked { seq, ..next }));
             }
         }
-        limit
     }
 
     /// Adds a forwarder.
@@ -209,7 +203,8 @@ impl OrderedMerge {
         sources: &mut Sources,
         ready: &ReadySet,
     ) {
-        let ticket = sources.draw_ticket();
+        self.joined += 1;
+        let ticket = self.joined;
         // The limit is still the one that the forwarder read when it joined: no pass promises more before it has
         // applied this change.
         let seq = self.promised;
@@ -222,7 +217,6 @@ impl OrderedMerge {
             ticket,
             is_queued: false,
             is_recent: false,
-            is_blocked: false,
         };
         sources.add(SourceKind::Forwarder(Box::new(forwarder)), ready);
         if self.limits.len() > 2 * sources.len() {
@@ -265,31 +259,6 @@ impl OrderedMerge {
     }
 }
 
-/// Whether the next run of a forwarder can be handed out. If an inbox is full, its receiver will request a pass.
-fn has_capacity(id: usize, sources: &mut Sources, destinations: &mut Destinations) -> bool {
-    let source = &mut sources[id];
-    let SourceKind::Forwarder(forwarder) = &mut source.kind else { return false };
-    let full = if source.ended {
-        None
-    } else {
-        match &forwarder.recipients {
-            Recipients::One(route) => Some(route.destination)
-                .filter(|&destination| !destinations[destination].has_or_requests_entry(false)),
-            Recipients::Group(broadcast) => broadcast.full_member(source.assigned, destinations),
-        }
-    };
-    let stalls = &forwarder.explicit.state().stalls;
-    match full {
-        Some(destination) if !forwarder.is_blocked => {
-            stalls.begin_wait(destinations[destination].inbox().id());
-        }
-        None if forwarder.is_blocked => stalls.end_wait(),
-        _ => {}
-    }
-    forwarder.is_blocked = full.is_some();
-    full.is_none()
-}
-
 /// Hands out the next run of a forwarder, with sequence numbers up to `stop`, but at least one message.
 ///
 /// Returns the number of the message that comes next. If there is none, a forwarder that has ended is released.
@@ -313,7 +282,7 @@ fn hand_out_run(
     let is_all = source.assigned == source.tail;
     let ends = is_all && source.ended;
     let run = Run { len: len as u32, first_seq: first, mask, last: ends, ..Run::default() };
-    forwarder.recipients.hand_out(run, start, source.ended, destinations);
+    forwarder.recipients.hand_out(run, start, destinations);
     explicit.state().set_assigned(source.assigned, last);
     let next = (!is_all).then(|| explicit.seq(source.assigned));
     forwarder.is_queued = next.is_some();
@@ -339,7 +308,7 @@ fn finish(
     // The receiver does not know a forwarder that has had no message. The writer has withdrawn it.
     if source.assigned > 0 {
         let run = Run { first_seq: sequencer.last(), last: true, ..Run::default() };
-        forwarder.recipients.hand_out(run, source.assigned, true, destinations);
+        forwarder.recipients.hand_out(run, source.assigned, destinations);
     }
     release(id, sources, destinations);
 }
@@ -359,30 +328,17 @@ fn release(id: usize, sources: &mut Sources, destinations: &mut Destinations) {
 
 impl Recipients {
     /// Hands out a run that begins at `position`. Its key is still missing.
-    fn hand_out(&self, run: Run, position: u64, ended: bool, destinations: &mut Destinations) {
+    fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
         match self {
             Self::One(Route { destination, key }) => {
-                let run = Run { key: *key, ..run };
-                destinations[*destination].hand_out(run, ended, false);
-                destinations.wake_receiver(*destination);
+                destinations.deliver_to(*destination).push(Run { key: *key, ..run });
             }
-            Self::Group(broadcast) => {
-                broadcast::hand_out(&broadcast.members, run, position, ended, destinations);
-            }
+            Self::Group(broadcast) => broadcast.hand_out(run, position, destinations),
         }
     }
 }
 
 impl Broadcast {
-    /// The destination of a member that has no free entry for the message at `position`. It will request a pass when it
-    /// has.
-    fn full_member(&self, position: u64, destinations: &mut Destinations) -> Option<usize> {
-        let readers = self.members.iter().filter(|member| member.start <= position);
-        readers
-            .map(|member| member.route.destination)
-            .find(|&destination| !destinations[destination].has_or_requests_entry(true))
-    }
-
     /// The first position after `position` at which a member begins.
     fn next_start(&self, position: u64) -> Option<u64> {
         self.members.iter().map(|member| member.start).filter(|&start| start > position).min()

@@ -6,17 +6,13 @@
 //!   run for b     first 8, mask 0b110100 three messages: 10, 13, 14
 //! ```
 //!
-//! A **window** has up to 64 messages. The target of each is known and has a free entry in its inbox. The window
-//! becomes one run for each target, with a mask if the sequence numbers are not adjacent. A message that does not fit
-//! ends the window and takes a *step* of its own: it has to wait, or its target is a group, has gone, or is not known
-//! yet. Many messages in a row for one target also take a step. So no message overtakes an earlier one.
-//!
-//! **An outbox that has ended never waits.** Its runs go to the overflow queue of an inbox that is full. Nor does an
-//! outbox that sends to a group with an owner.
+//! A **window** has up to 64 messages. The target of each is known. The window becomes one run for each target, with a
+//! mask if the sequence numbers are not adjacent. A message that does not fit ends the window and takes a *step* of its
+//! own: its target is a group, has gone, or is not known yet. Many messages in a row for one target also take a step.
+//! So no message overtakes an earlier one.
 
 use super::broadcast;
-use super::destination::Destination;
-use super::destinations::Destinations;
+use super::destinations::{Destination, Destinations};
 use super::marks;
 use super::sequencer::Sequencer;
 use super::source::{OutboxTarget, Route, TURN_MAX, reach_suspended_writers};
@@ -50,15 +46,13 @@ enum Step {
     Done,
     /// The turn has assigned enough numbers.
     Paused,
-    /// The inbox for the next message is full.
-    Blocked,
     /// The target of the next message is not known yet.
     Unknown,
 }
 
 impl OutboxTurn<'_> {
     /// True if the outbox has more for this pass.
-    pub(super) fn run(mut self, granted: Option<usize>) -> bool {
+    pub(super) fn run(mut self) -> bool {
         let id = self.id;
         let before = self.sources[id].assigned;
         let (mut step, mut last_seq) = (Step::Next, 0);
@@ -75,15 +69,11 @@ impl OutboxTurn<'_> {
             } else {
                 let end = source.tail.min(turn_end).min(next_mark);
                 let in_a_row = source.outbox().log.repeats(source.assigned, end);
-                let granted = granted.filter(|_| source.assigned == before);
                 let fits_window = in_a_row < STEP_MIN && source.assigned + in_a_row < end;
-                if fits_window
-                    && Mechanism::OutboxWindow.is_on()
-                    && self.assign_window(end, granted.is_some())
-                {
+                if fits_window && Mechanism::OutboxWindow.is_on() && self.assign_window(end) {
                     Step::Next
                 } else {
-                    self.assign_step(in_a_row, granted)
+                    self.assign_step(in_a_row)
                 }
             };
             // Not after the loop: the marks behind the last message get their numbers there.
@@ -115,17 +105,17 @@ impl OutboxTurn<'_> {
 
     /// Assigns the next window. False if it is empty, because the next message takes a step.
     #[inline(never)]
-    fn assign_window(&mut self, end: u64, is_granted: bool) -> bool {
+    fn assign_window(&mut self, end: u64) -> bool {
         let keeps_flags = self.sources.keeps_flags();
         let source = &mut self.sources[self.id];
-        let (start, ended) = (source.assigned, source.never_waits());
+        let start = source.assigned;
         let limit = WINDOW.min(end - start);
         let outbox = source.outbox_mut();
         let (mut len, targets) = (0, &mut outbox.targets[..]);
         for index in outbox.log.targets(start, limit) {
             let Some(Some(target)) = targets.get_mut(usize::from(index)) else { break };
             if target.mask == 0 {
-                if !target.reserve_entry(self.destinations, ended, is_granted && len == 0) {
+                if !target.join_window(self.destinations) {
                     break;
                 }
                 self.window.push(index);
@@ -135,8 +125,8 @@ impl OutboxTurn<'_> {
         }
         let first_seq = self.sequencer.assign(len);
         for &index in &*self.window {
-            let target = outbox.targets[usize::from(index)].as_mut().expect("it has an entry");
-            target.hand_out(self.destinations, first_seq, ended, keeps_flags);
+            let target = outbox.targets[usize::from(index)].as_mut().expect("it is in the window");
+            target.hand_out(self.destinations, first_seq, keeps_flags);
         }
         if len > 0 {
             outbox.log.state().clear_needs_pass(keeps_flags);
@@ -149,11 +139,11 @@ impl OutboxTurn<'_> {
     }
 
     /// Assigns the next `len` messages, which are all for one target.
-    fn assign_step(&mut self, len: u64, granted: Option<usize>) -> Step {
+    fn assign_step(&mut self, len: u64) -> Step {
         let Self { id, sequencer, sources, destinations, .. } = self;
         let (id, keeps_flags) = (*id, sources.keeps_flags());
         let source = &mut sources[id];
-        let (start, ended) = (source.assigned, source.never_waits());
+        let start = source.assigned;
         let outbox = source.outbox_mut();
         let index = outbox.log.target(start);
         let Some(Some(target)) = outbox.targets.get_mut(usize::from(index)) else {
@@ -162,64 +152,25 @@ impl OutboxTurn<'_> {
             sources.request_pass();
             return Step::Unknown;
         };
-        if target.broadcast.is_some() {
-            return self.assign_step_to_group(index, len, granted);
-        }
-        let Some(route) = target.route.filter(|route| !destinations[route.destination].gone) else {
-            // The receiver has gone: the messages take no sequence numbers.
-            target.assigned += len;
-            source.assigned += len;
-            self.finish_target_if_due(index);
-            return Step::Next;
-        };
-        let destination = &mut destinations[route.destination];
-        if !ended && destination.must_wait(granted.is_some()) {
+        let run = Run { len: len as u32, ..Run::default() };
+        let route = target.route.filter(|route| !destinations[route.destination].gone);
+        // The flags are cleared before the entries are written, as for a window.
+        if let Some(broadcast) = &target.broadcast {
             outbox.log.state().clear_needs_pass(keeps_flags);
-            destinations.block(route.destination, id, sources, false);
-            return Step::Blocked;
+            broadcast.assign(run, target.assigned, keeps_flags, sequencer, destinations);
+        } else if let Some(Route { destination, key }) = route {
+            target.clear_wakeup_flag(&destinations[destination], keeps_flags);
+            outbox.log.state().clear_needs_pass(keeps_flags);
+            destinations.deliver_to(destination).push(Run {
+                key,
+                first_seq: sequencer.assign(len),
+                ..run
+            });
+            target.lane.set_assigned(target.assigned + len, sequencer.last());
         }
-        target.clear_wakeup_flag(destination, keeps_flags);
-        outbox.log.state().clear_needs_pass(keeps_flags);
-        let first_seq = sequencer.assign(len);
-        let run = Run { key: route.key, len: len as u32, first_seq, ..Run::default() };
-        destination.hand_out(run, ended, false);
-        destinations.wake_receiver(route.destination);
+        // Otherwise the receiver has gone, and the messages take no sequence numbers.
         target.assigned += len;
-        target.lane.set_assigned(target.assigned, sequencer.last());
         source.assigned += len;
-        self.finish_target_if_due(index);
-        Step::Next
-    }
-
-    /// Assigns the next `len` messages, which are all for one target that is a group.
-    fn assign_step_to_group(&mut self, index: u16, len: u64, granted: Option<usize>) -> Step {
-        let Self { id, sequencer, sources, destinations, .. } = self;
-        let (id, keeps_flags) = (*id, sources.keeps_flags());
-        let (members, ended) = (sources.take_members(id, Some(index)), sources[id].never_waits());
-        let target = sources[id].outbox().targets[usize::from(index)].as_ref();
-        let target = target.expect("it was found");
-        let keeps_flags = keeps_flags || broadcast::skips_member(&members, target.assigned + len);
-        if !ended && broadcast::must_wait(id, &members, granted, sources, destinations) {
-            sources.put_members(id, Some(index), members);
-            return Step::Blocked;
-        }
-        let source = &mut sources[id];
-        source.assigned += len;
-        let outbox = source.outbox_mut();
-        let target = outbox.targets[usize::from(index)].as_mut().expect("it was found");
-        // Before the entries are written, as for a window.
-        target.lane.clear_needs_pass(keeps_flags);
-        outbox.log.state().clear_needs_pass(keeps_flags);
-        let (start, first_seq) = (target.assigned, sequencer.assign(len));
-        target.assigned += len;
-        target.lane.set_assigned(target.assigned, sequencer.last());
-        let run = Run { len: len as u32, first_seq, ..Run::default() };
-        match target.lane.tally.get() {
-            Some(tally) => broadcast::hand_out_counted(&members, run, start, tally, destinations),
-            None => broadcast::hand_out(&members, run, start, ended, destinations),
-        }
-        broadcast::end_wait(id, sources, destinations);
-        sources.put_members(id, Some(index), members);
         self.finish_target_if_due(index);
         Step::Next
     }
@@ -288,11 +239,10 @@ fn end_recipients(
     destinations: &mut Destinations,
 ) {
     if let Some(Route { destination: to, key }) = target.route.take() {
-        let destination = &mut destinations[to];
         // The receiver does not know a lane that has had no message. The writer has withdrawn it.
-        if target.assigned > 0 && !destination.gone {
+        if target.assigned > 0 && !destinations[to].gone {
             let run = Run { key, first_seq: sequencer.next(), last: true, ..Run::default() };
-            destination.hand_out(run, true, false);
+            destinations.deliver_to(to).push(run);
         }
         destinations.wake_receiver(to);
         destinations.end_source(to);
@@ -308,22 +258,11 @@ fn end_recipients(
 }
 
 impl OutboxTarget {
-    /// Reserves an entry for the target's run in a window. False if there is none, or the target must not be in one.
-    /// The run of an outbox that has `ended` needs no entry.
-    fn reserve_entry(
-        &self,
-        destinations: &mut Destinations,
-        ended: bool,
-        is_granted: bool,
-    ) -> bool {
+    /// Gives the target a run in the current window. False if it must not have one.
+    fn join_window(&self, destinations: &mut Destinations) -> bool {
         let destination = self.route.and_then(|route| destinations.get_mut(route.destination));
-        let Some(destination) = destination else { return false };
         // One run for each inbox: the sequence numbers of two paths to the same receiver would interleave.
-        let is_free = destination.reserved == 0
-            && !destination.gone
-            && (ended || !destination.must_wait(is_granted));
-        destination.reserved += u64::from(is_free);
-        is_free
+        destination.is_some_and(|it| !it.gone && !std::mem::replace(&mut it.is_in_window, true))
     }
 
     /// Clears the wake-up flag, if the receiver may have set it since the last time. To be called before the entry is
@@ -337,30 +276,23 @@ impl OutboxTarget {
     }
 
     /// Hands out the target's run of a window that begins with the sequence number `first_seq`.
-    fn hand_out(
-        &mut self,
-        destinations: &mut Destinations,
-        first_seq: u64,
-        ended: bool,
-        keeps_flags: bool,
-    ) {
-        let Route { destination: to, key } = self.route.expect("it has an entry");
+    fn hand_out(&mut self, destinations: &mut Destinations, first_seq: u64, keeps_flags: bool) {
+        let Route { destination: to, key } = self.route.expect("it is in the window");
         let mask = std::mem::take(&mut self.mask);
         let (lowest, highest) = (mask.trailing_zeros(), WINDOW as u32 - 1 - mask.leading_zeros());
         let (mask, len) = (mask >> lowest, mask.count_ones());
         let is_adjacent = len == highest - lowest + 1;
         let destination = &mut destinations[to];
         self.clear_wakeup_flag(destination, keeps_flags);
-        destination.reserved -= 1;
+        destination.is_in_window = false;
         let run = Run {
             key,
             len,
             first_seq: first_seq + u64::from(lowest),
             mask: if is_adjacent { 0 } else { mask },
-            ..Run::default()
+            last: false,
         };
-        destination.hand_out(run, ended, false);
-        destinations.wake_receiver(to);
+        destinations.deliver_to(to).push(run);
         self.assigned += u64::from(len);
         self.lane.set_assigned(self.assigned, first_seq + u64::from(highest));
     }

@@ -27,16 +27,12 @@ pub(super) struct SourceState {
     pub(super) tail: u64,
     /// The writer had ended when the pass polled the source, so `tail` is final.
     pub(super) ended: bool,
-    /// A sweep has claimed the numbers of the messages up to `tail`. Set only while they are handed out.
-    pub(super) is_reserved: bool,
     /// The last pass that found something here.
     pub(super) active_pass: u64,
     /// Whether the source may become idle: the ready set has a bit for it.
     pub(super) can_idle: bool,
     /// What the last check found. See [`Changes::check`](super::topology::Changes::check).
     pub(super) checked: TopologyCheck,
-    /// The next message is a broadcast that has waited for a full inbox since it drew this ticket.
-    pub(super) ticket: Option<u64>,
     /// The gates that wait for the end of this source.
     pub(super) gates: Vec<usize>,
     /// The position at which the writer was revoked; [`NO_POSITION`] if it was not.
@@ -51,7 +47,7 @@ pub(super) struct TopologyCheck {
     pub(super) generation: u64,
 }
 
-/// When passes poll a source. For the first three see [`active_set`](super::active_set).
+/// When passes poll a source. See [`active_set`](super::active_set).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// Each pass polls it.
@@ -60,16 +56,6 @@ pub(super) enum Phase {
     Candidate,
     /// A pass polls it when its bit in the ready set is set.
     Idle,
-    /// It has waited, has a free entry reserved, and takes its turn in this pass: before the sources that still wait.
-    Granted { destination: usize },
-    /// It waits for a free entry in this destination's inbox.
-    Blocked { ticket: u64, destination: usize },
-}
-
-impl Phase {
-    pub(super) fn is_polled(self) -> bool {
-        !matches!(self, Self::Idle | Self::Blocked { .. })
-    }
 }
 
 pub(super) enum SourceKind {
@@ -110,7 +96,7 @@ impl Broadcast {
 pub(super) struct Member {
     pub(super) cursor: Arc<SubscriberCursor>,
     pub(super) route: Route,
-    /// The position of its first message.
+    /// The position of its first message; [`NO_POSITION`] until it [begins](super::joins).
     pub(super) start: u64,
 }
 
@@ -187,8 +173,6 @@ pub(super) struct ForwarderState {
     pub(super) is_queued: bool,
     /// Whether the merge has it in the list of forwarders that have published since the clock moved.
     pub(super) is_recent: bool,
-    /// Whether it blocks the merge, because an inbox is full.
-    pub(super) is_blocked: bool,
 }
 
 /// The receivers of a forwarder.
@@ -205,11 +189,9 @@ impl SourceState {
             assigned: 0,
             tail: 0,
             ended: false,
-            is_reserved: false,
             active_pass: 0,
             can_idle: false,
             checked: TopologyCheck::default(),
-            ticket: None,
             gates: Vec::new(),
             revoked_at: NO_POSITION,
         }
@@ -307,12 +289,6 @@ impl SourceState {
     pub(super) fn published(&self) -> (u64, bool) {
         let (tail, ended) = self.state().published();
         (tail.min(self.revoked_at), ended || self.revoked_at != NO_POSITION)
-    }
-
-    /// Whether its runs go to the overflow queue of a full inbox.
-    #[inline]
-    pub(super) fn never_waits(&self) -> bool {
-        self.ended || self.is_reserved || self.state().tally.get().is_some()
     }
 
     /// Leaves the rest of the source to the next pass.

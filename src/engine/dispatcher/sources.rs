@@ -7,11 +7,11 @@ use slab::Slab;
 use super::absorb::NewIds;
 use super::active_set::{ActiveSet, ActivityLimits};
 use super::gates::Gates;
-use super::source::{Broadcast, Member, Phase, Recipients, SourceKind, SourceState};
+use super::source::{Broadcast, Phase, Recipients, SourceKind, SourceState};
 use crate::engine::board::{Mark, Origin};
 use crate::engine::lane::NO_POSITION;
 use crate::engine::wait::{Parker, ReadySet};
-use crate::sync::{Arc, Mechanism};
+use crate::sync::{Arc, Mechanism, shrink_list, shrink_table};
 
 /// See the module's documentation.
 pub(super) struct Sources {
@@ -21,8 +21,8 @@ pub(super) struct Sources {
     writers_to_wake: Vec<usize>,
     /// The parkers of revoked writers. Their sources may be released before the wake-up.
     revoked_to_wake: Vec<Arc<Parker>>,
-    /// The last ticket that was drawn. Sources draw a ticket when they begin to wait, forwarders when they join.
-    last_ticket: u64,
+    /// The table has become much smaller than it was, and the pass has yet to shrink its lists.
+    has_shrunk: bool,
     /// This pass clears no wake-up flag. See [`Dispatcher::pass_and_watch`](super::Dispatcher::pass_and_watch).
     keeps_flags: bool,
     /// The pass leaves something to be done, so another has to follow.
@@ -45,7 +45,7 @@ impl Sources {
             active: ActiveSet::new(limits),
             gates: Gates::default(),
             passes: 0,
-            last_ticket: 0,
+            has_shrunk: false,
             keeps_flags: false,
             writers_to_wake: Vec::new(),
             revoked_to_wake: Vec::new(),
@@ -100,38 +100,35 @@ impl Sources {
         id
     }
 
-    /// Takes over the sources of another shard. Returns their new ids, and by how much their tickets were raised.
+    /// Takes over the sources of another shard. Returns their new ids.
     pub(super) fn absorb(
         &mut self,
         other: &mut Self,
         destinations: &NewIds,
         ready: &ReadySet,
-    ) -> (NewIds, u64) {
-        let (gates, tickets) = (self.gates.absorb(&mut other.gates), self.last_ticket);
-        self.last_ticket += other.last_ticket;
+    ) -> NewIds {
+        let gates = self.gates.absorb(&mut other.gates);
         if other.serves_spinning && !std::mem::replace(&mut self.serves_spinning, true) {
             self.iter_mut().for_each(|source| source.can_idle = false);
         }
         let mut ids = NewIds::default();
         for (old, mut source) in std::mem::take(&mut other.slab) {
-            source.renumber(destinations, &gates, tickets);
+            source.renumber(destinations, &gates);
             source.active_pass = self.passes;
             let id = self.insert(source, ready);
             ids.set(old, id);
 
             // Its writer may set a bit in the other shard's ready set still. So it joins as a new source does.
             let source = &mut self.slab[id];
-            if !matches!(source.phase, Phase::Blocked { .. }) {
-                source.phase = Phase::Active;
-                // A flag needs a barrier in the next pass, as a new member does.
-                self.members_joined |= source.state().set_needs_pass();
-                self.active.join(id, source, self.passes);
-            }
+            source.phase = Phase::Active;
+            // A flag needs a barrier in the next pass, as a new member does.
+            self.members_joined |= source.state().set_needs_pass();
+            self.active.join(id, source, self.passes);
         }
         self.writers_to_wake.extend(other.writers_to_wake.drain(..).filter_map(|id| ids.find(id)));
         self.revoked_to_wake.append(&mut other.revoked_to_wake);
         self.members_joined |= other.members_joined;
-        (ids, tickets)
+        ids
     }
 
     /// Whether a source can have messages for other receivers than one, or for none.
@@ -147,6 +144,7 @@ impl Sources {
             self.wake_revoked(id);
         }
         let mut source = self.slab.remove(id);
+        self.has_shrunk |= shrink_table(&mut self.slab);
         self.branching -= usize::from(!matches!(source.kind, SourceKind::Lane { .. }));
         source.state().release();
         self.active.set_stale();
@@ -169,10 +167,14 @@ impl Sources {
         self.gates.open_if_due(gate);
     }
 
-    /// Draws the next ticket: the lowest ticket has waited longest.
-    pub(super) fn draw_ticket(&mut self) -> u64 {
-        self.last_ticket += 1;
-        self.last_ticket
+    /// Frees the memory of the lists if the table has shrunk. Returns whether it has.
+    #[inline]
+    pub(super) fn shrink_lists(&mut self) -> bool {
+        if self.has_shrunk {
+            self.active.shrink(self.slab.len());
+            shrink_list(&mut self.writers_to_wake, 2 * self.slab.len());
+        }
+        std::mem::take(&mut self.has_shrunk)
     }
 
     // Polling.
@@ -198,37 +200,19 @@ impl Sources {
         self.active.poll(&mut self.slab, work, self.passes);
     }
 
-    /// Polls a source that has stopped waiting because a free entry is reserved for it.
-    pub(super) fn poll_granted(&mut self, id: usize, destination: usize) {
-        let source = &mut self.slab[id];
-        source.phase = Phase::Granted { destination };
-        source.state().stalls.end_wait();
-        source.poll(self.passes);
-    }
-
     /// Removes the sources that passes poll no more from the active set.
     #[inline]
     pub(super) fn remove_inactive(&mut self) {
         self.active.remove_stale(&self.slab);
     }
 
-    /// Notes that a source waits, so that passes poll it no more.
-    pub(super) fn has_blocked(&mut self) {
-        self.active.set_stale();
-    }
-
-    /// Makes passes poll a source again that was idle or waited.
+    /// Makes passes poll a source again that was idle.
     pub(super) fn reactivate(&mut self, id: usize) {
         // The active set may still have a source that this pass has made idle.
         self.remove_inactive();
-        if let Phase::Blocked { .. } | Phase::Idle = self.slab[id].phase {
-            self.unblock(id);
+        if self.slab[id].phase == Phase::Idle {
+            self.active.add(id, &mut self.slab[id]);
         }
-    }
-
-    /// Makes passes poll a source that has waited for a destination, which has gone.
-    pub(super) fn unblock(&mut self, id: usize) {
-        self.active.add(id, &mut self.slab[id]);
     }
 
     // Wake-up flags.
@@ -244,9 +228,9 @@ impl Sources {
     }
 
     /// Sets the wake-up flag of each source that passes poll. True if another pass has to follow, because a message may
-    /// have come before its lane's flag was set. `others`: flags of other sources were set, too.
-    pub(super) fn set_flags(&self, others: bool) -> bool {
-        self.active.set_flags(&self.slab, others)
+    /// have come before its lane's flag was set.
+    pub(super) fn set_flags(&self) -> bool {
+        self.active.set_flags(&self.slab)
     }
 
     // What the pass leaves.
@@ -321,19 +305,6 @@ impl Sources {
                 outbox.targets.get_mut(usize::from(target))?.as_mut()?.broadcast.as_deref_mut()
             }
             _ => None,
-        }
-    }
-
-    /// Takes the members out of a broadcast, so that the caller can change the sources meanwhile.
-    pub(super) fn take_members(&mut self, id: usize, target: Option<u16>) -> Vec<Member> {
-        self.broadcast_mut(id, target)
-            .map_or_else(Vec::new, |broadcast| std::mem::take(&mut broadcast.members))
-    }
-
-    /// Puts the members back.
-    pub(super) fn put_members(&mut self, id: usize, target: Option<u16>, members: Vec<Member>) {
-        if let Some(broadcast) = self.broadcast_mut(id, target) {
-            broadcast.members = members;
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::Dispatcher;
 use super::broadcast;
-use super::destination;
+use super::destinations::close_inbox;
 use super::outbox;
 use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind, TopologyCheck};
 use super::sources::Sources;
@@ -40,21 +40,20 @@ impl Shutdown {
     fn close_members(self, memberships: &[Membership]) {
         for Membership { lane, inbox, .. } in memberships {
             self.close_lane(lane);
-            destination::close_inbox(inbox);
+            close_inbox(inbox);
         }
     }
 
     /// Closes the ends that a change names, which no pass will apply any more.
     fn close_change(self, change: &Change) {
         match change {
-            Change::RemoveReceiver { inbox } => destination::close_inbox(inbox),
-            Change::AddReceiver { inbox, memberships } => {
-                destination::close_inbox(inbox);
-                self.close_members(memberships);
+            Change::RemoveReceiver { inbox } => close_inbox(inbox),
+            Change::AddReceiver { inbox, join } => {
+                close_inbox(inbox);
+                self.close_members(&join.memberships);
             }
-            Change::AddMembers { memberships } | Change::RemoveMembers { memberships } => {
-                self.close_members(memberships);
-            }
+            Change::AddMembers { join } => self.close_members(&join.memberships),
+            Change::RemoveMembers { memberships } => self.close_members(memberships),
             Change::AddGroupForwarder { explicit_seqs, members } => {
                 self.close_lane(explicit_seqs.state());
                 self.close_members(members);
@@ -66,11 +65,11 @@ impl Shutdown {
             }
             Change::AddLane { lane, inbox, .. } | Change::AddTarget { lane, inbox, .. } => {
                 self.close_lane(lane);
-                destination::close_inbox(inbox);
+                close_inbox(inbox);
             }
             Change::AddForwarder { explicit_seqs, inbox, .. } => {
                 self.close_lane(explicit_seqs.state());
-                destination::close_inbox(inbox);
+                close_inbox(inbox);
             }
             Change::AddClosedLane { lane } | Change::EndLane { lane } => self.close_lane(lane),
             Change::AddOutbox { log }
@@ -149,6 +148,7 @@ impl Dispatcher {
         }
         if self.changes.pending.is_empty() {
             self.changes.generation = self.changes.pending_generation;
+            self.changes.pending.shrink_to(CHANGES_MAX);
         }
         // A pass that finishes an earlier list has used up the requests for the changes that came since.
         if !self.changes.pending.is_empty() || is_rest && !self.is_current() {
@@ -158,9 +158,9 @@ impl Dispatcher {
 
     fn apply(&mut self, change: Change) {
         match change {
-            Change::AddReceiver { inbox, memberships } => {
-                self.destinations.add(inbox, self.sequencer.now());
-                self.add_members(memberships);
+            Change::AddReceiver { inbox, join } => {
+                self.destinations.add(inbox.clone());
+                self.add_join(join, Some(inbox));
             }
             Change::AddLane { lane, inbox, key } => {
                 let route = self.destinations.connect(&inbox, key);
@@ -177,9 +177,9 @@ impl Dispatcher {
             }
             Change::AddBroadcaster { lane, after, members } => {
                 self.add_source(SourceKind::Broadcast(Broadcast::new(lane, after)));
-                self.add_members(members);
+                self.add_members(&members);
             }
-            Change::AddMembers { memberships } => self.add_members(memberships),
+            Change::AddMembers { join } => self.add_join(join, None),
             Change::RemoveMembers { memberships } => {
                 let Self { sequencer, sources, destinations, .. } = self;
                 for membership in &memberships {
@@ -195,7 +195,7 @@ impl Dispatcher {
             Change::AddGroupForwarder { explicit_seqs, members } => {
                 let broadcast = Broadcast::new(explicit_seqs.state().clone(), None);
                 self.add_forwarder(explicit_seqs, Recipients::Group(broadcast));
-                self.add_members(members);
+                self.add_members(&members);
             }
             Change::AddOutbox { log } => {
                 self.add_source(SourceKind::Outbox(OutboxState::new(log)));
@@ -208,7 +208,7 @@ impl Dispatcher {
             Change::AddGroupTarget { log, target, lane, members } => {
                 let broadcast = Box::new(Broadcast::new(lane.clone(), None));
                 self.add_target(&log, target, OutboxTarget::new(lane, None, Some(broadcast)));
-                self.add_members(members);
+                self.add_members(&members);
             }
             Change::EndLane { lane } => self.reactivate(&lane),
             Change::EndOutbox { log } => self.reactivate(log.state()),
@@ -244,9 +244,11 @@ impl Dispatcher {
         merge.add(explicit, recipients, &mut self.sources, &self.board.ready);
     }
 
-    fn add_members(&mut self, memberships: Vec<Membership>) {
+    /// Adds the members of a new lane.
+    fn add_members(&mut self, memberships: &[Membership]) {
         for membership in memberships {
             broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
+            broadcast::begin_member(membership, &mut self.sources);
         }
     }
 
@@ -270,7 +272,7 @@ impl Dispatcher {
         outbox.targets[index] = Some(target);
     }
 
-    /// Polls a source that has ended, also if it was idle or has waited.
+    /// Polls a source that has ended, also if it was idle.
     fn reactivate(&mut self, state: &LaneState) {
         if let Some(id) = state.id() {
             self.sources.reactivate(id as usize);
@@ -305,11 +307,7 @@ impl Dispatcher {
         inbox.clear_destination();
         let destination = &mut destinations[id];
         destination.gone = true;
-        let broadcasters = destination.take_broadcasters();
-        while let Some(source) = destination.pop_waiting(sources) {
-            sources.unblock(source);
-        }
-        for source in broadcasters {
+        for source in std::mem::take(&mut destination.broadcasters) {
             broadcast::drop_member(source, id, sources, destinations);
         }
         if let Some(merge) = &mut self.merge {

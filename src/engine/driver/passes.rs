@@ -92,7 +92,7 @@ impl Shard {
         while !self.is_poisoned() {
             match self.try_lock().map(|held| self.run_passes_and_callbacks(held)) {
                 Some(true) => attempt = 0,
-                Some(false) => return,
+                Some(false) => break,
                 None => sync::back_off(attempt),
             }
             attempt = attempt.saturating_add(1);

@@ -105,5 +105,6 @@ impl Drop for Shard {
         for (past, own) in self.engine.past_counts.iter().zip(self.board.counts()) {
             past.add(own.get());
         }
+        self.engine.note_drop();
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Shard;
 use super::claims::Deferred;
-use crate::engine::board::{Backlog, Reservation};
+use crate::engine::board::Reservation;
 use crate::engine::clock::RangeCell;
 use crate::engine::lane::LaneState;
 
@@ -11,7 +11,7 @@ pub(super) enum Reserved {
     Claimed(Deferred),
     /// A thread that works with the shard sees to the messages.
     Left,
-    /// Only a pass can decide.
+    /// The sweep runs a pass instead.
     NeedsPass,
 }
 
@@ -21,13 +21,8 @@ impl Shard {
     pub(super) fn reserve(&self, source: &LaneState) -> Reserved {
         while let Some(shard) = self.open_reservations() {
             let reservations = &shard.board.reservations;
-            // The source of a group with an owner waits at no inbox.
-            let can_wait = source.tally.get().is_none();
-            match shard.board.description.backlog() {
-                Backlog::Work => break,
-                Backlog::OnlyInbox if can_wait => break,
-                Backlog::SomeInbox if can_wait => return Reserved::NeedsPass,
-                _ => {}
+            if shard.board.description.needs_pass() {
+                break;
             }
 
             let Some(reservation) = shard.plan_reservation(source) else { break };

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use super::lock::DispatcherGuard;
 use super::{EngineState, Shard};
-use crate::engine::board::{BoardGuard, TopologyGuard};
+use crate::engine::board::{Alive, BoardGuard, TopologyGuard};
 use crate::sync;
 
 /// A shard, and its lock.
@@ -94,7 +94,7 @@ impl Shard {
     }
 
     /// Returns all shards of the engine. Some may have successors.
-    pub(crate) fn shards(&self) -> Vec<Arc<Self>> {
+    pub(crate) fn shards(&self) -> Alive<Self> {
         self.engine.shards.all()
     }
 

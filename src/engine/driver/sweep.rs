@@ -22,6 +22,10 @@
 //! **No source is forgotten with a clear flag.** The sweeper notes that the source is not listed, sets the flag, passes
 //! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a fence, and lists
 //! the source if it is not. One of them sees what the other has written.
+//!
+//! **A lane's first message comes before a later stamped call.** Programs that send once on each of two channels rely
+//! on that. The sender leaves a note, and each sweep reserves numbers for the noted lanes. A call that waits for the
+//! number of its own message begins with a sweep that does nothing else. Like each sweep, it waits for no other thread.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -34,7 +38,7 @@ use crate::engine::board::Origin;
 use crate::engine::dispatcher::ActivityLimits;
 use crate::engine::lane::LaneState;
 use crate::engine::wait::{CombiningLock, Node, Stack};
-use crate::sync::{self, Count};
+use crate::sync::{self, Cleanup, Count, shrink_list};
 
 /// A sweep follows so many new sources, so that those that have ended do not pile up.
 const LISTINGS_MAX: u64 = 16;
@@ -48,12 +52,18 @@ pub(super) struct Sweeper {
     added: Stack<Listed>,
     /// About how many they are.
     listings: Count,
+    /// The lanes that have had their first message since the last sweep.
+    first_messages: Stack<(Origin, Weak<Shard>)>,
+    /// When to forget the sources that have ended, in an engine in which no thread sweeps.
+    cleanup: Cleanup,
     list: CombiningLock<List>,
 }
 
 /// Why a thread sweeps. A later occasion includes the earlier one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Occasion {
+    /// It is about to wait for the number of its own message: only the first messages of lanes count.
+    Stamping,
     /// It is busy with its own shard: only the messages of receivers that are not reading count.
     Busy,
     /// A thread or task waits for the clock: each message counts.
@@ -86,7 +96,7 @@ struct Listed {
     is_leaving: bool,
 }
 
-/// The sources that have a message without a number, and their shards.
+/// The sources that may have a message without a number, and their shards.
 type Due = SmallVec<[(Origin, Weak<Shard>); 8]>;
 
 /// The sources that a sweep has taken from the list. A busy thread does not allocate for them.
@@ -101,7 +111,13 @@ impl Sweeper {
     pub(super) fn new(limits: ActivityLimits) -> Self {
         let sources = Vec::with_capacity(LISTINGS_MAX as usize);
         let list = List { sources, rounds: 0, next: 0, limits };
-        Self { added: Stack::default(), listings: Count::default(), list: CombiningLock::new(list) }
+        Self {
+            added: Stack::default(),
+            listings: Count::default(),
+            first_messages: Stack::default(),
+            cleanup: Cleanup::default(),
+            list: CombiningLock::new(list),
+        }
     }
 }
 
@@ -146,6 +162,22 @@ impl Shard {
         !self.has_waiter_after_listing()
     }
 
+    /// Notes that a lane of this shard has had its first message.
+    #[cold]
+    pub(super) fn note_first_message(&self, source: &Arc<LaneState>) {
+        source.clear_new();
+        let note = (Origin::Lane(source.clone()), self.this.clone());
+        self.engine.sweeper.first_messages.push(Node::new(note));
+    }
+
+    /// Has numbers assigned to the first messages of lanes, before the caller asks for a number itself. Never waits.
+    #[inline]
+    pub(crate) fn sweep_first_messages(&self) {
+        if !self.engine.sweeper.first_messages.is_empty() && !self.spins() {
+            self.sweep(Occasion::Stamping);
+        }
+    }
+
     /// Has numbers assigned to all messages of the engine that were sent before. Never waits.
     pub(crate) fn sweep_for_waiter(&self) {
         self.sweep(Occasion::Waiting);
@@ -158,6 +190,28 @@ impl Shard {
         }
     }
 
+    /// Counts an end. After many, forgets the sources that have ended.
+    pub(super) fn forget_ended_if_due(&self) {
+        let sweeper = &self.engine.sweeper;
+        let Some(mut list) = sweeper.cleanup.is_due().then(|| sweeper.list.try_lock()).flatten()
+        else {
+            return;
+        };
+        sweeper.listings.set(0);
+        list.add(sweeper.added.take());
+        let ended: Vec<_> = list.sources.extract_if(.., |source| source.has_ended()).collect();
+        shrink_list(&mut list.sources, 0);
+        sweeper.cleanup.restart(list.sources.len());
+
+        let is_requested = list.release();
+        drop(ended);
+        if is_requested {
+            self.sweep_for_waiter();
+        }
+        // A note keeps the state of its lane.
+        self.sweep_first_messages();
+    }
+
     /// True if numbers were claimed, or a pass did something.
     #[cold]
     pub(super) fn sweep(&self, mut occasion: Occasion) -> bool {
@@ -166,15 +220,19 @@ impl Shard {
         let lock = |occasion| match occasion {
             _ if !self.is_sharded() => None,
             Occasion::Busy => sweeper.list.try_lock(),
-            Occasion::Waiting | Occasion::Asked => sweeper.list.lock_or_request(),
+            _ => sweeper.list.lock_or_request(),
         };
         while let Some(mut list) = lock(occasion) {
-            sweeper.listings.set(0);
-            let part = list.begin_sweep(sweeper.added.take(), occasion);
-            let has_waiters =
-                occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();
-            list.set_flags(part.clone(), has_waiters);
-            let (due, forgotten) = list.check(part, occasion);
+            let mut due: Due = sweeper.first_messages.take().collect();
+            let mut forgotten = Forgotten::new();
+            if occasion > Occasion::Stamping {
+                sweeper.listings.set(0);
+                let part = list.begin_sweep(sweeper.added.take(), occasion);
+                let has_waiters =
+                    occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();
+                list.set_flags(part.clone(), has_waiters);
+                forgotten = list.check(part, occasion, &mut due);
+            }
             let follow_ups = self.reserve_all(&due, occasion);
             let mut is_requested = list.release();
 
@@ -214,15 +272,14 @@ impl Shard {
             let reserved = if locks { Reserved::NeedsPass } else { shard.reserve(origin.state()) };
             Some((shard, reserved))
         };
-        due.iter().filter_map(reserve).collect()
+        due.iter().filter(|(origin, _)| is_behind(origin)).filter_map(reserve).collect()
     }
 }
 
-/// Whether a source has a message that a pass can assign a number to.
+/// Whether a source has a message without a number.
 fn is_behind(origin: &Origin) -> bool {
     let state = origin.state();
-    // A source that waits for a free entry gets its pass from the receiver.
-    state.published().0 > state.numbered() && state.stalls.read().1.is_none()
+    state.published().0 > state.numbered()
 }
 
 impl List {
@@ -236,12 +293,16 @@ impl List {
         if occasion != Occasion::Busy || self.next == 0 || self.next >= known {
             (self.rounds, self.next) = (self.rounds + 1, 0);
         }
-        let active_round = self.rounds;
-        self.sources.extend(added.map(|source| Listed { active_round, ..source }));
+        self.add(added);
 
         let len = self.sources.len();
         let step = if occasion == Occasion::Busy { BUSY_STEP + 2 * (len - known) } else { len };
         self.next..len.min(self.next + step)
+    }
+
+    fn add(&mut self, added: impl Iterator<Item = Listed>) {
+        let active_round = self.rounds;
+        self.sources.extend(added.map(|source| Listed { active_round, ..source }));
     }
 
     /// Sets the wake-up flags of the sources that were silent for long; with `of_all`, of all.
@@ -273,9 +334,8 @@ impl List {
         }
     }
 
-    /// Reads the lanes. Returns the sources that need numbers, and those that the list has no more.
-    fn check(&mut self, part: Range<usize>, occasion: Occasion) -> (Due, Forgotten) {
-        let mut due = Due::new();
+    /// Reads the lanes, and adds the sources that need numbers to `due`. Returns those that the list has no more.
+    fn check(&mut self, part: Range<usize>, occasion: Occasion, due: &mut Due) -> Forgotten {
         self.next = part.start;
         for at in part.clone() {
             let source = &mut self.sources[at];
@@ -288,7 +348,7 @@ impl List {
             }
         }
         // The last sources of the list fill the gap, so the round has yet to read them.
-        (due, (self.next..part.end).rev().map(|at| self.sources.swap_remove(at)).collect())
+        (self.next..part.end).rev().map(|at| self.sources.swap_remove(at)).collect()
     }
 }
 
@@ -323,9 +383,14 @@ impl Listed {
         is_due
     }
 
+    fn has_ended(&self) -> bool {
+        let state = self.origin.state();
+        state.is_released() || state.has_receiver_left() || self.shard.strong_count() == 0
+    }
+
     fn is_forgotten(&mut self) -> bool {
         let state = self.origin.state();
-        if state.is_released() || state.has_receiver_left() || self.shard.strong_count() == 0 {
+        if self.has_ended() {
             return true;
         }
         if !std::mem::take(&mut self.is_leaving) {

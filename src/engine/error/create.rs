@@ -13,7 +13,7 @@ use crate::engine::lane::Notice;
 pub enum BuildError {
     /// The capacity is 0. A lane must hold at least one message.
     ZeroCapacity,
-    /// The inbox size is 0. An inbox must hold at least one entry.
+    /// The inbox size is 0. An inbox allocates at least one entry ahead.
     ZeroInbox,
     /// This capacity or inbox size is above 2³¹.
     TooLarge(usize),

@@ -209,9 +209,9 @@ impl Marker {
 
     /// Ends senders from outside, and submits a [gate](Self::gate) that waits for their end: the **fence**.
     ///
-    /// What the senders published before gets lower numbers than the fence. It gets them at once, also where an inbox
-    /// is full. What they send later comes back to them with [`Reason::Fenced`](crate::Reason::Fenced), and so does
-    /// what they are waiting to send. That is certain from the fence's number on, and may happen before.
+    /// What the senders published before gets lower numbers than the fence. It gets them at once, also if a receiver
+    /// does not read. What they send later comes back to them with [`Reason::Fenced`](crate::Reason::Fenced), and so
+    /// does what they are waiting to send. That is certain from the fence's number on, and may happen before.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -286,8 +286,8 @@ impl Marker {
     ///
     /// [`recv_event`](crate::Receiver::recv_event) returns it as [`Event::Notice`](crate::Event::Notice).
     ///
-    /// No notice is lost, even if the receiver's inbox is full. Then the notice comes after what was delivered before,
-    /// and before everything else. It needs no lane, so it does not keep the receiver open.
+    /// No notice is lost, however far the receiver is behind. It comes after what was delivered before, and before
+    /// everything else. It needs no lane, so it does not keep the receiver open.
     ///
     /// The notice has a number of its own. The ticket returns it, or an error if the receiver was dropped or closed
     /// before.
@@ -309,7 +309,7 @@ impl Marker {
     ///
     /// # Blocking
     ///
-    /// Waits at most for a short lock, even if the receiver's inbox is full.
+    /// Waits at most for a short lock.
     ///
     /// # Errors
     ///

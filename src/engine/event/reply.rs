@@ -90,7 +90,7 @@ pub struct Reply<R> {
 ///
 /// [`Engine::close`](crate::Engine::close) waits until requests are received, and not for their answers. If there is a
 /// [`Progress`](crate::Receiver::progress) of the replying receiver, it waits until the requests are handled. That
-/// does not cover the last requests of a [`SharedReceiver`](crate::SharedReceiver): join its workers before the close.
+/// includes the workers of a [`SharedReceiver`](crate::SharedReceiver).
 ///
 /// # Cancel safety
 ///

@@ -41,7 +41,7 @@ impl FollowerBuilder {
         Self { builder: self.builder.capacity(messages) }
     }
 
-    /// Sets how many entries an inbox holds: 1024 by default, rounded up to a power of two.
+    /// Sets how many entries an inbox allocates ahead: 16 by default, rounded up to a power of two.
     ///
     /// An entry is a run of messages of one forwarder, whose numbers are adjacent or within 64.
     pub fn inbox(self, entries: usize) -> Self {
@@ -97,7 +97,7 @@ impl<'a, T: Send + 'static> FollowerOptions<'a, T> {
         Self { options: self.options.capacity(messages) }
     }
 
-    /// Sets how many entries the receiver's inbox holds, rounded up to a power of two.
+    /// Sets how many entries the receiver's inbox allocates ahead, rounded up to a power of two.
     pub fn inbox(self, entries: usize) -> Self {
         Self { options: self.options.inbox(entries) }
     }

@@ -47,6 +47,8 @@ impl<T: Send + 'static> FollowerGroup<T> {
     }
 
     /// Creates a receiver, and makes it a member.
+    ///
+    /// It gets what the follower delivers from then on, even if that was forwarded before the call.
     pub fn subscribe(&self) -> Receiver<T> {
         self.group.subscribe()
     }

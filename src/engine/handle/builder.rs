@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use super::Engine;
-use crate::engine::board::Change;
+use crate::engine::board::{Change, Join};
 use crate::engine::clock::Seq;
 use crate::engine::dispatcher::{ActivityLimits, SeqMode};
 use crate::engine::driver::{Drive, Shard, ThreadGuard};
@@ -16,8 +16,8 @@ use crate::sync::Arc;
 
 /// The default number of messages that a lane holds.
 const CAPACITY: usize = 1024;
-/// The default number of entries that an inbox holds.
-const INBOX: usize = 1024;
+/// The default number of entries that an inbox allocates ahead.
+const INBOX: usize = 16;
 /// Sequence numbers start below this, so they never run out.
 const START_MAX: u64 = 1 << 63;
 
@@ -65,9 +65,9 @@ impl Builder {
         self
     }
 
-    /// Sets how many entries an inbox holds: 1024 by default, rounded up to a power of two.
+    /// Sets how many entries an inbox allocates ahead: 16 by default, rounded up to a power of two.
     ///
-    /// An entry is a run: adjacent messages of one lane.
+    /// An entry is a run: adjacent messages of one lane. This is no limit: an inbox grows when it has to.
     pub fn inbox(mut self, entries: usize) -> Self {
         self.inbox = entries;
         self
@@ -173,13 +173,16 @@ impl<'a, T: Send + 'static> Options<'a, T> {
         self
     }
 
-    /// Sets how many entries the receiver's inbox holds, rounded up to a power of two.
+    /// Sets how many entries the receiver's inbox allocates ahead, rounded up to a power of two.
     pub fn inbox(mut self, entries: usize) -> Self {
         self.spec.inbox = entries;
         self
     }
 
     /// Has each end allocate and touch its memory when it is made. Otherwise a lane gets it with its first message.
+    ///
+    /// For each lane that joins, the receiver also allocates the memory of the longest possible
+    /// [backlog](crate::embedding#the-memory-of-a-backlog).
     pub fn prefault(mut self) -> Self {
         self.spec.prefaults = true;
         self
@@ -251,7 +254,7 @@ impl<'a, T: Send + 'static> Options<'a, T> {
         let shard = self.engine.shard.new_shard(self.spins);
         let (endpoint, receiver) = Receiver::create(shard.clone(), self.name, self.spec);
         let inbox = endpoint.inbox.clone();
-        shard.submit_change(Change::AddReceiver { inbox, memberships: Vec::new() });
+        shard.submit_change(Change::AddReceiver { inbox, join: Join::default() });
         trace::joined(Participant::Receiver(&endpoint.label));
         receiver
     }

@@ -29,10 +29,11 @@
 //! message does neither, so the drain also checks every few milliseconds. A wake-up for each message would cost every
 //! message.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
-use crate::engine::board::{HeldUp, LaneStats, ReceiverStats};
+use crate::engine::board::ReceiverStats;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{CloseAttempt, Condition, Shard, WaitFor};
 use crate::engine::lane::LaneState;
@@ -52,7 +53,7 @@ use crate::sync::{Arc, back_off};
 pub struct Closing {
     /// The last sequence number that was assigned.
     pub clock: Seq,
-    /// The receivers that did not receive everything that was sent to them.
+    /// The receivers that did not receive everything that was sent to them, or did not [finish](Left::unfinished) it.
     pub left: Vec<Left>,
     /// How many messages were dropped with their receivers during the close.
     ///
@@ -67,7 +68,7 @@ pub struct Closing {
     pub discarded_before: u64,
 }
 
-/// The messages that were sent to a receiver and not received.
+/// The messages that were sent to a receiver, and that it has not received or not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -80,10 +81,12 @@ pub struct Left {
     ///
     /// This can include a message that returns to its sender at this moment.
     pub unnumbered: u64,
-    /// The receivers that blocked these messages.
+    /// The receiver has received everything, but has not handled all of it.
     ///
-    /// - The receiver itself, if it did not read what was handed out to it, or had no free entry in its inbox.
-    /// - Others, if an earlier message of the same outbox, or the same broadcast, could not be handed out to them.
+    /// That is known only if the program holds a [`Progress`](crate::Progress) of the receiver.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub unfinished: bool,
+    /// The receivers that blocked these messages: the receiver itself, since no receiver keeps a message from another.
     pub held_by: Vec<Holder>,
 }
 
@@ -116,8 +119,11 @@ impl fmt::Display for Closing {
             return write!(f, "all received up to {clock}");
         }
         let mut line = "";
-        for Left { receiver, unread, unnumbered, held_by } in left {
+        for Left { receiver, unread, unnumbered, unfinished, held_by } in left {
             write!(f, "{line}{receiver}: {unread} not received, {unnumbered} without a number")?;
+            if *unfinished {
+                f.write_str(", not all handled")?;
+            }
             for (nth, holder) in held_by.iter().enumerate() {
                 write!(f, "{} {holder}", if nth == 0 { "; held by" } else { "," })?;
             }
@@ -164,7 +170,7 @@ pub(super) fn close(shard: &Shard, within: Duration, stop: StopSenders) -> Closi
         let discarded_before = total.min(before);
         Closing { clock, left, discarded: total - discarded_before, discarded_before }
     };
-    let report_on = |stats: &Stats| report(stats.clock, left_in(stats));
+    let report_on = |stats: &Stats| report(stats.clock, left_in(shard, stats));
     let closing = loop {
         drain(shard, deadline);
         if deadline.is_some_and(Deadline::has_passed) {
@@ -274,11 +280,12 @@ impl Condition for Drained<'_> {
     }
 }
 
-/// The receivers that have not received everything.
-fn left_in(stats: &Stats) -> Vec<Left> {
-    let receivers = stats.receivers.iter().enumerate();
-    let left = receivers.filter(|(_, receiver)| receiver.depth > 0);
-    left.map(|(index, _)| Left::of(stats, index)).collect()
+/// The receivers that have not received everything, or have not handled it.
+fn left_in(shard: &Shard, stats: &Stats) -> Vec<Left> {
+    let receivers = shard.engine.receivers.all();
+    let unfinished: HashSet<u64> = receivers.iter().filter_map(|it| it.unfinished_id()).collect();
+    let is_left = |it: &&ReceiverStats| it.depth > 0 || unfinished.contains(&it.id);
+    stats.receivers.iter().filter(is_left).map(Left::of).collect()
 }
 
 impl Holder {
@@ -288,28 +295,8 @@ impl Holder {
 }
 
 impl Left {
-    fn of(stats: &Stats, index: usize) -> Self {
-        let ReceiverStats { depth, lag, lanes, .. } = &stats.receivers[index];
-        let mut held_by = Vec::new();
-        let mut add = |index| {
-            let holder = Holder::of(&stats.receivers[index]);
-            if !held_by.contains(&holder) {
-                held_by.push(holder);
-            }
-        };
-        if *lag > 0 {
-            add(index);
-        }
-        for lane in lanes.iter().filter(|lane| lane.unnumbered > 0) {
-            let LaneStats { held_up, held_by, outbox, .. } = lane;
-            let of_outbox = || outbox.and_then(|outbox| stats.outboxes[outbox].held_by);
-            let holder = match held_up {
-                Some(HeldUp::Behind) => held_by.or_else(of_outbox),
-                _ => Some(index),
-            };
-            holder.into_iter().for_each(&mut add);
-        }
-        let receiver = Holder::of(&stats.receivers[index]);
-        Self { receiver, unread: *lag, unnumbered: depth - lag, held_by }
+    fn of(stats @ &ReceiverStats { depth, lag, .. }: &ReceiverStats) -> Self {
+        let (receiver, held_by) = (Holder::of(stats), vec![Holder::of(stats)]);
+        Self { receiver, unread: lag, unnumbered: depth - lag, unfinished: depth == 0, held_by }
     }
 }

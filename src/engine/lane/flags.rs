@@ -4,6 +4,7 @@
 //! | flag | set by | cleared by | the sender that finds it |
 //! |---|---|---|---|
 //! | `NEEDS_PASS` | a receiver that parks; a pass; a sweep; a new lane has it | a pass | sees to a pass |
+//! | `IS_NEW` | a new lane with a bell has it | the sender | tells the sweeper |
 //! | `NEEDS_RING` | a receiver that parks; a new lane has it | the same, in a stream | rings the doorbell |
 //! | `NEEDS_FENCE` | a receiver that parks | the same, in a stream | passes a fence, reads the flags again |
 //! | `RECEIVER_GONE` | the receiver that leaves | – | takes messages back, or leaves them to it |
@@ -28,6 +29,8 @@
 //! (`wait/doorbell.rs`). The sender sets the bit, and wakes the receiver if that is parked. It runs no pass: the
 //! receiver assigns the sequence numbers. The flag stays set from one park to the next. The receiver clears it when the
 //! lane streams, and then reads the tail itself. For all other lanes, a receiver that parks sets `NEEDS_PASS`.
+//!
+//! **`IS_NEW`** has a lane's first message numbered before a later `send_stamped`: see `driver/sweep.rs`.
 //!
 //! **`NEEDS_FENCE`** costs the sender some nanoseconds a message. One heavy barrier has told the sender of it, so a
 //! receiver that parks once for each message needs no other. It is a count, because each subscriber of a broadcaster
@@ -58,10 +61,12 @@ pub(crate) const REVOKED: u32 = 1 << 10;
 pub(super) const TAKEN_BACK: u32 = 1 << 11;
 /// The sender has to ring the receiver's doorbell after each publication.
 pub(crate) const NEEDS_RING: u32 = 1 << 12;
+/// The lane has a bell, and this is its first publication.
+pub(crate) const IS_NEW: u32 = 1 << 13;
 /// One receiver has asked the sender to pass a fence after each publication.
 pub(super) const FENCE_REQUEST: u32 = 1 << 16;
 /// The bits that count these requests.
 pub(super) const NEEDS_FENCE: u32 = !(FENCE_REQUEST - 1);
 
 /// The flags after which the sender tells the receiver or the dispatcher of its message. That can run user code.
-pub(crate) const WAKE_FLAGS: u32 = NEEDS_PASS | NEEDS_RING;
+pub(crate) const WAKE_FLAGS: u32 = NEEDS_PASS | NEEDS_RING | IS_NEW;

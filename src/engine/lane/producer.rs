@@ -100,7 +100,8 @@ impl<T> Producer<T> {
     /// iterator has ended.
     #[inline(always)]
     pub(crate) fn fill(&mut self, values: &mut impl Iterator<Item = T>, max: u64) -> bool {
-        if !self.has_free_slot() {
+        // The iterator may have ended, so no subscriber has to skip yet.
+        if self.tail >= self.limit && !self.prepare_and_read_head() {
             return false;
         }
         let end = self.limit.min(self.tail.saturating_add(max));
@@ -132,7 +133,8 @@ impl<T> Producer<T> {
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
         if self.limit == 0 || self.cursors.is_some() {
-            return self.prepare_and_read_head();
+            return self.prepare_and_read_head()
+                || self.skip_older_half() && self.prepare_and_read_head();
         }
         self.read_head()
     }
@@ -156,20 +158,24 @@ impl<T> Producer<T> {
             self.lane.find_slots();
         }
         self.reclaim();
-        if !self.read_head() && self.skip_older_half() {
-            self.reclaim();
-        }
         self.read_head()
     }
 
-    /// Has the skipping subscribers for which the lane is full lose its older half. False if there are none.
+    /// Has the skipping subscribers lose the older half of a full lane, as far as that frees slots. False if it frees
+    /// none.
     ///
     /// Those messages need their numbers first, or the subscriber would report the one loss as two gaps.
     fn skip_older_half(&self) -> bool {
-        let capacity = self.capacity();
-        let skip_to = self.tail - capacity / 2;
-        self.state().assigned() >= skip_to
-            && self.cursors.as_ref().is_some_and(|it| it.skip_behind(self.tail - capacity, skip_to))
+        let Some(cursors) =
+            self.cursors.as_ref().filter(|_| !self.is_closed && !self.state().is_closed())
+        else {
+            return false;
+        };
+        let (oldest, middle) = (self.tail - self.capacity(), self.tail - self.capacity() / 2);
+        let skip_to = cursors.skippable_up_to(middle);
+        skip_to > oldest
+            && self.state().assigned() >= middle
+            && cursors.skip_behind(oldest, skip_to)
     }
 
     /// Allocates the slots of a new lane, and writes to each of their pages, so that no message has to.

@@ -29,8 +29,9 @@
 //! again. The sender waits for a subscriber that is in the middle of a message: it may hold a reference, which cannot
 //! be revoked.
 //!
-//! **Skipping.** A sender that finds the lane full for a skipping subscriber removes it from the older half of the
-//! lane. That happens often, so each side passes a fence in place of its barrier:
+//! **Skipping.** If only skipping subscribers hold the oldest slot of a full lane, the sender removes them from the
+//! older half of the lane. It leaves them the slots that it could not use anyway. That happens often, so each side
+//! passes a fence in place of its barrier:
 //!
 //! ```text
 //!   subscriber                       sender
@@ -48,7 +49,7 @@ use crossbeam_utils::CachePadded;
 use super::state::{LaneCounts, LaneState};
 use crate::engine::trace::LabelCell;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed};
+use crate::sync::{Arc, Mutex, Ordering::Relaxed, shrink_list};
 
 /// In `head`: the subscriber is reading messages from this position on.
 const READING: u64 = 1 << 62;
@@ -82,7 +83,7 @@ pub(crate) struct SubscriberCursor {
     pub(crate) receiver_label: LabelCell,
 }
 
-/// Written by the subscriber, except for `revoked` and `skip_to`.
+/// Written by the subscriber, except for `revoked` and the positions of `skipping`.
 struct CursorLine {
     head: AtomicU64,
     revoked: AtomicBool,
@@ -93,9 +94,22 @@ struct CursorLine {
 struct Skipping {
     /// The subscriber must not begin to read below this position. Written by the sender.
     skip_to: AtomicU64,
+    /// The sender has seen that the subscriber obeys a `skip_to` of this position. Only the sender uses it.
+    obeyed_to: AtomicU64,
+    /// The subscriber reads nothing below this position either. Written by the dispatcher, and frees no slot.
+    expired_to: AtomicU64,
     /// How many messages the subscriber has passed over, and how many it has received.
     skipped: AtomicU64,
     received: AtomicU64,
+}
+
+impl Skipping {
+    fn set_skip_to(&self, position: u64) {
+        // Relaxed: the fence orders it.
+        self.skip_to.store(position, Relaxed);
+        // Pairs with the fence in `begin_if_kept`.
+        fence!("skip.sender.fence", SeqCst);
+    }
 }
 
 impl RemovalFlag {
@@ -146,6 +160,17 @@ impl SubscriberCursor {
         self.end.store(position, Relaxed);
     }
 
+    /// Has a skipping subscriber lose the messages below this position. See `inbox/skipping.rs`.
+    pub(super) fn expire_below(&self, position: u64) {
+        // Relaxed: a subscriber that misses it reads a message whose slot is still its own.
+        self.line.skipping.as_ref().inspect(|it| _ = it.expired_to.fetch_max(position, Relaxed));
+    }
+
+    /// Whether the subscriber will begin no message below this position.
+    pub(super) fn has_lost_below(&self, position: u64) -> bool {
+        position <= self.lost_to() || self.is_removed()
+    }
+
     // ── the subscriber's side ──────────────────────────────────────────────────────────────────────────────
 
     /// Returns the position of the first message. The caller has read a run of this lane.
@@ -173,9 +198,9 @@ impl SubscriberCursor {
         let Some(skipping) = self.line.skipping.as_ref().filter(|_| !self.is_removed()) else {
             return false;
         };
-        // Pairs with the fence in `skip_if_behind`: the sender sees READING, or we see `skip_to`.
+        // Pairs with the fence in `set_skip_to`: the sender sees READING, or we see `skip_to`.
         fence!("skip.reader.fence", SeqCst);
-        let is_kept = position >= self.skip_to();
+        let is_kept = position >= self.lost_to();
         if is_kept {
             // Relaxed: a report.
             skipping.received.store(self.received_before(position + 1), Relaxed);
@@ -190,7 +215,13 @@ impl SubscriberCursor {
     }
 
     /// Returns the position below which the subscriber has to skip. 0 unless it is a skipping one.
-    pub(crate) fn skip_to(&self) -> u64 {
+    pub(super) fn lost_to(&self) -> u64 {
+        // Relaxed: see `expire_below`.
+        let expired_to = self.line.skipping.as_ref().map_or(0, |it| it.expired_to.load(Relaxed));
+        self.skip_to().max(expired_to)
+    }
+
+    fn skip_to(&self) -> u64 {
         // Relaxed: the fences order it for a subscriber that reads, and the sender reads its own store.
         self.line.skipping.as_ref().map_or(0, |it| it.skip_to.load(Relaxed))
     }
@@ -246,21 +277,36 @@ impl SubscriberCursor {
 
     /// Returns the position from which on the sender keeps the slots. Only the sender may call this.
     fn kept_from(&self) -> Option<u64> {
-        self.needed_beyond(self.skip_to())
+        // A subscriber says READING for a moment before it finds that it has to skip.
+        // Relaxed: the sender's own store.
+        let obeyed_to = self.line.skipping.as_ref().map_or(0, |it| it.obeyed_to.load(Relaxed));
+        self.needed_beyond(self.skip_to()).map(|position| position.max(obeyed_to))
+    }
+
+    /// Returns the position from which on the subscriber keeps the slots, even if it is told to skip.
+    fn pinned_from(&self) -> Option<u64> {
+        // Relaxed: a slot is freed only after `needed_beyond`. A subscriber that stops reading wakes the sender.
+        let is_at_rest = || self.line.head.load(Relaxed) & DONE == 0;
+        if self.skips() && is_at_rest() { None } else { self.needed_from() }
     }
 
     /// Has a skipping subscriber go on at `skip_to`, if it still needs the `oldest` message. True if it does.
     fn skip_if_behind(&self, oldest: u64, skip_to: u64) -> bool {
-        let Some(skipping) = &self.line.skipping else { return false };
-        let is_behind = |head: u64| head.max(self.skip_to()) <= oldest;
-        let skips = !self.is_joining() && self.needed_from().is_some_and(is_behind);
-        if skips {
-            // Relaxed: the fence orders it.
-            skipping.skip_to.store(skip_to, Relaxed);
-            // Pairs with the fence in `begin_if_kept`.
-            fence!("skip.sender.fence", SeqCst);
+        let is_behind = || self.kept_from().is_some_and(|kept_from| kept_from <= oldest);
+        let Some(skipping) = self.line.skipping.as_ref().filter(|_| is_behind()) else {
+            return false;
+        };
+        // First the one slot. If the subscriber begins to read it at this moment, the send can fail. That must not cost
+        // the subscriber further messages.
+        skipping.set_skip_to(oldest + 1);
+        if !is_behind() {
+            // Relaxed: only the sender uses it.
+            skipping.obeyed_to.store(oldest + 1, Relaxed);
+            if skip_to > oldest + 1 {
+                skipping.set_skip_to(skip_to);
+            }
         }
-        skips
+        true
     }
 
     fn needed_beyond(&self, skip_to: u64) -> Option<u64> {
@@ -293,7 +339,7 @@ impl SubscriberCursor {
     pub(crate) fn position(&self) -> Option<u64> {
         let is_joining = self.is_joining();
         let is_removed = self.is_removed();
-        self.needed_beyond(self.skip_to()).filter(|_| !is_joining && !is_removed)
+        self.needed_beyond(self.lost_to()).filter(|_| !is_joining && !is_removed)
     }
 
     // ── the removing thread's side ─────────────────────────────────────────────────────────────────────────
@@ -305,6 +351,11 @@ impl SubscriberCursor {
     }
 
     // ── reports ────────────────────────────────────────────────────────────────────────────────────────────
+
+    /// Whether the subscriber blocks the sender if it is a whole lane behind. A skipping one does only while it reads.
+    pub(crate) fn applies_backpressure(&self) -> bool {
+        self.pinned_from().is_some()
+    }
 
     /// Returns the counts of the lane as far as they concern this subscriber, as of some moment during the call.
     pub(crate) fn counts(&self, lane: LaneCounts) -> LaneCounts {
@@ -327,7 +378,7 @@ impl SubscriberCursor {
             None => head.saturating_sub(start),
         };
         // Lost messages count neither as sent nor as received.
-        let next = if removed { u64::MAX } else { head.max(start).max(self.skip_to()) };
+        let next = if removed { u64::MAX } else { head.max(start).max(self.lost_to()) };
         let own = |position: u64| received + position.min(end).saturating_sub(next);
         LaneCounts { sent: own(lane.sent), assigned: own(lane.assigned), received }
     }
@@ -337,7 +388,7 @@ impl SubscriberCursor {
 #[derive(Default)]
 pub(crate) struct Subscribers {
     list: Mutex<Vec<Arc<SubscriberCursor>>>,
-    /// How many subscribers were ever added.
+    /// How often a subscriber was added, or finished ones were removed.
     generation: AtomicU64,
 }
 
@@ -353,6 +404,11 @@ impl CursorCache {
     /// Allocates the memory for so many subscribers.
     pub(super) fn reserve(&mut self, subscribers: usize) {
         self.cursors.reserve(subscribers);
+    }
+
+    /// Returns how many of the slots below `end` the sender can free by skipping, as a position.
+    pub(super) fn skippable_up_to(&self, end: u64) -> u64 {
+        self.cursors.iter().filter_map(|cursor| cursor.pinned_from()).fold(end, u64::min)
     }
 
     /// Has each skipping subscriber that still needs the `oldest` message go on at `skip_to`. False if there is none.
@@ -374,16 +430,25 @@ impl Subscribers {
         self.generation.fetch_add(1, Relaxed);
     }
 
+    /// Forgets the subscribers that read no more. The sender does so at its next look.
+    pub(crate) fn remove_finished(&self) {
+        let mut list = self.list.lock();
+        list.retain(|cursor| cursor.needed_from().is_some());
+        shrink_list(&mut list, 0);
+        // Relaxed: a sender that misses it keeps some memory for longer.
+        self.generation.fetch_add(1, Relaxed);
+    }
+
     /// Whether the dispatcher has yet to add one of the subscribers.
     pub(super) fn is_any_joining(&self) -> bool {
         self.list.lock().iter().any(|cursor| cursor.is_joining())
     }
 
-    /// Returns the subscriber that is furthest behind, and its head.
+    /// Returns the subscriber that is furthest behind, and its head. Among equals, one that applies backpressure.
     pub(super) fn slowest(&self) -> Option<(Arc<SubscriberCursor>, u64)> {
         let list = self.list.lock();
         let heads = list.iter().filter_map(|cursor| Some((cursor, cursor.position()?)));
-        let (cursor, head) = heads.min_by_key(|&(_, head)| head)?;
+        let (cursor, head) = heads.min_by_key(|&(it, head)| (head, !it.applies_backpressure()))?;
         Some((cursor.clone(), head))
     }
 

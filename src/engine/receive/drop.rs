@@ -112,6 +112,9 @@ fn leave(
     }
     shard.add_discarded(discarded, expected);
     drop(endpoint.take_notices());
+    endpoint.inbox.clear_overflow();
+    endpoint.leave_groups();
+    shard.note_end();
     trace::left(Participant::Receiver(&endpoint.label));
 }
 

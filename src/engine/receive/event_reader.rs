@@ -20,8 +20,8 @@ use crate::sync::{Arc, drop_catching};
 /// See the module's documentation. What each message needs is next to the first fields of `runs`.
 #[repr(C)]
 pub(super) struct EventReader<T> {
-    /// The receiver was closed when it last looked at the clock, so it returns no further clock.
-    last_clock_returned: bool,
+    /// The receiver has returned the end, or the last clock before it. So it returns no further clock.
+    pub(super) last_clock_returned: bool,
     /// The batch that is under way has looked for messages itself, or has waited for them. So it need not look again.
     pub(super) has_looked: bool,
     /// How often the receiver has used the [fast path](super::fast_path); none if it must not.
@@ -311,11 +311,15 @@ impl<T: Send + 'static> Reader for EventReader<T> {
             return None;
         }
         // The flag was read after the look that found nothing. Only a second look proves that nothing is left.
-        if self.last_notice.is_some() || !self.runs.find_next() {
-            return Some(Next::Closed);
+        if self.last_notice.is_none() && self.runs.find_next() {
+            // What was left may be only gaps.
+            let found = self.find_past_gaps();
+            if found.is_some() || self.runs.find_next() {
+                return found;
+            }
         }
-        // What was left may be only gaps.
-        self.find_past_gaps().or_else(|| (!self.runs.find_next()).then_some(Next::Closed))
+        self.last_clock_returned = true;
+        Some(Next::Closed)
     }
 
     fn find_event(&mut self) -> Option<Next> {
@@ -343,7 +347,7 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         if has_moved && self.shard.request_pass_for_reserved() && self.find_run() {
             return Some(Next::Message);
         }
-        self.last_clock_returned = closed;
+        self.last_clock_returned |= closed;
         if has_moved { Some(Next::Clock(now)) } else { closed.then_some(Next::Closed) }
     }
 
@@ -377,10 +381,6 @@ impl<T: Send + 'static> Reader for EventReader<T> {
 
     fn is_quiet(&mut self) -> bool {
         !self.is_behind() && self.runs.is_quiet()
-    }
-
-    fn has_unblocked_lane(&mut self) -> bool {
-        std::mem::take(&mut self.runs.has_unblocked_lane)
     }
 
     fn is_behind(&self) -> bool {

@@ -206,6 +206,7 @@ impl<T: Send + 'static> EventReader<T> {
             self.has_looked = self.runs.is_current_alone();
         }
         if uses.is_multiple_of(USES_PER_SWEEP) {
+            self.runs.count_runs(USES_PER_SWEEP as usize);
             self.shard.sweep_while_busy();
         }
     }

@@ -46,7 +46,8 @@ use crate::sync::Arc;
 /// a slow member blocks the broadcaster when the lane is full. [`slowest`](Self::slowest) finds that member, and
 /// [`Group::remove`] removes it.
 ///
-/// If the group has no member when a message gets its sequence number, no receiver gets that message.
+/// A message goes to the receivers that had joined before it was sent, and are still members when it gets its sequence
+/// number. If there is none, no receiver gets that message.
 ///
 /// # Memory
 ///
@@ -329,7 +330,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane or a member's inbox is full, and until a pass has assigned the number.
+    /// Blocks the thread while the lane is full, and until a pass has assigned the number.
     ///
     /// # Errors
     ///
@@ -346,7 +347,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until a pass has assigned the number, which takes a free entry in each member's inbox.
+    /// Blocks the thread until a pass has assigned the number.
     ///
     /// # Errors
     ///
@@ -371,6 +372,8 @@ impl<T: Send + 'static> Broadcaster<T> {
 
     /// Returns the member that has received least from this broadcaster, or `None` if there is no member.
     ///
+    /// Among equals, it returns a member that blocks the broadcaster, and not a skipping one.
+    ///
     /// A member that is [behind](Slowest::behind) by 0 messages is not slow. Messages of clones do not count. So when
     /// [`send_timeout`](Self::send_timeout) has run out of time, ask the broadcaster that was sending.
     pub fn slowest(&self) -> Option<Slowest<T>> {
@@ -381,7 +384,8 @@ impl<T: Send + 'static> Broadcaster<T> {
 
     /// Drops the messages that all members have read.
     ///
-    /// Otherwise the broadcaster drops them when it needs free slots.
+    /// Otherwise the broadcaster drops them when it needs free slots. A message without a sequence number stays, also
+    /// in a group without members: call [`stamped`](Self::stamped) first.
     ///
     /// # Panics
     ///
@@ -438,6 +442,7 @@ impl<T: Send + 'static> Drop for Broadcaster<T> {
         self.group.state.remove_lane(producer.lane().state(), producer.tail() > 0);
         self.writer.producer.end();
         self.writer.announce_end();
+        self.group.state.release_lost_lanes();
         trace::left(Participant::Broadcaster(self.group.name()));
     }
 }

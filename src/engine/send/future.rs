@@ -151,6 +151,7 @@ impl<T: Send + 'static> Stamping<'_, T> {
             if detect_close(&mut writer.producer) {
                 return Poll::Ready(Err(writer.send_error(value)));
             }
+            writer.shard.sweep_first_messages();
             ready!(writer.poll_push(value, place, wait, cx))?;
             *is_published = true;
             writer.notify(writer.publish_for_seq());

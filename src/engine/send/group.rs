@@ -40,10 +40,10 @@ use crate::sync::Arc;
 ///
 /// A receiver can be a member of several groups, and have senders of its own.
 ///
-/// - A receiver that [joins](Self::join) gets each broadcast that gets its sequence number after that.
+/// - A receiver that [joins](Self::join) gets each broadcast that is sent after that, and none that was sent before.
 /// - A receiver that [leaves](Self::leave) still gets each broadcast that had its sequence number before that.
-/// - A slow member applies backpressure to every broadcaster of the group, when its inbox or a broadcaster's lane is
-///   full. It can be [removed](Self::remove). A [skipping member](Self::subscribe_skipping) loses messages instead.
+/// - A slow member applies backpressure to every broadcaster of the group, when that broadcaster's lane is full.
+///   It can be [removed](Self::remove). A [skipping member](Self::subscribe_skipping) loses messages instead.
 ///
 /// A group is no source of its members, so it keeps none of them open. Its broadcasters are sources, and so are the
 /// outboxes to which the group was [added](crate::Outbox::add_group).
@@ -60,9 +60,8 @@ impl<T: Send + 'static> Group<T> {
 
     /// Creates a receiver, and makes it a member.
     ///
-    /// The receiver gets each broadcast whose sequence number is above [`Receiver::joined_at`]. While no member reads,
-    /// a broadcast can stay without a number for long, so the receiver can also get broadcasts that were sent before.
-    /// To exclude these, call [`Engine::pass`](crate::Engine::pass) first.
+    /// The receiver gets each broadcast that is sent after the call, and none that was sent before it. The earlier ones
+    /// have sequence numbers up to [`Receiver::joined_at`], and the later ones have higher numbers.
     ///
     /// To choose the receiver's name or its capacities, create it with [`Options`](crate::Options), and let it
     /// [`join`](Self::join).
@@ -72,8 +71,11 @@ impl<T: Send + 'static> Group<T> {
 
     /// Creates a member that loses its oldest broadcasts when it falls behind, instead of applying backpressure.
     ///
-    /// When a broadcaster's lane or the member's inbox is full, the member keeps at least the newest half, and goes on
-    /// in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
+    /// When a broadcaster needs a slot that only skipping members hold, the member keeps at least the newest half of
+    /// that lane. Of the lanes that have ended, or that it has left, it keeps the newest messages: one lane's capacity
+    /// in all. It loses no other message.
+    ///
+    /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
     /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
     /// counts it.
     ///
@@ -149,6 +151,8 @@ impl<T: Send + 'static> Group<T> {
     }
 
     /// Makes a receiver a member. A receiver that is a member already stays one.
+    ///
+    /// It gets each broadcast that is sent after the call, and none that was sent before it.
     ///
     /// # Blocking
     ///

@@ -1,17 +1,14 @@
 //! A group whose owner accounts for each broadcast.
 //!
-//! In a plain group, the members of the moment at which a broadcast gets its sequence number receive it. That moment
-//! can be long after the send. In an owned group, the moment of the send counts:
+//! Beyond what a plain group does:
 //!
-//! - A new member begins at the tail of each lane, not after the last message with a number.
-//! - A sender does not wait for an entry in a full inbox. Runs go to the overflow queue, which lanes bound. So a
-//!   pass before a member leaves gives that member everything that was sent to it.
+//! - A member that leaves still gets everything that was sent before, with or without sequence numbers.
 //! - Passes count the broadcasts that find no member.
 //! - An outbox stops being a source of a former member without having to send again.
 
 use super::group::Group;
 use super::members::{MemberOptions, Owner, Selectable};
-use crate::engine::board::{Change, Origin};
+use crate::engine::board::{Change, Origin, Sent};
 use crate::engine::clock::Seq;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::AnyLane;
@@ -22,25 +19,9 @@ use crate::sync::Arc;
 /// belongs to an engine that only its program drives.
 const PASSES_MAX: usize = 8;
 
-/// The broadcasts that had been sent at one moment: each lane, and its tail.
-struct Sent(Vec<(Arc<dyn AnyLane>, u64)>);
-
-impl Sent {
-    fn on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Self {
-        let with_tail = |lane: Arc<dyn AnyLane>| {
-            let tail = lane.state().published().0;
-            (lane, tail)
-        };
-        Self(lanes.into_iter().map(with_tail).collect())
-    }
-
-    fn is_assigned(&self) -> bool {
-        // The tail falls if the writer takes a message back.
-        let is_assigned = |(lane, tail): &(Arc<dyn AnyLane>, u64)| {
-            lane.state().assigned() >= lane.state().published().0.min(*tail)
-        };
-        self.0.iter().all(is_assigned)
-    }
+/// Returns the broadcasts that have been sent on these lanes.
+fn sent_on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Vec<Sent> {
+    lanes.into_iter().map(|lane| Sent::on(&*lane)).collect()
 }
 
 impl<T: Send + 'static> Group<T> {
@@ -52,13 +33,13 @@ impl<T: Send + 'static> Group<T> {
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        self.assign(&Sent::on(self.state.lanes()));
+        self.assign(&sent_on(self.state.lanes()));
     }
 
-    fn assign(&self, sent: &Sent) {
+    fn assign(&self, sent: &[Sent]) {
         for _ in 0..PASSES_MAX {
             self.shard().pass_for_try(|| true);
-            if sent.is_assigned() {
+            if sent.iter().all(Sent::is_assigned) {
                 break;
             }
         }
@@ -101,19 +82,19 @@ impl<T: Send + 'static> Group<T> {
     pub(crate) fn dismiss(&self, member: &Address<T>, then: impl FnOnce(&Self) + Send + 'static) {
         // The member still has the lane of a broadcaster that was dropped. The group has not.
         let lanes = member.endpoint.lanes().into_iter().map(|incoming| incoming.lane);
-        let sent = Sent::on(lanes.filter(|lane| lane.state().tally.get().is_some()));
+        let sent = sent_on(lanes.filter(|lane| lane.state().tally.get().is_some()));
         self.assign(&sent);
         self.dismiss_after(sent, member.clone(), PASSES_MAX, then);
     }
 
     fn dismiss_after(
         &self,
-        sent: Sent,
+        sent: Vec<Sent>,
         member: Address<T>,
         passes: usize,
         then: impl FnOnce(&Self) + Send + 'static,
     ) {
-        if passes == 0 || sent.is_assigned() {
+        if passes == 0 || sent.iter().all(Sent::is_assigned) {
             self.end_membership(&member, false);
             self.shard().pass_for_try(|| true);
             return then(self);

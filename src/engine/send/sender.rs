@@ -342,7 +342,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane or the receiver's inbox is full, and until a pass has assigned the number.
+    /// Blocks the thread while the lane is full, and until a pass has assigned the number.
     ///
     /// # Errors
     ///
@@ -368,7 +368,7 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until a pass has assigned the number, which takes a free entry in the receiver's inbox.
+    /// Blocks the thread until a pass has assigned the number.
     ///
     /// # Errors
     ///

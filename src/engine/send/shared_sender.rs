@@ -169,8 +169,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane or the receiver's inbox is full or earlier calls wait, and until a pass has
-    /// assigned the number. Later calls on this lane wait meanwhile.
+    /// Blocks the thread while the lane is full or earlier calls wait, and until a pass has assigned the number.
+    /// Later calls on this lane wait meanwhile.
     ///
     /// # Errors
     ///

@@ -21,7 +21,7 @@ use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
+use crate::engine::lane::{IS_NEW, LaneState, NEEDS_RING, Producer, SUSPENDED, WAKE_FLAGS};
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::{Arc, Budget};
 
@@ -122,6 +122,7 @@ impl<T: Send + 'static> Writer<T> {
         if detect_close(producer) {
             return Err(self.send_error(value));
         }
+        self.shard.sweep_first_messages();
         let pushed = match producer.push(value) {
             Err(value) if wait_for_free_slots(&self.shard, producer, None).is_ok() => {
                 producer.push(value)
@@ -147,7 +148,11 @@ impl<T: Send + 'static> Writer<T> {
             // A pass is deciding whether the value counts as sent. The sender must not go on before that.
             self.producer.state().wait_until_resumed();
         }
-        flags & WAKE_FLAGS
+        if flags & IS_NEW != 0 {
+            // The caller sees to the number.
+            self.producer.state().clear_new();
+        }
+        flags & WAKE_FLAGS & !IS_NEW
     }
 
     /// Tells the receiver or the dispatcher of a publication that has found these flags.
@@ -268,6 +273,7 @@ impl<T: Send + 'static> Writer<T> {
     pub(crate) fn announce_end(&self) {
         let lane = self.producer.lane().state().clone();
         self.shard.submit_change(Change::EndLane { lane });
+        self.shard.note_end();
     }
 }
 

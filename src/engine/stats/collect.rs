@@ -1,14 +1,15 @@
 //! Collects a report from the lanes, the inboxes and the dispatcher.
 //!
-//! Reports name a receiver by its index in [`Stats::receivers`]. Lanes and target logs name the receiver that blocks
-//! them by the id of its inbox. So the ids are replaced once all receivers have reported.
+//! Reports name a receiver by its index in [`Stats::receivers`]. So the receiver that blocks a lane is known only once
+//! all receivers have reported.
+
+use std::collections::HashMap;
 
 use super::{OutboxStats, Stats};
-use crate::engine::board::{AnyReceiver, HeldUp, LaneStats, ReceiverStats};
+use crate::engine::board::{HeldUp, LaneStats, ReceiverStats};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
 use crate::engine::lane::{LaneCounts, TargetLog};
-use crate::sync::Arc;
 
 impl Stats {
     /// Collects a report. With timestamps, it waits for the moment between two passes of each shard.
@@ -25,24 +26,12 @@ impl Stats {
         let logs = shard.engine.outboxes.all();
         let outbox_index = |log: &TargetLog| logs.iter().position(|it| std::ptr::eq(&**it, log));
         let all = shard.engine.receivers.all();
-        let report = |it: &Arc<dyn AnyReceiver>| {
-            Some((it.inbox_id(), it.report(asks_shards, &outbox_index)?))
-        };
-        let (ids, mut receivers): (Vec<_>, Vec<_>) = all.iter().filter_map(report).unzip();
-        let receiver_index = |id| ids.iter().position(|it| *it == id);
-        let blocked_by: Vec<Option<usize>> =
-            logs.iter().map(|log| log.state().stalls.read().1.and_then(receiver_index)).collect();
-        for (index, receiver) in receivers.iter_mut().enumerate() {
-            for lane in &mut receiver.lanes {
-                lane.held_by = lane.held_by.and_then(receiver_index);
-            }
-            receiver.mark_blocked_lanes(index, &blocked_by);
-        }
-        let outboxes = (logs.iter().zip(blocked_by).enumerate())
-            .map(|(index, (log, blocked_by))| {
-                let has_full_lane = |receiver: &ReceiverStats| receiver.has_full_lane_of(index);
-                let held_by = blocked_by.or_else(|| receivers.iter().position(has_full_lane));
-                OutboxStats::of(log, held_by)
+        let reports = all.iter().filter_map(|it| it.report(asks_shards, &outbox_index));
+        let mut receivers: Vec<_> = reports.collect();
+        name_blocking_receivers(&mut receivers);
+        let outboxes = (logs.iter().enumerate())
+            .map(|(index, log)| {
+                OutboxStats::of(log, receivers.iter().position(|it| it.has_full_lane_of(index)))
             })
             .collect();
         let [passes, short_ways, kicks] = shard.pass_counts();
@@ -72,7 +61,7 @@ impl OutboxStats {
             sent,
             depth: sent.saturating_sub(assigned),
             capacity: log.capacity() as usize,
-            stalls: log.state().stalls.read().0,
+            stalls: log.state().stalls.get(),
             held_by,
         }
     }
@@ -84,16 +73,22 @@ impl ReceiverStats {
         let is_full = |lane: &LaneStats| lane.held_up == Some(HeldUp::LaneFull);
         self.lanes.iter().any(|lane| lane.outbox == Some(outbox) && is_full(lane))
     }
+}
 
-    /// Marks the lanes of blocked outboxes as blocked.
-    ///
-    /// `index` is that of this receiver. `blocked_by` has, for each outbox, the receiver whose full inbox blocks it.
-    fn mark_blocked_lanes(&mut self, index: usize, blocked_by: &[Option<usize>]) {
-        for lane in self.lanes.iter_mut().filter(|lane| lane.unnumbered > 0) {
-            if let Some(blocking) = lane.outbox.and_then(|outbox| blocked_by[outbox]) {
-                let reason = if blocking == index { HeldUp::InboxFull } else { HeldUp::Behind };
-                lane.held_up.get_or_insert(reason);
-            }
+/// Replaces the id that each lane has in `held_by` by the index of the receiver that blocks the lane.
+fn name_blocking_receivers(receivers: &mut [ReceiverStats]) {
+    let mut blocked_by = HashMap::new();
+    for (index, receiver) in receivers.iter().enumerate() {
+        for lane in receiver.lanes.iter().filter(|lane| lane.held_up.is_some()) {
+            blocked_by.entry(lane.held_by).or_insert(index);
+        }
+    }
+
+    for (index, receiver) in receivers.iter_mut().enumerate() {
+        for lane in &mut receiver.lanes {
+            let other = blocked_by.get(&lane.held_by).copied();
+            lane.held_by = lane.held_up.map(|_| index).or(other);
+            lane.held_up = lane.held_up.or_else(|| other.map(|_| HeldUp::Behind));
         }
     }
 }

@@ -40,7 +40,7 @@ const RECEIVER_METRICS: &[Metric<ReceiverStats>] = &[
     (gauge("receiver_inbox_entries", "Runs of messages that wait in the inbox."), |rx| {
         Some(rx.inbox_len.into())
     }),
-    (gauge("receiver_inbox_capacity", "Runs of messages that the inbox holds."), |rx| {
+    (gauge("receiver_inbox_capacity", "Runs that the inbox holds before it grows."), |rx| {
         Some(rx.inbox_capacity.into())
     }),
 ];

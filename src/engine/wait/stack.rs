@@ -83,11 +83,17 @@ impl<T> Stack<T> {
         }
     }
 
+    /// Whether each value has been taken that was pushed before something that the caller has seen.
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        // Relaxed: the caller has synchronised with the pushes that it relies on.
+        self.top.load(Relaxed).is_null()
+    }
+
     /// Takes all values that were pushed before something that the caller has seen, and perhaps more.
     pub(crate) fn take(&self) -> Taken<T> {
         let mut taken = Taken { first: ptr::null_mut() };
-        // Relaxed: the caller has synchronised with the pushes that it relies on.
-        if self.top.load(Relaxed).is_null() {
+        if self.is_empty() {
             return taken;
         }
 

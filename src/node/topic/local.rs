@@ -44,7 +44,7 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn of<T: Send + 'static>(receiver: &mut Receiver<T>) -> Self {
-        Self { progress: receiver.progress(), address: receiver.address().cast() }
+        Self { progress: receiver.internal_progress(), address: receiver.address().cast() }
     }
 
     pub(super) fn has_left(&self) -> bool {
@@ -68,7 +68,7 @@ impl Reader {
             if self.progress.handled() < given {
                 return false;
             }
-            // At a full inbox, messages may have had no numbers yet.
+            // More messages may have got their numbers meanwhile.
             if self.given() == given {
                 return true;
             }

@@ -26,7 +26,7 @@ impl Queue {
     fn push(&mut self, message: Message, engine: &Engine, name: &str, max: usize) -> bool {
         if self.channel.is_none() {
             // Twice the limit: a protocol may deliver several messages for one frame.
-            self.channel = engine.options().name(name).capacity(2 * max).inbox(32).channel().ok();
+            self.channel = engine.options().name(name).capacity(2 * max).channel().ok();
         }
         let size = message.size();
         let is_queued = self.channel.as_mut().is_some_and(|(tx, _)| tx.try_send(message).is_ok());

@@ -297,11 +297,11 @@ fn places_are_used_again() {
     stays.end(&by_hand);
 }
 
-/// Goal: thousands of lanes that come to a full inbox and end leave nothing behind: all their messages come, in the
-/// order of each lane, and the receiver closes after them. Method: an inbox of one or two entries, which is not read
-/// until the end. Some lanes send nothing, some send, some stay and wait, and end later or last.
+/// Goal: thousands of lanes that come to a backlog and end leave nothing behind: all their messages come, in the order
+/// of each lane, and the receiver closes after them. Method: an inbox with a ring of one or two entries, which is not
+/// read until the end. Some lanes send nothing, some send, some stay, and end later or last.
 #[test]
-fn thousands_come_and_go_at_a_full_inbox() {
+fn thousands_come_and_go_at_a_receiver_that_does_not_read() {
     for inbox in [1, 2] {
         let by_hand = ByHand::new(inbox, 2);
         let engine = &by_hand.engine;

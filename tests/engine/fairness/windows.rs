@@ -223,8 +223,8 @@ fn each_target_has_its_numbers() {
     }
 }
 
-/// Goal: without a lane beside the outbox, a message's number is its position. Method: as above; every inbox holds one
-/// or two entries only, and every receiver reads.
+/// Goal: without a lane beside the outbox, a message's number is its position. Method: as above; the ring of every
+/// inbox has one or two entries only, and every receiver reads.
 #[test]
 fn an_outbox_alone_numbers_its_messages_without_gaps() {
     for targets in [2, 5, 64, 100] {
@@ -280,8 +280,8 @@ fn targets_leave() {
     }
 }
 
-/// Goal: an outbox that ends with unnumbered messages loses none of them. Method: it ends before full inboxes;
-/// receivers leave just before, just after, or not at all.
+/// Goal: an outbox that ends with unnumbered messages loses none of them. Method: it sends until it is full, and ends
+/// before the next pass; receivers leave just before, just after, or not at all.
 #[test]
 fn an_outbox_ends_with_messages_that_have_no_number() {
     let mut unnumbered = 0;

@@ -1,8 +1,8 @@
 //! Every schedule of a follower against a simple model: random ones, by hand, on one thread.
 //!
 //! The model knows what each forwarder has forwarded, how far it has advanced, and what each receiver has had. From
-//! that it predicts the result of each call, how far a pass may commit, and, where inboxes have free entries, what each
-//! receiver gets. With full inboxes it demands order at each moment and completeness in the end.
+//! that it predicts the result of each call, how far a pass commits, and what each receiver gets. The size of the
+//! inboxes must make no difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,8 +98,6 @@ struct World {
     follower: Follower,
     from: Vec<From>,
     to: Vec<To>,
-    /// Inboxes never fill.
-    roomy: bool,
     promised: u64,
     highest: u64,
 }
@@ -114,7 +112,7 @@ impl World {
             .build()
             .unwrap();
         let (from, to) = (Vec::new(), Vec::new());
-        let mut world = Self { follower, from, to, roomy, promised: start, highest: start };
+        let mut world = Self { follower, from, to, promised: start, highest: start };
         for _ in 0..2 {
             world.apply(Op::Receiver);
         }
@@ -243,10 +241,8 @@ impl World {
         let live = self.from.iter().filter(received).filter(|from| from.forwarder.is_some());
         self.promised = live.map(passed).min().unwrap_or(self.highest);
         let now = self.now();
-        assert!(before <= now && now <= self.promised, "{before}, {now}, {}", self.promised);
-        if self.roomy {
-            assert_eq!(now, self.promised);
-        }
+        assert!(before <= now, "{now} after {before}");
+        assert_eq!(now, self.promised);
     }
 
     /// False if there was nothing.

@@ -7,7 +7,7 @@ use std::thread;
 use mainspring::{Broadcaster, Engine, Event, Group, Receiver};
 
 use super::{RecvError, TryRecvError, engine_and_group, parts, take};
-use crate::support::{Counted, Drops, by_hand_with, to_the_end, until_kicked_since};
+use crate::support::{Counted, Drops, by_hand_with, to_the_end, until, until_kicked_since};
 
 /// All ends that can be dropped.
 struct Ends {
@@ -100,17 +100,24 @@ fn what_was_sent_is_received_when_all_else_is_gone() {
 }
 
 /// Goal: a poisoned engine wakes and closes every end and gives values back. Method: a broadcaster is parked on a full
-/// lane, another for its number, a member for a message and one for the clock.
+/// lane, a member for a message and one for the clock. A stamped send waits for a free slot, or with passes by hand for
+/// its number.
 #[test]
 fn a_poisoned_engine_closes_groups() {
-    to_the_end(|| {
-        let engine = Engine::builder().inbox(1).capacity(2).build().unwrap();
+    poison_groups(Engine::builder().inbox(1).capacity(2).build().unwrap(), 4);
+    poison_groups(by_hand_with(2, 1), 3);
+}
+
+/// Poisons the engine when the broadcasters have sent so many messages, after which both of them wait.
+fn poison_groups(engine: Engine, sent: u64) {
+    to_the_end(move || {
         let group = engine.group::<u64>();
         let stuck = group.subscribe();
         let (mut quick, other) = (group.subscribe(), engine.group::<u64>());
         let (mut waits, mut listens) = (other.subscribe(), other.subscribe());
         let (mut full, mut unnumbered, silent) =
             (group.broadcaster(), group.broadcaster(), other.broadcaster());
+        engine.run_until_idle();
         let before = parts::pass_requests(&engine);
         let threads = [
             thread::spawn(move || {
@@ -125,7 +132,9 @@ fn a_poisoned_engine_closes_groups() {
             thread::spawn(move || assert_eq!(waits.recv_ref().err(), Some(RecvError::Closed))),
             thread::spawn(move || while let Ok(Event::Clock(_)) = listens.recv_event() {}),
         ];
-        until_kicked_since(&engine, before + 4);
+        until(|| engine.stats().receivers[0].depth == sent);
+        // Each of the four threads requests a pass before it parks.
+        until_kicked_since(&engine, before + 3);
         parts::poison(&engine);
         threads.into_iter().for_each(|thread| thread.join().unwrap());
         while quick.recv().is_ok() {}

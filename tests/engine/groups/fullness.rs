@@ -1,10 +1,11 @@
-//! Full lanes and full inboxes: which end blocks which, for how long, and what the report says of it.
+//! Full lanes and backlogs: which end blocks which, for how long, and what the report says of it.
 
 use std::thread;
 
-use mainspring::{Engine, HeldUp, Receiver, RecvError, Sender, TryRecvError};
+use mainspring::{Engine, HeldUp, Receiver, Sender, TryRecvError};
 
-use super::{numbered, parts, take};
+use super::{numbered, take};
+use crate::support::executors::stall;
 use crate::support::{by_hand_with, to_the_end};
 
 /// Fills a lane.
@@ -12,12 +13,9 @@ fn fill(tx: &mut Sender<u64>) {
     while tx.try_send(u64::MAX).is_ok() {}
 }
 
-/// Entries that a broadcast may wait for at an inbox, beside one for each sender that has waited there longer.
-const ENTRIES: usize = 3;
-
-/// Goal: senders that refill an inbox at once do not starve a broadcast, nor do the broadcasts starve them. Method: by
-/// hand, inboxes of 1, 2 and 4 entries, all lanes always full, and each member takes one entry a pass. Between two
-/// broadcasts, and between two messages of each sender, there are at most as many passes as there are other sources.
+/// Goal: senders that refill their lanes at once do not starve a broadcast, nor do the broadcasts starve them. Method:
+/// by hand, lanes of one message that are always full, and one member takes one message a pass. Between two broadcasts,
+/// a member reads at most one message of each source.
 #[test]
 fn unicast_and_broadcasts_do_not_starve_each_other() {
     for (inbox, others) in [(1, 1), (1, 5), (2, 3), (4, 4)] {
@@ -32,7 +30,7 @@ fn unicast_and_broadcasts_do_not_starve_each_other() {
         engine.run_until_idle();
         let mut sent = [0_u64; 2];
         let mut unicast = vec![0_usize; members.len()];
-        let patience = members.len() * (inbox + others + broadcasters.len() + ENTRIES);
+        let patience = members.len() * (others + broadcasters.len());
         let (mut since, mut came) = (0, 0);
         for pass in 0..400 * patience {
             senders.iter_mut().flatten().for_each(fill);
@@ -42,7 +40,7 @@ fn unicast_and_broadcasts_do_not_starve_each_other() {
                 }
             }
             engine.run_until_idle();
-            // The members read in turn, so that free entries do not appear everywhere at once.
+            // The members read in turn, so that they do not free a slot all at once.
             let at = pass % members.len();
             match members[at].try_recv() {
                 Ok((_, u64::MAX)) => unicast[at] += 1,
@@ -50,7 +48,7 @@ fn unicast_and_broadcasts_do_not_starve_each_other() {
                 Err(error) => assert_eq!(error, TryRecvError::Empty),
             }
             since += 1;
-            assert!(since <= members.len() * patience, "inbox {inbox}: no broadcast for {since}");
+            assert!(since <= patience, "inbox {inbox}: no broadcast for {since}");
         }
         assert!(sent.iter().all(|&sent| sent > 50), "broadcasts: {sent:?} {came}");
         let (least, most) = (unicast.iter().min().unwrap(), unicast.iter().max().unwrap());
@@ -108,11 +106,11 @@ fn overlapping_groups_do_not_lock_each_other() {
     }
 }
 
-/// Goal: a broadcaster that ends leaves its rest to every member, also past a full inbox, in order with other senders,
-/// and without waiting. Method: by hand, full inboxes of one entry; two broadcasters and a sender end one after the
-/// other, each numbered at once.
+/// Goal: a broadcaster that ends leaves its rest to every member, also behind a backlog, and in order with other
+/// senders. Method: by hand, inboxes that have overflowed; two broadcasters and a sender end one after the other, each
+/// with unnumbered messages.
 #[test]
-fn the_rest_of_a_broadcaster_passes_a_full_inbox() {
+fn the_rest_of_a_broadcaster_comes_behind_a_backlog() {
     let engine = by_hand_with(4, 1);
     let group = engine.group();
     let mut members: Vec<Receiver<u64>> = (0..3).map(|_| group.subscribe()).collect();
@@ -124,19 +122,16 @@ fn the_rest_of_a_broadcaster_passes_a_full_inbox() {
         first.send(value).unwrap();
         engine.run_until_idle();
     }
-    let filled = engine.clock().now().get();
-    first.send_batch(filled..4).unwrap();
+    first.send_batch(2..4).unwrap();
     let mut sent = 4;
-    engine.run_until_idle();
-    assert_eq!(engine.clock().now().get(), filled, "the inboxes are not full");
     drop(first);
     engine.run_until_idle();
     assert_eq!(engine.clock().now().get(), 4);
     second.send_batch(sent..sent + 3).unwrap();
     sent += 3;
-    alone.send(99).unwrap();
     drop(second);
     engine.run_until_idle();
+    alone.send(99).unwrap();
     drop(alone);
     engine.run_until_idle();
     assert_eq!(engine.clock().now().get(), sent + 1);
@@ -150,115 +145,71 @@ fn the_rest_of_a_broadcaster_passes_a_full_inbox() {
     }
 }
 
-/// Goal: members that leave, are removed or are dropped with full inboxes get their end, and block no sender. Method:
-/// by hand, as above.
+/// Goal: members that leave, are removed or are dropped with a backlog get their end, and block no sender. Method: by
+/// hand, as above; one more broadcast has no number when they go.
 #[test]
-fn a_member_that_leaves_with_a_full_inbox_gets_its_end() {
+fn a_member_that_leaves_with_a_backlog_gets_its_end() {
     let engine = by_hand_with(8, 1);
     let group = engine.group();
     let mut members: Vec<Receiver<u64>> = (0..4).map(|_| group.subscribe()).collect();
     let mut all = group.broadcaster();
-    let mut filled = 0;
-    loop {
-        all.send(filled).unwrap();
+    let filled = 3;
+    for value in 0..filled {
+        all.send(value).unwrap();
         engine.run_until_idle();
-        if engine.clock().now().get() == filled {
-            break;
-        }
-        filled += 1;
     }
+    all.send(filled).unwrap();
     assert!(group.leave(&members[0].address()));
     assert!(group.remove(&members[1].address()));
     drop(members.remove(2));
     engine.run_until_idle();
-    assert_eq!(engine.clock().now().get(), filled, "one is full, still");
-    assert_eq!(take(&mut members[2]), numbered(1, 0..filled));
-    engine.run_until_idle();
-    assert_eq!(take(&mut members[2]), [(filled + 1, filled)]);
+    assert_eq!(engine.clock().now().get(), filled + 1);
+    assert_eq!(take(&mut members[2]), numbered(1, 0..=filled));
     assert_eq!(take(&mut members[0]), numbered(1, 0..filled));
     assert_eq!(members[0].try_recv(), Err(TryRecvError::Closed));
     assert_eq!(members[1].try_recv(), Err(TryRecvError::Closed));
     assert_eq!((members[0].missed(), members[1].missed()), (0, filled));
 }
 
-/// Goal: the report names the member that blocks a broadcaster, and how. Method: by hand; one member's inbox is full,
-/// so its lane is `InboxFull`, and the other's is `Behind`. Then one member's lane is full: `LaneFull`, there alone.
+/// Goal: the report names the member that blocks a broadcaster, and how. Method: by hand; one of two members reads
+/// nothing. Its backlog blocks nothing until the lane is full. Then its lane is `LaneFull`, and the other's is
+/// `Behind`.
 #[test]
 fn the_report_names_the_member_that_blocks_a_broadcaster() {
     let engine = by_hand_with(8, 1);
     let group = engine.group();
-    let (mut slow, mut quick) = (group.subscribe(), group.subscribe());
+    let (mut quick, mut slow) = (group.subscribe(), group.subscribe());
     let mut all = group.broadcaster();
-    let held = |engine: &Engine| -> Vec<Option<HeldUp>> {
-        let stats = engine.stats();
-        stats.receivers.iter().map(|receiver| receiver.lanes[0].held_up).collect()
+    let held = || -> Vec<_> {
+        let lanes = engine.stats().receivers.into_iter().map(|rx| rx.lanes[0].clone());
+        lanes.map(|lane| (lane.held_up, lane.held_by)).collect()
     };
-    let mut sent = 0;
-    while engine.clock().now().get() == sent {
-        assert_eq!(held(&engine), [None, None]);
-        all.send(0).unwrap();
-        sent += 1;
+    let free = [(None, None); 2];
+    let blocked = [HeldUp::Behind, HeldUp::LaneFull].map(|reason| (Some(reason), Some(1)));
+    for value in 0..7 {
+        all.send(value).unwrap();
         engine.run_until_idle();
         take(&mut quick);
+        assert_eq!(held(), free);
     }
-    assert_eq!(held(&engine), [Some(HeldUp::InboxFull), Some(HeldUp::Behind)]);
+
+    all.send(7).unwrap();
+    stall(all.send_async(8));
+    assert_eq!(held(), blocked);
     let stats = engine.stats();
     let of = |nth: usize| {
         let receiver = &stats.receivers[nth];
-        let lane = &receiver.lanes[0];
-        (receiver.received, receiver.depth, receiver.lag, lane.unnumbered)
+        (receiver.received, receiver.depth, receiver.lag, receiver.lanes[0].unnumbered)
     };
-    assert_eq!((of(0), of(1)), ((0, sent, sent - 1, 1), (sent - 1, 1, 0, 1)));
-    assert_eq!(stats.receivers[0].lanes[0].stalls, 1);
-    assert_eq!((all.len() as u64, all.slowest().unwrap().behind), (sent, sent));
-    take(&mut slow);
-    engine.run_until_idle();
-    assert_eq!(held(&engine), [None, None]);
-    take(&mut slow);
-    take(&mut quick);
+    assert_eq!((of(0), of(1)), ((7, 1, 0, 1), (0, 8, 7, 1)));
+    assert_eq!(stats.receivers[1].lanes[0].stalls, 1);
+    assert_eq!((all.len(), all.slowest().unwrap().behind), (8, 8));
 
-    // One run: the inbox has a free entry, the lane has no free slot.
-    all.send_batch(0..8).unwrap();
     engine.run_until_idle();
-    assert_eq!(take(&mut quick).len(), 8);
-    assert_eq!(held(&engine), [Some(HeldUp::LaneFull), None]);
+    assert_eq!(take(&mut quick).len(), 1);
+    assert_eq!(held(), blocked);
     assert!(all.try_send(8).is_err());
     take(&mut slow);
-    assert_eq!(held(&engine), [None, None]);
+    assert_eq!(held(), free);
     assert!(all.try_send(8).is_ok());
-}
-
-/// Goal: an inbox of one entry has that entry for every source, and one more for broadcasts, which is gone with the
-/// last broadcaster. Method: by hand, counted entries.
-#[test]
-fn an_inbox_of_one_entry_has_another_for_broadcasts() {
-    let engine = by_hand_with(1, 1);
-    let group = engine.group();
-    let mut rx = group.subscribe();
-    let mut all = group.broadcaster();
-    let mut senders = [(); 3].map(|()| engine.sender(&rx.address()).unwrap());
-    engine.run_until_idle();
-    senders.iter_mut().for_each(|tx| tx.send(1).unwrap());
-    engine.run_until_idle();
-    assert_eq!(engine.clock().now().get(), 1);
-    all.send(2).unwrap();
-    engine.run_until_idle();
-    let with_broadcast = engine.clock().now().get();
-    assert!(with_broadcast <= 2);
-    drop(all);
-    let got: Vec<u64> = std::iter::from_fn(|| {
-        engine.run_until_idle();
-        rx.try_recv().ok().map(|(_, value)| value)
-    })
-    .collect();
-    assert_eq!(got.len(), 4);
-    assert_eq!(got.iter().filter(|&&value| value == 2).count(), 1);
-    senders.iter_mut().for_each(|tx| tx.send(3).unwrap());
-    engine.run_until_idle();
-    assert_eq!(engine.clock().now().get(), 5, "one entry, as before");
-    drop(senders);
-    assert_eq!(parts::passes(&engine).map(|passes| passes > 0), Some(true));
-    engine.run_until_idle();
-    assert_eq!(take(&mut rx).len(), 3);
-    assert_eq!(rx.recv(), Err(RecvError::Closed));
 }

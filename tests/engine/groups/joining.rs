@@ -8,10 +8,10 @@ use mainspring::{Address, AddressError, Engine, Group, Receiver, StampedError, T
 use super::{TryRecvError, engine_and_group, numbered, parts, take};
 use crate::support::{by_hand_with, to_the_end, until_kicked_since};
 
-/// Goal: a new member gets what is numbered from then on, even if it was sent before. Method: by hand, three messages:
-/// numbered before it joins, sent before and numbered after, sent after.
+/// Goal: a new member gets what is sent from then on, and nothing older, even if that has no number yet. Method: by
+/// hand, four messages: numbered before it joins, sent before, sent after, and sent after the next pass.
 #[test]
-fn a_member_gets_what_is_numbered_after_it_has_joined() {
+fn a_member_gets_what_is_sent_after_it_has_joined() {
     let engine = by_hand_with(8, 8);
     let group = engine.group();
     let mut early = group.subscribe();
@@ -22,14 +22,15 @@ fn a_member_gets_what_is_numbered_after_it_has_joined() {
     all.send(2).unwrap();
     let mut late = group.subscribe();
     group.join(&joiner.address()).unwrap();
+    all.send(3).unwrap();
     assert_eq!(late.joined_at(), None);
     engine.run_until_idle();
-    assert_eq!(late.joined_at().map(|seq| seq.get()), Some(1));
-    all.send(3).unwrap();
+    assert_eq!(late.joined_at().map(|seq| seq.get()), Some(2));
+    all.send(4).unwrap();
     engine.run_until_idle();
-    assert_eq!(take(&mut early), [(1, 1), (2, 2), (3, 3)]);
-    assert_eq!(take(&mut late), [(2, 2), (3, 3)]);
-    assert_eq!(take(&mut joiner), [(2, 2), (3, 3)]);
+    assert_eq!(take(&mut early), [(1, 1), (2, 2), (3, 3), (4, 4)]);
+    assert_eq!(take(&mut late), [(3, 3), (4, 4)]);
+    assert_eq!(take(&mut joiner), [(3, 3), (4, 4)]);
     drop(alone);
 }
 

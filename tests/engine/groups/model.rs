@@ -2,13 +2,14 @@
 //!
 //! A *witness* is a member of every group and reads at once, so the number of each broadcast is known as soon as it is
 //! assigned. That determines everything else. A membership that began when the clock stood at b and ended when it stood
-//! at e has the broadcasts of its group with numbers in b+1 ..= e, without the ones that it had not read when it was
-//! removed. Every other number up to the clock is that of a message to one receiver.
+//! at e has the broadcasts of its group with numbers in b+1 ..= e, without the ones that were sent before it began, and
+//! those that it had not read when it was removed. Every other number up to the clock is that of a message to one
+//! receiver.
 //!
 //! `MAINSPRING_CASES=20000 cargo test --test engine groups::model` runs more cases. A failure prints its seed, and
 //! `MAINSPRING_SEED` repeats that case alone.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::mem::forget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -23,8 +24,10 @@ struct Reader {
     rx: Receiver<Parcel>,
     /// Groups that it is a member of.
     groups: Vec<usize>,
-    /// Handles whose broadcasts it gets. An ended handle keeps its members of that moment.
-    handles: BTreeSet<usize>,
+    /// Handles whose broadcasts it gets, and from which value on. An ended handle keeps its members of that moment.
+    handles: BTreeMap<usize, u64>,
+    /// If a group has made the receiver: that group, and the first value that was sent afterwards.
+    subscribed: Option<(usize, u64)>,
     /// Broadcasts that have their number and were not received: number, handle.
     owed: VecDeque<(u64, usize)>,
     /// Messages to it alone, by handle.
@@ -71,7 +74,7 @@ impl World {
     fn new(choices: &mut Choices) -> Self {
         let engine = by_hand_with(1 + choices.below(4), 1 + choices.below(3));
         let groups: Vec<_> = (0..1 + choices.below(2)).map(|_| engine.group()).collect();
-        let witness = engine.options().inbox(4096).receiver().unwrap();
+        let witness = engine.receiver();
         for group in &groups {
             group.join(&witness.address()).unwrap();
         }
@@ -127,10 +130,16 @@ impl World {
             let number = seq.get();
             self.learn(number, &parcel);
             let handle = parcel.handle;
-            assert!(self.broadcasts.insert(number, (parcel.handle, parcel.id)).is_none(), "O1");
+            assert!(self.broadcasts.insert(number, (handle, parcel.id)).is_none(), "O1");
             for reader in self.readers.iter_mut().flatten() {
-                if reader.handles.contains(&handle) {
+                if reader.handles.get(&handle).is_some_and(|&first| parcel.id >= first) {
                     reader.owed.push_back((number, handle));
+                }
+                if let Some((group, first)) = reader.subscribed
+                    && group == self.group_of[&handle]
+                {
+                    let joined_at = reader.rx.joined_at().expect("a pass has run");
+                    assert_eq!(parcel.id < first, seq <= joined_at, "G1");
                 }
             }
         }
@@ -192,9 +201,16 @@ impl World {
             Some(group_of_it) => (group_of_it.subscribe(), vec![group]),
             None => (self.engine.receiver(), Vec::new()),
         };
-        let (owed, alone) = (VecDeque::new(), BTreeMap::new());
-        let handles = groups.iter().flat_map(|&group| self.handles_of(group)).collect();
-        self.readers.push(Some(Reader { rx, groups, handles, owed, alone, told: 0, missed: 0 }));
+        self.readers.push(Some(Reader {
+            rx,
+            handles: groups.iter().flat_map(|&group| self.handles_of(group)).collect(),
+            subscribed: groups.first().map(|&group| (group, self.above.len() as u64)),
+            groups,
+            owed: VecDeque::new(),
+            alone: BTreeMap::new(),
+            told: 0,
+            missed: 0,
+        }));
     }
 
     fn add_sender(&mut self, at: usize) {
@@ -216,7 +232,7 @@ impl World {
     fn add_caster(&mut self, all: Broadcaster<Parcel>, handle: usize, group: usize) {
         for reader in self.readers.iter_mut().flatten() {
             if reader.groups.contains(&group) {
-                reader.handles.insert(handle);
+                reader.handles.insert(handle, 0);
             }
         }
         self.group_of.insert(handle, group);
@@ -236,10 +252,10 @@ impl World {
         }
     }
 
-    /// The broadcasters of a group that have not ended.
-    fn handles_of(&self, group: usize) -> BTreeSet<usize> {
+    /// The broadcasters of a group that have not ended, each with the next value that is sent.
+    fn handles_of(&self, group: usize) -> BTreeMap<usize, u64> {
         let casters = self.casters.iter().filter(|caster| caster.group == group);
-        casters.map(|caster| caster.handle).collect()
+        casters.map(|caster| (caster.handle, self.above.len() as u64)).collect()
     }
 
     fn part(&mut self, at: usize, group: usize, at_once: bool) {
@@ -264,7 +280,7 @@ impl World {
         let Self { readers, group_of, .. } = self;
         let reader = readers[at].as_mut().unwrap();
         reader.groups.retain(|&of| of != group);
-        reader.handles.retain(|handle| group_of[handle] != group);
+        reader.handles.retain(|handle, _| group_of[handle] != group);
         if at_once {
             let before = reader.owed.len();
             reader.owed.retain(|(_, handle)| group_of[handle] != group);
@@ -376,9 +392,8 @@ impl World {
             assert_eq!(rest, 0, "closed before everything was received");
         }
         // Every later message has a higher number than the clock.
-        let now = self.now();
         let reached = self.readers[at].as_mut().unwrap().rx.caught_up_to().get();
-        assert_eq!(reached, now);
+        assert_eq!(reached, self.now());
     }
 
     /// Holds a message while one member is removed, all handles send, and passes run.
@@ -408,15 +423,9 @@ impl World {
 
     /// Everything is received; then every number has its message, and all lanes have free slots.
     fn settle(&mut self) {
-        let mut quiet = 0;
-        while quiet < 3 {
-            quiet += 1;
-            self.pass(true);
-            for at in 0..self.readers.len() {
-                while self.readers[at].is_some() && self.receive(at, 0) {
-                    quiet = 0;
-                }
-            }
+        self.pass(true);
+        for at in 0..self.readers.len() {
+            while self.readers[at].is_some() && self.receive(at, 0) {}
         }
         for reader in self.readers.iter().flatten() {
             assert!(reader.owed.is_empty() && reader.rx.is_empty());
@@ -472,20 +481,17 @@ pub(crate) fn replay(choices: &mut Choices) {
 /// Goal: O1 to O5 and all promises about memberships. Method: see above.
 #[test]
 fn every_schedule_of_groups_keeps_the_promises() {
-    use std::env;
     use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-    let number = |name: &str| env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    let number = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
     let seeds = match number("MAINSPRING_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("MAINSPRING_CASES").unwrap_or(400),
     };
     for seed in seeds {
-        let run = catch_unwind(AssertUnwindSafe(|| {
-            let mut random = fastrand::Rng::with_seed(seed);
-            replay(&mut Choices::by(move |limit| Some(random.usize(..limit))));
-        }));
-        if let Err(panic) = run {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut choices = Choices::by(move |limit| Some(random.usize(..limit)));
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| replay(&mut choices))) {
             eprintln!("MAINSPRING_SEED={seed}");
             resume_unwind(panic);
         }

@@ -144,9 +144,8 @@ fn an_answer_has_a_higher_number_for_every_member() {
     });
 }
 
-/// Goal: O2 holds when a sender becomes a broadcaster, though neither lane nor inbox of the old receiver has a free
-/// place, and whether or not that is a member. Method: by hand; the sender's messages are numbered first, without any
-/// reading.
+/// Goal: O2 holds when a sender becomes a broadcaster, though its lane is full of unnumbered messages, and whether or
+/// not the old receiver is a member. Method: by hand; the sender's messages are numbered first, without any reading.
 #[test]
 fn a_sender_keeps_its_order_as_a_broadcaster() {
     for is_member in [false, true] {
@@ -162,16 +161,13 @@ fn a_sender_keeps_its_order_as_a_broadcaster() {
         engine.run_until_idle();
         assert_eq!(sender.send_batch(1..=4).unwrap(), 4);
         assert!(sender.try_send(5).is_err());
-        engine.run_until_idle();
         assert_eq!(engine.clock().now().get(), 1);
         let mut all = sender.into_broadcaster(&group).unwrap();
         assert_eq!(all.send_batch(5..=8).unwrap(), 4);
         engine.run_until_idle();
-        assert_eq!(engine.clock().now().get(), if is_member { 5 } else { 9 });
-        assert_eq!(take(&mut old), numbered(1, 0..5));
-        engine.run_until_idle();
+        assert_eq!(engine.clock().now().get(), 9);
+        assert_eq!(take(&mut old), numbered(1, 0..if is_member { 9 } else { 5 }));
         assert_eq!(take(&mut member), numbered(6, 5..=8));
-        assert_eq!(take(&mut old), if is_member { numbered(6, 5..=8) } else { Vec::new() });
         assert_eq!(all.stamped().unwrap().get(), 9);
         assert!(!old.is_closed());
         drop((filler, all));

@@ -7,7 +7,7 @@ use mainspring::{Engine, Receiver, RecvError, TryRecvError, TrySendError};
 
 use super::{engine_and_group, numbered, parts, take};
 use crate::support::executors::block_on;
-use crate::support::{by_hand_with, to_the_end, until_kicked_since};
+use crate::support::{by_hand_with, to_the_end, until, until_kicked_since};
 
 /// Goal: a sender that one unread member blocks goes on when that member is removed, or goes. Method: a lane of two, a
 /// member that reads and one that does not. Once the sender has requested a pass, as it does before it parks, the other
@@ -58,47 +58,30 @@ impl ReadAll for Receiver<u64> {
     }
 }
 
-/// Goal: a sender whose number a full inbox delays gets it when that member is removed, or goes. Method: a member's
-/// inbox is filled by broadcasts of others.
+/// Goal: a stamped send that one unread member blocks gets its number when that member is removed, or goes. Method: a
+/// lane of two, which the other member has read.
 #[test]
 fn removing_a_full_member_numbers_the_waiting_broadcast() {
     for removed in [true, false] {
         to_the_end(move || {
-            let engine = Engine::builder().inbox(1).build().unwrap();
+            let engine = Engine::builder().capacity(2).inbox(1).build().unwrap();
             let group = engine.group();
             let (mut reads, stuck) = (group.subscribe(), group.subscribe());
             let mut all = group.broadcaster();
-            let mut filled = 0;
-            // Each in a pass of its own, until one finds no free entry.
-            while all.is_numbered(&engine, filled) {
-                take(&mut reads);
-                filled += 1;
+            for value in 0..2 {
+                all.send_stamped(value).unwrap();
             }
-            let before = parts::pass_requests(&engine);
-            let sender = thread::spawn(move || all.send_stamped(u64::MAX).unwrap().get());
-            until_kicked_since(&engine, before);
+            assert_eq!(take(&mut reads), numbered(1, 0..2));
+            let sender = thread::spawn(move || all.send_stamped(2).unwrap().get());
+            until(|| engine.stats().receivers[1].stalls > 0);
             if removed {
                 assert!(group.remove(&stuck.address()));
             } else {
                 drop(stuck);
             }
-            assert_eq!(sender.join().unwrap(), filled + 2);
-            assert_eq!(take(&mut reads), [(filled + 1, filled), (filled + 2, u64::MAX)]);
+            assert_eq!(sender.join().unwrap(), 3);
+            assert_eq!(take(&mut reads), [(3, 2)]);
         });
-    }
-}
-
-trait Numbered {
-    /// Sends a value; whether a few passes number it.
-    fn is_numbered(&mut self, engine: &Engine, value: u64) -> bool;
-}
-
-impl Numbered for mainspring::Broadcaster<u64> {
-    fn is_numbered(&mut self, engine: &Engine, value: u64) -> bool {
-        let before = engine.clock().now();
-        self.send(value).unwrap();
-        engine.run_until_idle();
-        engine.clock().now() > before
     }
 }
 

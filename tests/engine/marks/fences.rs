@@ -87,8 +87,8 @@ fn the_first_value_after_a_fence_comes_back() {
     }
 }
 
-/// Goal: every kind of sender can be fenced, with a full inbox and a receiver that does not read, and no other end is
-/// affected. Method: each kind, in each drive; all they have sent is there in the end.
+/// Goal: every kind of sender can be fenced, with a receiver that does not read, and no other end is affected. Method:
+/// each kind, in each drive; all they have sent is there in the end.
 #[test]
 fn every_kind_of_sender_can_be_fenced() {
     to_the_end(|| {
@@ -403,7 +403,8 @@ fn an_engine_closes_after_a_fence() {
 }
 
 /// Goal: what a fenced outbox still tries to send does not touch the order of its earlier messages, which receivers
-/// with full inboxes read later. Method: a ring that is full when it is fenced, and one more message for it.
+/// read later from their overflow queues. Method: an outbox that is full when it is fenced, and one more message for
+/// it.
 #[test]
 fn an_ended_outbox_does_not_touch_its_order() {
     let engine = Engine::builder().capacity(4).drive(Drive::manual(|| {})).build().unwrap();
@@ -416,7 +417,6 @@ fn an_ended_outbox_does_not_touch_its_order() {
     for (to, n) in [(to_a, 1), (to_b, 2), (to_a, 3), (to_b, 4)] {
         out.send(to, n).unwrap();
     }
-    engine.run_until_idle();
     let fence = engine.marker().fence(&[out.source()]).unwrap();
     engine.run_until_idle();
     assert_eq!(fence.seq(), Some(seq(7)));
@@ -432,9 +432,9 @@ fn an_ended_outbox_does_not_touch_its_order() {
     assert_eq!(numbers(&mut b), [(4, 2), (6, 4)]);
 }
 
-/// Goal: an ended sender never waits for a full inbox, also when members join meanwhile. Method: passes by hand. A
-/// broadcaster, or an outbox to a group, waits for a member's inbox. It ends, by a fence or by itself, and more members
-/// join than one pass can apply.
+/// Goal: an ended sender never waits for a member, also when receivers join meanwhile. Method: passes by hand. A
+/// broadcaster, or an outbox to a group, has unread and unnumbered messages. It ends, by a fence or by itself, and more
+/// receivers join than one pass can apply.
 #[test]
 fn an_ended_broadcast_does_not_wait_when_others_join() {
     for (fenced, with_outbox) in [(true, false), (false, false), (true, true), (false, true)] {
@@ -444,31 +444,24 @@ fn an_ended_broadcast_does_not_wait_when_others_join() {
         let mut all = group.broadcaster();
         let mut out = engine.outbox();
         let to = out.add_group(&group).unwrap();
-        let source = if with_outbox { out.source() } else { all.source() };
+        let sources = [if with_outbox { out.source() } else { all.source() }];
+        let gate = (!fenced).then(|| engine.marker().gate(&sources).unwrap());
         for n in 0..4 {
+            engine.run_until_idle();
             if with_outbox {
                 out.send_all(to, n).unwrap();
             } else {
                 all.send(n).unwrap();
             }
-            engine.run_until_idle();
         }
-        let gate = if fenced {
-            let fence = engine.marker().fence(&[source]).unwrap();
-            engine.pass();
-            fence
-        } else {
-            let gate = engine.marker().gate(&[source]).unwrap();
-            engine.pass();
-            if with_outbox {
-                drop(out);
-            } else {
-                drop(all);
-            }
-            gate
-        };
+        let gate = gate.unwrap_or_else(|| engine.marker().fence(&sources).unwrap());
+        match (fenced, with_outbox) {
+            (true, _) => _ = engine.pass(),
+            (false, true) => drop(out),
+            (false, false) => drop(all),
+        }
         let _others: Vec<_> = (0..300).map(|_| engine.receiver::<u8>()).collect();
         engine.run_until_idle();
-        assert!(gate.seq().is_some(), "fenced {fenced}, of an outbox {with_outbox}");
+        assert_eq!(gate.seq(), Some(seq(5)), "fenced {fenced}, of an outbox {with_outbox}");
     }
 }

@@ -57,8 +57,8 @@ fn a_gate_without_open_senders_opens_with_the_next_pass() {
     assert_eq!(marker.gate(&[foreign.source()]).unwrap_err(), AddressError::Foreign);
 }
 
-/// Goal: full inboxes, and a receiver that never reads, delay no gate. Method: inboxes of one entry, senders with more
-/// messages than fit, which end.
+/// Goal: a receiver that never reads delays no gate. Method: senders that fill their lanes, and end; the ring of the
+/// inbox has one entry.
 #[test]
 fn a_stuck_receiver_delays_no_gate() {
     for engine in engines() {

@@ -5,7 +5,7 @@ use std::thread;
 
 use mainspring::{Drive, Engine, TrySendError};
 
-use crate::support::{by_hand, engines, seq, to_the_end};
+use crate::support::{by_hand, by_hand_with, engines, seq, to_the_end};
 
 /// Goal: the messages and marks of an outbox are in one order: in windows, in long rows, and at the very end. Method:
 /// several patterns of sends and marks, each numbered in one pass, and message by message.
@@ -54,48 +54,34 @@ fn an_outbox_and_its_marks_are_one_order() {
 }
 
 /// Goal: a mark of an outbox never waits, also when the outbox is full. It gets its number when the messages before it
-/// have theirs, and not before. Method: a receiver that does not read, with an inbox of one entry.
+/// have theirs, and not before. Method: passes by hand, an outbox of two, and a receiver that does not read.
 #[test]
 fn a_full_outbox_takes_marks() {
-    let engine = by_hand();
-    let mut rx = engine.options().capacity(2).inbox(1).receiver().unwrap();
-    let mut other = engine.sender(&rx.address()).unwrap();
+    let engine = by_hand_with(2, 1);
+    let mut rx = engine.receiver();
     let mut out = engine.outbox();
     let to = out.add(&rx.address()).unwrap();
     let first = out.submit();
-    // The two lanes fill the inbox in turn.
-    let mut sent = 0;
-    for _ in 0..4 {
-        other.try_send(0).ok();
-        while out.try_send(to, sent).is_ok() {
-            sent += 1;
-        }
-        engine.run_until_idle();
-    }
-    assert!(matches!(out.try_send(to, 99), Err(TrySendError::Full(99))));
-    let marks: Vec<_> = (0..3).map(|_| out.submit()).collect();
+    assert_eq!(
+        [0, 1, 2].map(|n| out.try_send(to, n)),
+        [Ok(()), Ok(()), Err(TrySendError::Full(2))]
+    );
+    let marks = [(); 3].map(|()| out.submit());
+    assert!(marks.iter().all(|mark| mark.seq().is_none()));
     engine.run_until_idle();
     assert_eq!(first.seq(), Some(seq(1)), "nothing precedes it");
-    assert!(marks.iter().all(|mark| mark.seq().is_none()));
-    let mut last = None;
-    while marks.iter().any(|mark| mark.seq().is_none()) {
-        if let Ok((number, value)) = rx.try_recv()
-            && value > 0
-        {
-            last = Some(number);
-        }
-        engine.run_until_idle();
-    }
-    while let Ok((number, _)) = rx.try_recv() {
-        last = last.max(Some(number));
-    }
-    let numbers: Vec<_> = marks.iter().map(|mark| mark.seq().unwrap()).collect();
-    assert!(numbers.is_sorted());
-    assert!(last.is_some());
+    assert_eq!(marks.map(|mark| mark.seq()), [4, 5, 6].map(|number| Some(seq(number))));
+
+    // The messages have their numbers, and still fill the lane.
+    assert_eq!(out.try_send(to, 2), Err(TrySendError::Full(2)));
+    let last = out.submit();
+    engine.run_until_idle();
+    assert_eq!(last.seq(), Some(seq(7)));
+    assert_eq!([rx.try_recv(), rx.try_recv()], [Ok((seq(2), 0)), Ok((seq(3), 1))]);
 }
 
-/// Goal: the marks of an ended outbox keep their places among what goes past a full inbox. Method: an outbox that ends
-/// with messages to two full receivers, and to one that it reaches by two ways, with marks between.
+/// Goal: the marks of an ended outbox keep their places among the runs that overflow. Method: an outbox that ends with
+/// messages to two receivers whose rings are full, with marks between.
 #[test]
 fn an_ended_outbox_keeps_its_marks() {
     for marks_at in [vec![], vec![0], vec![3], vec![6], vec![1, 1, 4], vec![0, 1, 2, 3, 4, 5, 6]] {
@@ -107,7 +93,7 @@ fn an_ended_outbox_keeps_its_marks() {
             tx.send(100 + nth as u64).unwrap();
         }
         engine.run_until_idle();
-        assert_eq!(engine.clock().now(), seq(2), "both inboxes are full now");
+        assert_eq!(engine.clock().now(), seq(2), "both rings are full now");
         let mut out = engine.outbox();
         let to = [out.add(&a.address()).unwrap(), out.add(&b.address()).unwrap()];
         // The place of each in the order, and its number.

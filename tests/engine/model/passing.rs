@@ -29,7 +29,6 @@ impl World {
             engine.run_until_idle();
             self.sync_after(Passed::AllShards);
             let before = self.now();
-            // Whatever still waits, waits for a free place.
             assert!(!self.engine.as_ref().unwrap().pass(), "idle, and it is not");
             assert_eq!(self.now(), before);
             self.check_gates(true);
@@ -41,17 +40,9 @@ impl World {
         if self.engine.is_none() {
             return;
         }
-        // A round without a message may have consumed the end of a lane, which had filled an inbox.
-        let mut quiet = 0;
-        while quiet <= self.lanes.len() {
-            quiet += 1;
-            self.run_until_idle();
-            self.sync();
-            for rx in 0..self.receivers.len() {
-                while self.receivers[rx].end.is_some() && self.recv_one(rx) {
-                    quiet = 0;
-                }
-            }
+        self.run_until_idle();
+        for rx in 0..self.receivers.len() {
+            while self.receivers[rx].end.is_some() && self.recv_one(rx) {}
         }
         for lane in &self.lanes {
             assert_eq!(lane.unread.len(), 0, "sent, and never received");
@@ -105,8 +96,7 @@ impl World {
         self.history.check_clock(self.seen);
     }
 
-    /// A receiver that had taken everything, and none of whose lanes has just ended, has a free entry. If one of its
-    /// senders has a message, a pass of its shard hands it out.
+    /// If one of a receiver's senders has a message, a pass of its shard hands it out.
     fn expect_messages(&mut self, passed: Passed) {
         for (rx, receiver) in self.receivers.iter_mut().enumerate() {
             let before = std::mem::replace(&mut receiver.passes, receiver.place.passes());
@@ -114,12 +104,7 @@ impl World {
                 continue;
             }
             let mut lanes = self.lanes.iter().filter(|lane| lane.rx == rx);
-            let sent = lanes.clone().any(|lane| !lane.of_outbox && !lane.unread.is_empty());
-            let ending = lanes.any(|lane| lane.ended && !lane.finished);
-            // A notice may have taken the entry.
-            let is_told = !receiver.notices.is_empty();
-            receiver.must |= receiver.drained && sent && !ending && !is_told;
-            receiver.drained = false;
+            receiver.must |= lanes.any(|lane| !lane.of_outbox && !lane.unread.is_empty());
         }
     }
 

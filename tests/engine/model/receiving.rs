@@ -25,7 +25,8 @@ impl World {
         found
     }
 
-    /// A clock comes exactly when no message is there and the clock has moved; the last one before `Closed`.
+    /// A clock comes exactly when no message is there and the clock has moved; the last one before `Closed`,
+    /// and none after any form has said so.
     pub(crate) fn try_recv_event(&mut self, rx: usize) {
         let Some(rx) = self.live_receiver(rx) else { return };
         let result = self.receivers[rx].end.as_mut().unwrap().try_recv_event();
@@ -130,11 +131,10 @@ impl World {
     fn find_nothing_there(&mut self, rx: usize) {
         let now = self.now();
         let receiver = &mut self.receivers[rx];
-        assert!(!receiver.must, "a pass has found a free entry and a message, and nothing came");
+        assert!(!receiver.must, "a pass has found a message, and nothing came");
         assert_eq!(receiver.next, None, "the number of a message was told, and nothing came");
         assert!(receiver.notices.is_empty(), "a notice has a number and is not there");
         receiver.above = now;
-        receiver.drained = true;
         for lane in self.lanes.iter().filter(|lane| lane.rx == rx) {
             let owed = lane.unread.iter().find(|&&id| self.history.is_stamped(id));
             assert_eq!(owed, None, "it has a number and is not there");
@@ -152,5 +152,6 @@ impl World {
         assert!(self.receivers[rx].closed, "closed, and it has sources or never had one");
         let rest = self.lanes.iter().filter(|lane| lane.rx == rx).map(|lane| lane.unread.len());
         assert_eq!(rest.sum::<usize>(), 0, "closed before everything was received");
+        self.receivers[rx].over = true;
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct Rx {
     pub(crate) joined_at: Option<u64>,
     /// The last number that it got, of a message or of the clock.
     pub(crate) told: u64,
-    /// It got its last clock, or needed none: closed for ever.
+    /// It got its last clock, or `Closed`: closed for ever.
     pub(crate) over: bool,
     /// Every later message has a higher number than this.
     pub(crate) above: u64,
@@ -55,9 +55,7 @@ pub(crate) struct Rx {
     pub(crate) next: Option<u64>,
     /// The passes of its shard when the model last looked.
     pub(crate) passes: u64,
-    /// It was empty, and its shard has run no pass since.
-    pub(crate) drained: bool,
-    /// A pass has found a free entry and a message, so a message must be there.
+    /// A pass has found a message, so a message must be there.
     pub(crate) must: bool,
     /// Notices that have their numbers and were not taken: the number, and the index of the mark.
     pub(crate) notices: VecDeque<(u64, usize)>,
@@ -213,7 +211,6 @@ impl World {
             above: 0,
             next: None,
             passes: 0,
-            drained: false,
             must: false,
             notices: VecDeque::new(),
         });

@@ -144,7 +144,7 @@ fn play(seed: u64, drive: Drive, end: End) {
         })
         .collect();
     drop(shared);
-    // A second lane to the same inbox, so that the shared one stalls now and then.
+    // A second lane to the same inbox, so that the shared one's messages wait behind others now and then.
     let beside = {
         let ends = ends.clone();
         thread::spawn(move || {

@@ -185,8 +185,7 @@ fn several_may_close_at_once() {
         for (place, engine) in engines() {
             drop(place);
             to_the_end(move || {
-                // One entry for each message, also if each is handed out alone.
-                let (mut tx, mut rx) = engine.options().inbox(4).channel().unwrap();
+                let (mut tx, mut rx) = engine.channel();
                 for n in 0..3 {
                     tx.send(n).unwrap();
                 }

@@ -1,15 +1,15 @@
 //! A close ends every kind of waiting send, and each value comes back once; no thread spins, and none stays parked.
 
 use std::sync::mpsc;
-use std::task::Poll;
+use std::task::{Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
 use mainspring::{Drive, Engine, Idle, Receiver};
 
 use super::LONG;
-use crate::support::executors::{counter, poll_once, poll_until_asleep};
-use crate::support::{Counted, Drops, by_hand_with, to_the_end};
+use crate::support::executors::{block_on, counter, poll_once, poll_until_asleep};
+use crate::support::{Counted, Drops, by_hand_with, to_the_end, until};
 
 /// A large value; its clones are counted, too.
 #[derive(Clone)]
@@ -161,14 +161,16 @@ fn blocked_tasks_learn_of_the_close_by_hand() {
                 tx.send(1).unwrap();
                 tx.send_async(2).await.err().map(|error| error.value)
             }),
-            1 => Box::pin(
-                async move { tx.send_stamped_async(2).await.err().map(|error| error.value) },
-            ),
+            1 => Box::pin(async move {
+                tx.send(1).unwrap();
+                tx.send_stamped_async(2).await.err().map(|error| error.value)
+            }),
             2 => Box::pin(async move {
                 shared.send(1).unwrap();
                 shared.send_async(2).await.err().map(|error| error.value)
             }),
             3 => Box::pin(async move {
+                shared.send(1).unwrap();
                 shared.send_stamped_async(2).await.err().map(|error| error.value)
             }),
             _ => Box::pin(async move {
@@ -186,29 +188,57 @@ fn blocked_tasks_learn_of_the_close_by_hand() {
     }
 }
 
-/// Goal: a send that waits behind a missing number is refused when the close begins, not when it ends.
+/// Goal: a close ends the wait of a task for its number, since it assigns that number. The message counts as sent.
+#[test]
+fn a_close_assigns_the_number_that_a_task_waits_for() {
+    for is_shared in [false, true] {
+        let engine = by_hand_with(1, 1);
+        let (mut tx, mut rx) = engine.channel();
+        let mut stamping = Box::pin(async move {
+            if is_shared {
+                tx.into_shared().send_stamped_async(7).await.ok()
+            } else {
+                tx.send_stamped_async(7).await.ok()
+            }
+        });
+        let (waker, woken) = counter();
+        poll_until_asleep(&mut stamping, &waker);
+        let before = woken.count();
+        assert_eq!(engine.close(Duration::ZERO).left[0].unread, 1);
+        assert!(woken.count() > before, "shared: {is_shared}");
+        assert_eq!(poll_once(&mut stamping, &waker), Poll::Ready(Some(1.into())));
+        assert_eq!(rx.recv(), Ok((1.into(), 7)));
+    }
+}
+
+/// Goal: a send that waits behind a missing number is refused when the close begins, not when it ends. Method: passes
+/// by hand. The close assigns that number, but the lane is full then, and the close lasts until the receiver reads.
 #[test]
 fn a_send_behind_a_missing_number_is_refused_at_once() {
     to_the_end(|| {
-        let engine = Engine::builder().inbox(1).build().unwrap();
+        let engine = by_hand_with(1, 1);
         let (mut first, mut rx) = engine.channel();
         let shared = first.clone().into_shared();
         first.send(0).unwrap();
-        engine.pass();
-        let (stamping, behind) = thread::scope(|scope| {
-            let stamping = scope.spawn(|| shared.send_stamped(1));
-            while shared.is_empty() {
-                thread::yield_now();
-            }
-            let behind = scope.spawn(|| shared.send(2));
+        engine.run_until_idle();
+        let (waker, woken) = counter();
+        let (mut stamping, mut behind) = (shared.send_stamped_async(1), shared.send_async(2));
+        poll_until_asleep(&mut stamping, Waker::noop());
+        poll_until_asleep(&mut behind, &waker);
+        let before = woken.count();
+        thread::scope(|scope| {
             let closing = scope.spawn(|| engine.close(LONG));
-            let behind = behind.join().unwrap();
-            assert_eq!(rx.recv(), Ok((1.into(), 0)));
-            assert_eq!(rx.recv(), Ok((2.into(), 1)));
+            until(|| first.try_send(9).unwrap_err().is_closed());
+            // This waits for the thread that stops the senders.
+            engine.run_until_idle();
+            until(|| woken.count() > before);
+            assert_eq!(block_on(behind).unwrap_err().into_inner(), 2);
+            assert!(!closing.is_finished());
+            for value in 0..2 {
+                assert_eq!(rx.recv(), Ok(((value + 1).into(), value)));
+            }
             assert!(closing.join().unwrap().is_clean());
-            (stamping.join().unwrap(), behind)
         });
-        assert_eq!(stamping.unwrap().get(), 2);
-        assert_eq!(behind.unwrap_err().into_inner(), 2);
+        assert_eq!(block_on(stamping).unwrap().get(), 2);
     });
 }

@@ -178,27 +178,21 @@ fn the_last_clock_is_reported() {
     }
 }
 
-/// Goal: a broadcast that cannot be handed out names the member whose inbox is full, in the entries of the other
-/// members, too.
+/// Goal: the report names the member that has left a broadcaster's lane full, and no member that has read it.
 #[test]
 fn a_blocked_broadcast_names_the_full_member() {
-    let engine = Engine::new();
+    let engine = Engine::builder().capacity(4).build().unwrap();
     let group = engine.group::<u64>();
     let slow = engine.options().name("slow").inbox(1).receiver().unwrap();
-    let fast = engine.options().name("fast").receiver().unwrap();
+    let mut fast = engine.options().name("fast").receiver().unwrap();
     group.join(&slow.address()).unwrap();
     group.join(&fast.address()).unwrap();
     let mut all = group.broadcaster();
     for n in 0..4 {
         all.send(n).unwrap();
-        engine.pass();
+        assert_eq!(fast.try_recv(), Ok((Seq::new(n + 1), n)));
     }
+    assert!(all.try_send(4).unwrap_err().is_full());
     let report = engine.close(Duration::ZERO);
-    for left in &report.left {
-        assert!(left.unnumbered > 0, "{report}");
-    }
-    let of_fast = report.left.iter().find(|left| left.receiver.to_string() == "fast").unwrap();
-    let holders: Vec<_> = of_fast.held_by.iter().map(ToString::to_string).collect();
-    assert!(holders.contains(&"slow".to_owned()), "{report}");
-    drop((slow, fast));
+    assert_eq!(report.to_string(), "slow: 4 not received, 0 without a number; held by slow");
 }

@@ -372,6 +372,11 @@ pub(crate) fn poll_until_asleep<F: Future + Unpin>(future: &mut F, waker: &Waker
     }
 }
 
+/// Has a send wait for a free slot once, and gives it up.
+pub(crate) fn stall(sending: impl Future) {
+    poll_until_asleep(&mut Box::pin(sending), Waker::noop());
+}
+
 /// Polls a future until its task sleeps, or the future is ready.
 pub(crate) fn poll_till_parked<F: Future + Unpin>(future: &mut F, waker: &Waker) {
     (0..TILL_ASLEEP).all(|_| poll_once(future, waker).is_pending());

@@ -215,10 +215,12 @@ fn a_dropped_future_leaves_no_waker_and_delays_no_other_wait() {
         sleeps_and_goes!(merge.recv_async());
         sleeps_and_goes!(merge.recv_event_async());
         assert_eq!(unread.recv().map(|(_, n)| n), Ok(0));
-        // Published, then dropped.
+        // Published, then dropped: no pass can assign its number meanwhile.
         let mut stamps = full.clone();
         full.send_stamped(2).unwrap();
-        sleeps_and_goes!(stamps.send_stamped_async(3));
+        parts::hold_shard(&unread.address(), || {
+            sleeps_and_goes!(stamps.send_stamped_async(3));
+        });
         assert_eq!(unread.recv().map(|(_, n)| n), Ok(2));
         assert_eq!(unread.recv().map(|(_, n)| n), Ok(3));
         assert_eq!(stamps.stamped().unwrap(), engine.clock().now());

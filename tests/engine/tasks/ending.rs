@@ -112,6 +112,7 @@ fn an_end_wakes_every_task() {
 fn a_poisoned_engine_wakes_every_task() {
     for drive in [Drive::Callers, Drive::manual(|| {}), Drive::thread(Idle::Park)] {
         to_the_end(move || {
+            let is_by_hand = matches!(drive, Drive::Manual(_));
             let builder = Engine::builder().capacity(1).inbox(1).drive(drive);
             let engine = builder.build().unwrap();
             let (_open, mut messages) = engine.channel::<u64>();
@@ -141,9 +142,15 @@ fn a_poisoned_engine_wakes_every_task() {
             numbered(2);
             behind_tx.send(3).unwrap();
             numbered(3);
+            out.try_send(to, 4).unwrap();
+            numbered(4);
+            // Only with passes by hand does a stamped send go on waiting for its number. Here it waits for a slot.
+            if !is_by_hand {
+                stamps.send(0).unwrap();
+                numbered(5);
+            }
             let now = Seq::new(1);
             while events.try_recv_event().is_ok() {}
-            out.try_send(to, 4).unwrap();
             let mut waits: Vec<(&str, Job)> = vec![
                 (
                     "messages",
@@ -253,6 +260,7 @@ fn everything_may_go_in_any_order() {
 }
 
 fn drop_in_order(drive: Drive, first: usize, reversed: bool, leaves_tasks: bool) {
+    let has_thread = !matches!(drive, Drive::Callers);
     let engine = Engine::builder().capacity(1).inbox(1).drive(drive).build().unwrap();
     let (drops, made) = (Drops::default(), Arc::new(AtomicUsize::new(0)));
     let make = {
@@ -283,7 +291,10 @@ fn drop_in_order(drive: Drive, first: usize, reversed: bool, leaves_tasks: bool)
         executor.spawn(async move { while merged.recv_event_async().await.is_ok() {} }),
         executor.spawn(async move { while member.next().await.is_some() {} }),
         executor.spawn(async move { assert!(clock.reached(Seq::new(99)).await.is_err()) }),
-        executor.spawn(async move { assert!(progress.reached(Seq::new(99)).await.is_err()) }),
+        // The engine ends, or the receiver is dropped.
+        executor.spawn(async move {
+            assert!(matches!(progress.reached(Seq::new(99)).await, Err(_) | Ok(Seq::MAX)));
+        }),
     ];
     let value = make.clone();
     tasks.push(executor.spawn(async move {
@@ -325,5 +336,9 @@ fn drop_in_order(drive: Drive, first: usize, reversed: bool, leaves_tasks: bool)
         }
     }
     assert!(made.load(SeqCst) >= 5, "not all of them have sent");
+    if has_thread {
+        // No drop waits for the dispatcher thread, which can be the last owner of a lane.
+        until(|| drops.count() >= made.load(SeqCst));
+    }
     assert_eq!(drops.count(), made.load(SeqCst), "values that were never dropped");
 }

@@ -9,7 +9,7 @@ use smol::stream::StreamExt;
 use crate::support::executors::{
     all, block_on, counter, forget, forgets, in_thread, job, poll_once, poll_until_asleep,
 };
-use crate::support::{Drops, to_the_end};
+use crate::support::{Drops, by_hand_with, to_the_end};
 
 /// Polls a future until it is parked, and forgets it there.
 fn poll_and_forget<F: Future + Unpin>(mut future: F, waker: &Waker) {
@@ -92,12 +92,14 @@ fn a_sender_is_used_again() {
             tx.send_stamped(0).unwrap();
             poll_and_forget(tx.send_async(90), &waker);
             poll_and_forget(tx.send_stamped_async(91), &waker);
-            // The outbox's lane has a free slot, the receiver's inbox has no free entry.
+            // This fills the outbox's lane.
             out.send(to, 1).unwrap();
             poll_and_forget(Box::pin(out.send_async(to, 92)), &waker);
             let mut full = tx.clone();
             // Published, and forgotten before it has its number.
-            poll_and_forget(full.send_stamped_async(2), &waker);
+            parts::hold_shard(&rx.address(), || {
+                poll_and_forget(full.send_stamped_async(2), &waker);
+            });
             let jobs = vec![
                 job(async move {
                     tx.send_async(3).await.unwrap();
@@ -160,17 +162,18 @@ fn a_forgotten_wait_for_a_number_delays_no_other() {
 }
 
 /// Goal: a forgotten value is dropped once, with the lane, also if its send waited for its number when the receiver
-/// went, however it is given up. Method: the receiver's inbox is full, so there is no number.
+/// went, however it is given up. Method: passes by hand, so there is no number.
 #[test]
 fn a_held_value_is_dropped_once() {
     for forgets in [false, true] {
         for sends_again in [false, true] {
             to_the_end(move || {
                 let drops = Drops::default();
-                let engine = Engine::builder().capacity(4).inbox(1).build().unwrap();
+                let engine = by_hand_with(4, 1);
                 let (mut tx, rx) = engine.channel();
                 let mut first = tx.clone();
-                first.send_stamped(drops.value()).unwrap();
+                first.send(drops.value()).unwrap();
+                engine.run_until_idle();
                 let (waker, _count) = counter();
                 let mut stamping = tx.send_stamped_async(drops.value());
                 poll_until_asleep(&mut stamping, &waker);
@@ -180,10 +183,12 @@ fn a_held_value_is_dropped_once() {
                     assert!(stamping.into_inner().is_none());
                 }
                 drop(rx);
+                engine.run_until_idle();
                 if sends_again {
                     drop(tx.send(drops.value()).unwrap_err());
                 }
                 drop((tx, first));
+                engine.run_until_idle();
                 let sent = 2 + usize::from(sends_again);
                 assert_eq!(drops.count(), sent, "forgets: {forgets}, sends again: {sends_again}");
             });

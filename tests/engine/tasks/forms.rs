@@ -60,7 +60,7 @@ async fn read(place: usize, mut rx: Receiver<Letter>, to: Letters) {
 }
 
 /// Goal: O1 to O5 hold for tasks that send and receive, in every form. Method: senders, an outbox and a broadcaster,
-/// with lanes of two and inboxes of two, so that all of them wait; four receivers, each in its way; and tasks that wait
+/// with lanes of two, so that all of them wait, and small inboxes; four receivers, each in its way; and tasks that wait
 /// for the clock and for progress meanwhile.
 #[test]
 fn every_form_in_every_executor() {

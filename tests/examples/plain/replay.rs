@@ -71,7 +71,7 @@ struct World {
 
 impl World {
     fn new(careless: bool) -> Result<Self, Box<dyn Error>> {
-        // Small, so that rings and inboxes are often full.
+        // Small, so that lanes are often full and inboxes overflow.
         let engine = Engine::builder().capacity(4).inbox(2).drive(Drive::manual(|| {})).build()?;
         let (group, auditor, mut office) = (engine.group(), engine.receiver(), engine.outbox());
         let shard = |parity| Shard { parity, inbox: group.subscribe(), sums: Vec::new() };

@@ -53,7 +53,6 @@ pub struct Subscription<'a> {
 /// One run of a node.
 pub struct Life {
     pub name: char,
-    pub inbox: usize,
     pub message_max: usize,
     pub capacity: usize,
     pub idle_timeout_ms: u64,
@@ -202,7 +201,6 @@ impl<'a> Facts<'a> {
             Step::Start { node, settings } => {
                 let life = Life {
                     name: settings.name,
-                    inbox: settings.inbox,
                     message_max: settings.message_max,
                     capacity: settings.capacity,
                     idle_timeout_ms: settings.idle_timeout_ms,

@@ -10,7 +10,6 @@
 use std::time::{Duration, Instant};
 
 use super::Condition;
-use crate::engine::driver::Shard;
 use crate::engine::lane::LaneState;
 use crate::engine::trace::{self, Label};
 use crate::engine::wait::{Deadline, now};
@@ -36,26 +35,17 @@ pub(crate) trait Backpressure {
 
 impl dyn Backpressure + '_ {
     pub(super) fn count_stall(&self) {
-        self.for_each_full(&mut |lane| lane.stalls.increment());
+        self.for_each_full(&mut |lane| _ = lane.stalls.add(1));
     }
 
     /// Finds the receiver that the sender waits for. None if any of several can end the wait.
-    fn receiver(&self, shard: &Shard) -> Option<Label> {
-        let (mut lanes, mut full_inbox, mut reader) = (0, None, None);
+    fn receiver(&self) -> Option<Label> {
+        let (mut lanes, mut reader) = (0, None);
         self.for_each_full(&mut |lane| {
             lanes += 1;
-            full_inbox = lane.stalls.read().1;
             reader = lane.receiver_label.get();
         });
-        if lanes > 1 {
-            return None;
-        }
-
-        // A full inbox keeps the messages from their sequence numbers, also those for other receivers.
-        let owner_of = |inbox| {
-            shard.engine.receivers.find_map(|it| (it.inbox_id() == inbox).then(|| it.label()))
-        };
-        full_inbox.and_then(owner_of).or_else(|| self.slowest_member()).or(reader)
+        (lanes == 1).then(|| self.slowest_member().or(reader))?
     }
 }
 
@@ -70,11 +60,11 @@ pub(super) struct BackpressureTrace {
 impl BackpressureTrace {
     /// Reports that a sender parks. None if the wait is no backpressure, or no subscriber wants to know.
     #[inline]
-    pub(super) fn begin(shard: &Shard, condition: &dyn Condition) -> Option<Self> {
+    pub(super) fn begin(condition: &dyn Condition) -> Option<Self> {
         if !trace::ENABLED {
             return None;
         }
-        let receiver = condition.backpressure().filter(|_| trace::traces_waits())?.receiver(shard);
+        let receiver = condition.backpressure().filter(|_| trace::traces_waits())?.receiver();
         trace::wait_started(receiver.as_ref());
         Some(Self { parked_at: now(), receiver, report_after: SLOW_AFTER })
     }

@@ -185,7 +185,7 @@ impl Shard {
         let Registration { parker, clock_id, trace, .. } =
             task_wait.park_at(self, condition.parker());
         if trace.is_none() {
-            *trace = BackpressureTrace::begin(self, condition).map(Box::new);
+            *trace = BackpressureTrace::begin(condition).map(Box::new);
         }
         parker.register_waker(cx.waker().clone());
         self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id)

@@ -146,7 +146,7 @@ impl Shard {
         deadline: Option<Deadline>,
     ) -> Result<(), Unfinished> {
         let parker = condition.parker().cloned().unwrap_or_default();
-        let mut trace = BackpressureTrace::begin(self, condition);
+        let mut trace = BackpressureTrace::begin(condition);
         let result = loop {
             let next_report = trace.as_mut().and_then(BackpressureTrace::report_if_slow);
             let wake_at = Deadline::earlier(deadline, next_report);

@@ -237,7 +237,7 @@ impl<T> Consumer<T> {
     pub(crate) fn lost_ahead(&self) -> Option<u64> {
         let cursor =
             self.cursor.as_ref().filter(|cursor| cursor.skips() && !cursor.is_removed())?;
-        Some(cursor.skip_to().saturating_sub(self.head))
+        Some(cursor.lost_to().saturating_sub(self.head))
     }
 
     /// Has a skipping subscriber pass over messages that a run has named, and that were not granted.

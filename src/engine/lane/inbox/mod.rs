@@ -1,14 +1,13 @@
 //! A receiver's inbox: the runs that the dispatcher hands out, in the order of their sequence numbers.
 //!
 //! ```text
-//!   word                 content                                                       written by
-//!   entries              [ lap | last | masked | key | len ][ first seq ][ mask ] …    dispatcher
-//!   head                 how many entries were read                                    receiver
-//!   capacity_requested   a lane waits for a free entry                                 both
-//!   overflow             a queue of runs that must not wait for a free entry           both
-//!   notices              a queue of its own                                            any thread
-//!   closed               no source is left: nothing will follow                        dispatcher, once
-//!   last_seq             the sequence number that was handed out last                  dispatcher
+//!   word       content                                                       written by
+//!   entries    [ lap | last | masked | key | len ][ first seq ][ mask ] …    dispatcher
+//!   head       how many entries were read                                    receiver
+//!   overflow   a queue of the runs for which no entry was free               both
+//!   notices    a queue of its own                                            any thread
+//!   closed     no source is left: nothing will follow                        dispatcher, once
+//!   last_seq   the sequence number that was handed out last                  dispatcher
 //! ```
 //!
 //! An entry is a **run**: `len` adjacent messages of one lane, with sequence numbers from `first_seq` on. `key` is the
@@ -21,36 +20,30 @@
 //! the receiver polls the very word that will be written. A receiver that reads t as handed out
 //! (`board/floor.rs`), and then finds nothing, has received everything up to t.
 //!
-//! *Overflow.* An ended lane must not wait: a receiver that does not read would delay the news of the end for every
-//! other component. So if the inbox is full, the pass appends the runs of ended lanes to a queue behind a lock.
-//! The last runs of members that have left go the same way. While the queue is not empty, the inbox
-//! counts as full, so nothing passes a run that waits there. The receiver first reads what is left in the ring, which
-//! is older. Then it takes the whole queue, and reads that before it returns to the ring. The queue has at most a run
-//! for each message of the ended lanes, and one for each end. The inbox of a pool's worker lets the runs of all its
-//! lanes overflow.
+//! *Overflow.* An inbox never blocks. If its ring has no free entry, the pass appends the run to a queue behind a lock.
+//! While that queue is not empty, all later runs go there, too. The receiver first reads what is left in the ring,
+//! which is older. Then it takes a few runs of the queue at a time, and reads these before it looks at the ring again.
 //!
-//! *Free entries.* The receiver frees an entry as soon as it has read the entry, not at its next call: that can come
-//! late. If a lane has to wait, the dispatcher sets `capacity_requested`, passes a fence, and reads the head
-//! again. The receiver publishes its head, passes a fence, and reads `capacity_requested`. At least one of them sees
-//! what the other has written. A receiver that finds the request requests a pass.
-//!
-//! [`run`] has an entry, [`notices`] the queue of notices, [`skipping`] the overflow of a skipping member, and
-//! [`stats`] what reports say.
+//! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] and
+//! [`skippable_lanes`] bound the queue of a skipping member. [`notices`] has the queue of notices, and [`stats`] what
+//! reports say.
 
 mod notices;
+mod overflow;
 mod run;
+mod skippable_lanes;
 mod skipping;
 mod stats;
+mod taken;
 
-use std::collections::VecDeque;
-
+use super::subscriber::SubscriberCursor;
 use crate::engine::wait::Parker;
-use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Guard, LineAligned, Mutex, Ordering::Relaxed, lock_spinning, prefetch};
+use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
+use crate::sync::{Arc, LineAligned, Mutex, Ordering::Relaxed, prefetch};
 use notices::NoticeQueue;
-pub(crate) use run::Run;
-use skipping::LossLimit;
-pub(crate) use skipping::NO_LANE;
+use overflow::Overflow;
+pub(crate) use run::{Lost, Queued, Run};
+pub(crate) use taken::TakenRuns;
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;
@@ -82,15 +75,10 @@ pub(crate) struct Inbox {
     /// How many entries the receiver has read.
     head: LineAligned<AtomicU64>,
     entries: Arc<[Entry]>,
-    /// The capacity that reports show. An inbox of capacity 1 has a second entry, which is reserved for broadcasts: see
-    /// `dispatcher/destination.rs`.
-    capacity: usize,
-    /// Whether a lane waits for a free entry. The receiver reads it for each entry.
-    capacity_requested: AtomicBool,
-    /// Whether `overflow` has a run. Written under the lock.
-    has_overflow: AtomicBool,
-    /// Whether the runs of lanes that have not ended may go to `overflow`, too.
-    allows_overflow: AtomicBool,
+    /// How many entries `overflow` has. Written under its lock.
+    overflow_len: AtomicUsize,
+    /// Whether the receiver is a skipping member.
+    skips: bool,
     closed: AtomicBool,
     /// Whether the receiver shares its shard with an end that spins. Set by the dispatcher.
     serves_spinning: AtomicBool,
@@ -102,10 +90,7 @@ pub(crate) struct Inbox {
     destination_id: AtomicU32,
     /// Where the receiver waits.
     parker: Arc<Parker>,
-    /// The overflow queue, the oldest run first.
-    overflow: Mutex<VecDeque<Run>>,
-    /// None unless the receiver is a skipping member.
-    loss_limit: Option<LossLimit>,
+    overflow: Mutex<Overflow>,
 }
 
 #[derive(Default)]
@@ -115,6 +100,21 @@ struct Entry {
     first_seq: AtomicU64,
     /// Written and read in masked runs only.
     mask: AtomicU64,
+}
+
+impl Entry {
+    /// Returns the run, whose first word the caller has read.
+    #[inline]
+    fn read(&self, word: u64) -> Run {
+        Run {
+            key: ((word & KEY_MASK) >> KEY_SHIFT) as u32,
+            len: (word & LEN_MASK) as u32,
+            // Relaxed, both: written before that word, which the receiver has read with Acquire.
+            first_seq: self.first_seq.load(Relaxed),
+            mask: if word & MASKED != 0 { self.mask.load(Relaxed) } else { 0 },
+            last: word & LAST != 0,
+        }
+    }
 }
 
 /// Returns the entry of a position, and its lap bit in that turn of the ring.
@@ -129,20 +129,12 @@ impl Inbox {
     /// Makes an inbox of at least `capacity` entries. With `skips`, it is that of a skipping member.
     pub(crate) fn new(capacity: usize, skips: bool) -> Self {
         assert!((1..=ENTRIES_MAX).contains(&capacity), "inbox of {capacity} entries");
-        let capacity = capacity.next_power_of_two();
         Self {
-            entries: (0..capacity.max(2)).map(|_| Entry::default()).collect(),
-            capacity,
+            entries: (0..capacity.next_power_of_two()).map(|_| Entry::default()).collect(),
             head: LineAligned(AtomicU64::new(0)),
-            capacity_requested: AtomicBool::new(false),
-            has_overflow: AtomicBool::new(false),
-            allows_overflow: AtomicBool::new(false),
-            overflow: Mutex::new(if skips {
-                skipping::new_queue(capacity)
-            } else {
-                VecDeque::new()
-            }),
-            loss_limit: skips.then(LossLimit::default),
+            overflow_len: AtomicUsize::new(0),
+            overflow: Mutex::new(Overflow::new(skips)),
+            skips,
             notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
             serves_spinning: AtomicBool::new(false),
@@ -153,11 +145,6 @@ impl Inbox {
             last_seq: AtomicU64::new(0),
             has_had_two_lanes: AtomicBool::new(false),
         }
-    }
-
-    /// Returns a number that no other inbox has at the same time, and that is not 0.
-    pub(crate) fn id(&self) -> usize {
-        std::ptr::from_ref(self).addr()
     }
 
     /// Returns where the receiver waits.
@@ -176,33 +163,6 @@ impl Inbox {
     pub(crate) fn has_had_two_lanes(&self) -> bool {
         // Relaxed: it is written before the second lane rings, so whatever orders that ring orders this, too.
         self.has_had_two_lanes.load(Relaxed)
-    }
-
-    /// Whether a thread that must make no system call may write or read the inbox.
-    pub(crate) fn serves_spinning(&self) -> bool {
-        // Relaxed: it only chooses between ways to wait.
-        self.serves_spinning.load(Relaxed)
-    }
-
-    pub(crate) fn set_serves_spinning(&self) {
-        // Relaxed: see above.
-        self.serves_spinning.store(true, Relaxed);
-    }
-
-    /// From now on, only a broadcast waits for a free entry. The capacities of the lanes bound the overflow queue.
-    pub(crate) fn allow_overflow(&self) {
-        // Relaxed: it is set before the first message is sent, and a pass acquires it with that message.
-        self.allows_overflow.store(true, Relaxed);
-    }
-
-    pub(crate) fn allows_overflow(&self) -> bool {
-        // Relaxed: see above.
-        self.allows_overflow.load(Relaxed)
-    }
-
-    fn lock_overflow(&self) -> Guard<'_, VecDeque<Run>> {
-        // No thread may park there: a spinning one would have to wake it.
-        if self.serves_spinning() { lock_spinning(&self.overflow) } else { self.overflow.lock() }
     }
 
     /// Closes the inbox: no source is left, and nothing more will be handed out.
@@ -227,18 +187,16 @@ impl Inbox {
         self.park_count.load(ord!("inbox.sleeps.read", Acquire))
     }
 
-    /// Notes that the dispatcher has added the inbox, under this index and at this clock.
-    pub(crate) fn set_destination(&self, id: u32, seq: u64) {
+    /// Notes that the inbox has this index in its shard.
+    pub(crate) fn set_destination(&self, id: u32) {
         // Relaxed: only the dispatcher reads it, under its lock.
         self.destination_id.store(id, Relaxed);
-        // Relaxed: no other data depends on it.
-        self.joined_at.store(seq, Relaxed);
     }
 
-    /// Notes that the inbox has moved to another shard, where it has this index.
-    pub(crate) fn move_destination(&self, id: u32) {
-        // Relaxed: see `set_destination`.
-        self.destination_id.store(id, Relaxed);
+    /// Notes that the receiver has joined at this clock.
+    pub(crate) fn set_joined_at(&self, seq: u64) {
+        // Relaxed: no other data depends on it.
+        self.joined_at.store(seq, Relaxed);
     }
 
     /// Notes that the dispatcher has forgotten the inbox.
@@ -256,7 +214,7 @@ impl Inbox {
 
     /// Returns the clock when the dispatcher added the inbox, if it has.
     pub(crate) fn joined_at(&self) -> Option<u64> {
-        // Relaxed: see `set_destination`.
+        // Relaxed: see `set_joined_at`.
         Some(self.joined_at.load(Relaxed)).filter(|&at| at != NOT_JOINED)
     }
 
@@ -271,8 +229,13 @@ impl Inbox {
     /// Returns the last sequence number that was handed to the receiver. It covers everything that the caller has
     /// read as handed out.
     pub(crate) fn last_seq(&self) -> u64 {
+        self.last_message_seq().max(self.notices.last_seq())
+    }
+
+    /// Returns the [last sequence number](Self::last_seq) that is not that of a notice.
+    pub(crate) fn last_message_seq(&self) -> u64 {
         // Relaxed: acquired with the floor.
-        self.last_seq.load(Relaxed).max(self.notices.last_seq())
+        self.last_seq.load(Relaxed)
     }
 }
 
@@ -283,44 +246,55 @@ pub(crate) struct InboxWriter {
     tail: u64,
     /// Entries below may be written. An old value is too low, never too high.
     limit: u64,
-    /// How many runs of the overflow queue are skippable, and not lost yet.
-    skippable: usize,
 }
 
 impl InboxWriter {
     pub(crate) fn new(inbox: Arc<Inbox>) -> Self {
         let limit = inbox.entries.len() as u64;
-        Self { inbox, tail: 0, limit, skippable: 0 }
+        Self { inbox, tail: 0, limit }
     }
 
     pub(crate) fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
     }
 
-    /// Returns how many entries are free. Reads the receiver's head if they seem to be fewer than `least`.
+    /// Hands out a run.
     #[inline]
-    pub(crate) fn free_entries(&mut self, least: u64) -> u64 {
-        // Relaxed: only the receiver empties the queue, and every entry that is written after that is younger than the
-        // queue's runs. A late "not empty" makes a lane wait, and then the receiver requests a pass.
-        if self.inbox.has_overflow.load(Relaxed) {
-            return 0;
+    pub(crate) fn push(&mut self, run: Run) {
+        self.push_as(run, Queued::Run(run));
+    }
+
+    /// Hands out a run. `queued` stands for it if it has to go to the overflow queue.
+    #[inline(always)]
+    fn push_as(&mut self, run: Run, queued: Queued) {
+        if self.has_free_entry() {
+            self.write(run);
+        } else {
+            self.push_overflow(queued);
         }
-        if self.limit - self.tail < least {
+        if let Some(last) = run.last_seq() {
+            self.inbox.set_last_seq(last);
+        }
+    }
+
+    /// Whether the next run may go to the ring. Reads the receiver's head only if the ring seems full.
+    #[inline]
+    fn has_free_entry(&mut self) -> bool {
+        // Relaxed: only the receiver empties the queue, and every entry that is written after that is younger than the
+        // queue's runs.
+        if self.inbox.overflow_len.load(Relaxed) > 0 {
+            return false;
+        }
+        if self.tail == self.limit {
             // Acquire: pairs with `InboxReader::next`: the receiver has read the entries that are written next.
             let head = self.inbox.head.load(ord!("inbox.head.read", Acquire));
             self.limit = head + self.inbox.entries.len() as u64;
         }
-        self.limit - self.tail
+        self.tail < self.limit
     }
 
-    /// Returns how many entries there are beyond the capacity: one for broadcasts, in an inbox of capacity 1.
-    pub(crate) fn reserved(&self) -> u64 {
-        (self.inbox.entries.len() - self.inbox.capacity) as u64
-    }
-
-    /// Writes an entry. One must be [free](Self::free_entries).
-    pub(crate) fn write(&mut self, run: Run) {
-        debug_assert!(self.tail < self.limit, "no free entry");
+    #[inline]
+    fn write(&mut self, run: Run) {
         let (entry, lap) = entry_at(&self.inbox.entries, self.tail);
         // Relaxed: the last store releases it.
         entry.first_seq.store(run.first_seq, Relaxed);
@@ -336,42 +310,30 @@ impl InboxWriter {
         // Release: pairs with `InboxReader::next`. Passes on the slots of the run, too.
         entry.run.store(word, ord!("inbox.entry.publish", Release));
         self.tail += 1;
-        if let Some(last) = run.last_seq() {
-            self.inbox.set_last_seq(last);
-        }
     }
 
-    /// Appends a run to the overflow queue. From now on, no entry is [free](Self::free_entries) until the receiver has
-    /// taken the queue.
-    pub(crate) fn push_overflow(&mut self, run: Run) {
-        let mut overflow = self.inbox.lock_overflow();
-        if overflow.is_empty() {
-            self.skippable = 0;
+    #[inline(never)]
+    fn push_overflow(&self, queued: Queued) {
+        let Overflow { queue, skippable, .. } = &mut *self.inbox.lock_overflow();
+        if let Some(lanes) = skippable {
+            if let Queued::Skippable(run) = queued {
+                lanes.note_run(run);
+            }
+            lanes.compact_if_due(queue, &self.inbox.notices);
         }
-        if run.can_be_lost() {
-            self.skippable = self.inbox.lose_oldest(&mut overflow, self.skippable) + 1;
-        }
-        if let Some(last) = run.last_seq() {
-            self.inbox.set_last_seq(last);
-        }
-        overflow.push_back(run);
+        queue.push_back(queued);
         // Release: pairs with `InboxReader::has_overflow`: the look at the ring that follows finds what is older. (The
         // lock passes on the slots of the run.)
-        self.inbox.has_overflow.store(true, ord!("inbox.overflow.publish", Release));
+        self.inbox.overflow_len.store(queue.len(), ord!("inbox.overflow.publish", Release));
     }
 
-    /// Asks the receiver to request a pass when it has freed an entry. The caller then has to check again whether one
-    /// is free.
-    pub(crate) fn request_capacity(&mut self) {
-        // Relaxed: if it is still set, no head was published since it was set, and the earlier fence is enough.
-        if !self.inbox.capacity_requested.load(Relaxed) {
-            // Relaxed: the fence orders it. By swap, since the receiver swaps it, too.
-            self.inbox.capacity_requested.swap(true, Relaxed);
-            // Pairs with the fence in `InboxReader::take_capacity_request`: it sees the request, or we see its head.
-            fence!("inbox.waited.core", SeqCst);
-        }
-        // Reads the head again.
-        self.free_entries(u64::MAX);
+    /// Returns the runs of the ring that the receiver has not read, and maybe some that it has.
+    fn unread_newest_first(&self) -> impl Iterator<Item = Run> {
+        // Relaxed, both: an old head adds runs that were read, and this end has written the entries.
+        (self.inbox.head.load(Relaxed)..self.tail).rev().map(|position| {
+            let entry = entry_at(&self.inbox.entries, position).0;
+            entry.read(entry.run.load(Relaxed))
+        })
     }
 }
 
@@ -400,10 +362,12 @@ impl InboxReader {
     #[inline(always)]
     pub(crate) fn has_next(&self) -> bool {
         let (entry, lap) = entry_at(&self.entries, self.head);
-        let Inbox { has_overflow, notices, .. } = &*self.inbox;
+        let Inbox { overflow_len, notices, .. } = &*self.inbox;
         // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
         // passed a barrier.
-        (entry.run.load(Relaxed) & LAP == lap) | has_overflow.load(Relaxed) | notices.has_any()
+        (entry.run.load(Relaxed) & LAP == lap)
+            | (overflow_len.load(Relaxed) > 0)
+            | notices.has_any()
     }
 
     /// Has the processor fetch the words that the fast path needs.
@@ -412,30 +376,20 @@ impl InboxReader {
         prefetch(&raw const self.inbox.last_seq);
     }
 
-    /// Reads the next run, and frees its entry. Also returns whether a lane waited for that: then the caller has to
-    /// request a pass.
+    /// Reads the next run, and frees its entry.
     #[inline]
-    pub(crate) fn next(&mut self) -> Option<(Run, bool)> {
+    pub(crate) fn next(&mut self) -> Option<Run> {
         let (entry, lap) = entry_at(&self.entries, self.head);
         // Acquire: pairs with `InboxWriter::write`.
         let word = entry.run.load(ord!("inbox.entry.read", Acquire));
         if word & LAP != lap {
             return None;
         }
-        let run = Run {
-            key: ((word & KEY_MASK) >> KEY_SHIFT) as u32,
-            len: (word & LEN_MASK) as u32,
-            // Relaxed: written before the word that was just read with Acquire.
-            first_seq: entry.first_seq.load(Relaxed),
-            // Relaxed: see above.
-            mask: if word & MASKED != 0 { entry.mask.load(Relaxed) } else { 0 },
-            last: word & LAST != 0,
-            is_skippable: false,
-        };
+        let run = entry.read(word);
         self.head += 1;
-        // Release: pairs with `InboxWriter::free_entries`: the entry was read before it is written again.
+        // Release: pairs with `InboxWriter::has_free_entry`: the entry was read before it is written again.
         self.inbox.head.store(self.head, ord!("inbox.head.publish", Release));
-        Some((run, self.take_capacity_request()))
+        Some(run)
     }
 
     /// Notes that the receiver has set `NEEDS_PASS` on its lanes.
@@ -450,30 +404,9 @@ impl InboxReader {
         self.park_count
     }
 
-    /// Clears the request for a free entry, after one was freed. True if there was a request.
-    fn take_capacity_request(&self) -> bool {
-        // Pairs with the fence in `InboxWriter::request_capacity`.
-        fence!("inbox.waited.receiver", SeqCst);
-        // Relaxed: the fence orders it. Read first: a swap would take the cache line from the dispatcher each time.
-        self.inbox.capacity_requested.load(Relaxed)
-            && self.inbox.capacity_requested.swap(false, Relaxed)
-    }
-
-    /// Whether the overflow queue has a run. The receiver must read all entries of the ring before it takes the queue.
+    /// Whether the overflow queue has a run. The receiver must read all entries of the ring before it takes one.
     pub(crate) fn has_overflow(&self) -> bool {
         // Acquire: the look that follows finds the entries that were written before the queue was filled.
-        self.inbox.has_overflow.load(ord!("inbox.overflow.look", Acquire))
-    }
-
-    /// Exchanges the overflow queue for an empty one. Returns whether a lane waited for that: then the caller has to
-    /// request a pass.
-    pub(crate) fn take_overflow(&self, empty: &mut VecDeque<Run>) -> bool {
-        let mut overflow = self.inbox.lock_overflow();
-        std::mem::swap(&mut *overflow, empty);
-        // Relaxed: under the lock. A run that is pushed after the ring has free entries again is taken another time,
-        // later than the entries that were written meanwhile.
-        self.inbox.has_overflow.store(false, Relaxed);
-        drop(overflow);
-        self.take_capacity_request()
+        self.inbox.overflow_len.load(ord!("inbox.overflow.look", Acquire)) > 0
     }
 }

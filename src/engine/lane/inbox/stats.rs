@@ -1,11 +1,10 @@
 //! What reports say about an inbox, read from the words that the dispatcher and the receiver share anyway.
 
-use super::{Inbox, LAP, LEN_MASK, MASKED, entry_at};
+use super::{Inbox, LAP, LEN_MASK, MASKED, Queued, entry_at};
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {
-    /// Returns how many entries wait to be read, and the capacity. The entry reserved for broadcasts counts as the
-    /// last.
+    /// Returns how many entries wait to be read, and how many the ring holds. A backlog raises the second, too.
     pub(crate) fn occupancy(&self) -> (usize, usize) {
         // Relaxed: a report.
         let head = self.head.load(Relaxed);
@@ -19,11 +18,18 @@ impl Inbox {
                 beyond = middle;
             }
         }
-        (len.min(self.capacity), self.capacity)
+        // Relaxed: a report.
+        len += self.overflow_len.load(Relaxed);
+        (len, self.entries.len().max(len))
     }
 
     /// Returns the sequence number of the first message in an entry that was not read.
     pub(crate) fn first_unread_seq(&self) -> Option<u64> {
+        self.first_seq_in_ring()
+            .or_else(|| self.lock_overflow().queue.iter().find_map(Queued::first_seq))
+    }
+
+    fn first_seq_in_ring(&self) -> Option<u64> {
         // Relaxed: a report.
         let head = self.head.load(Relaxed);
         let written =

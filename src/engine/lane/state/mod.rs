@@ -13,8 +13,9 @@
 //!
 //! `assigned` can pass a message that is never read, since its receiver has left. `head` never passes `tail`.
 //!
-//! [`stall`] has what the sender may wait for, and wakes it.
+//! [`stall`] has what the sender may wait for, and wakes it. [`bell`] wakes the receiver.
 
+mod bell;
 pub(super) mod stall;
 
 use std::sync::OnceLock;
@@ -28,8 +29,8 @@ use super::tally::Tally;
 use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use crate::sync::{Arc, Ordering::Relaxed, count_read, prefetch};
-use stall::{SenderWaits, StallCount};
+use crate::sync::{Arc, Count, Ordering::Relaxed, count_read, prefetch};
+use stall::SenderWaits;
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
 const ENDED: u64 = 1 << 63;
@@ -57,13 +58,14 @@ pub(crate) struct LaneState {
     reserved: AtomicU64,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
-    pub(crate) stalls: StallCount,
+    /// How often the sender had to wait for a free slot. Only reports read it.
+    pub(crate) stalls: Count,
     pub(super) receiver: ReceiverLine,
     /// The receiver reads it after each new head. Beside the head, that load would wait for a sender's look.
     sender_waits: SenderWaits,
     /// Names the receiver in traces, if there is only one.
     pub(crate) receiver_label: LabelCell,
-    /// Of a lane to a group with an owner, and of the log of an outbox that has added such a group.
+    /// Of a lane to a group with an owner.
     pub(crate) tally: OnceLock<Arc<Tally>>,
     /// Made with the first message that has a key for its receiver.
     pub(super) keys: OnceLock<Keys>,
@@ -128,7 +130,7 @@ impl LaneState {
             is_listed: AtomicBool::new(false),
             reserved: AtomicU64::new(0),
             end: AtomicU64::new(NO_POSITION),
-            stalls: StallCount::default(),
+            stalls: Count::default(),
             receiver: ReceiverLine::default(),
             sender_waits: SenderWaits::default(),
             receiver_label: LabelCell::default(),
@@ -147,19 +149,6 @@ impl LaneState {
     #[inline]
     pub(crate) fn waits(&self) -> &SenderWaits {
         &self.sender_waits
-    }
-
-    /// Gives a new lane a bit in the doorbell of its receiver, if there is one for its key.
-    pub(crate) fn connect_bell(&self, receiver: &Arc<Parker>, key: u32) {
-        if receiver.doorbell.reserve(key) && self.sender.bell.set((receiver.clone(), key)).is_ok() {
-            self.request_fences();
-        }
-    }
-
-    /// Whether the lane has a bit in the doorbell of its receiver.
-    #[inline]
-    pub(crate) fn has_bell(&self) -> bool {
-        self.sender.bell.get().is_some()
     }
 
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
@@ -197,23 +186,6 @@ impl LaneState {
         fence!("lane.attention.fence", SeqCst);
         // Relaxed: the fence orders it.
         self.sender.flags.load(Relaxed) & !NEEDS_FENCE
-    }
-
-    /// Sets the lane's bit in the doorbell, if it has one. Runs no user code.
-    #[inline]
-    pub(crate) fn ring(&self) {
-        self.sender.bell.get().inspect(|(receiver, key)| receiver.doorbell.ring(*key));
-    }
-
-    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring).
-    #[inline(always)]
-    pub(crate) fn wake_receiver(&self) {
-        let Some((receiver, _)) = self.sender.bell.get() else { return };
-        // Pairs with the fence of a receiver that parks: it sees our tail and our bit, or we see its waiter.
-        fence_after_write!("doorbell.fence");
-        if receiver.has_waiter() {
-            receiver.wake();
-        }
     }
 
     /// Promises that the forwarder will send no message with a sequence number up to `seq`.

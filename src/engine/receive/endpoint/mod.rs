@@ -9,14 +9,19 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 //!
-//! [`report`] has what the endpoint says about the receiver. [`watch`] is its list of the lanes without a bell.
+//! [`incoming`] is an entry of the table. [`report`] has what the endpoint says about the receiver, and [`jobs`] what
+//! the workers of a shared one are doing. [`watch`] is its list of the lanes without a bell.
 
+mod incoming;
+mod jobs;
 mod report;
 mod watch;
 
+pub(crate) use incoming::IncomingLane;
+pub(super) use jobs::{Jobs, Worker};
 pub(super) use watch::Watch;
 
-use std::sync::Weak;
+use std::sync::{OnceLock, Weak};
 
 use slab::Slab;
 
@@ -25,22 +30,11 @@ use crate::engine::board::Change;
 use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    AnyLane, ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneCounts, LaneState, Notice, NoticeKeys,
-    PendingNotice, Producer, SubscriberCursor,
+    ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneState, Notice, NoticeKeys, PendingNotice, Producer,
 };
 use crate::engine::trace::Label;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, unique_id};
-
-/// The memory of a table with at most so many entries is kept for later ones.
-const ENTRIES_KEPT: usize = 256;
-
-/// Frees the memory of an empty table that was large.
-fn free_if_empty<E>(table: &mut Slab<E>) {
-    if table.is_empty() && table.capacity() > ENTRIES_KEPT {
-        *table = Slab::new();
-    }
-}
+use crate::sync::{Arc, ENTRIES_KEPT, Mutex, Ordering::Relaxed, shrink_table, unique_id};
 
 /// What a receiver is made with. A group keeps that for its subscribers.
 #[derive(Clone, Copy, Debug)]
@@ -85,47 +79,18 @@ pub(crate) struct Endpoint {
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
     passed_on: AtomicU64,
+    /// For a shared receiver whose progress the program has asked for.
+    pub(super) jobs: OnceLock<Box<Jobs>>,
+}
+
+/// A group, as its members know it.
+pub(crate) trait AnyGroup: Send + Sync {
+    /// The receiver of a member was dropped.
+    fn note_dropped_member(&self);
 }
 
 /// In `passed_on`: each message reaches its caller when it is received.
 const NOT_SHARED: u64 = u64::MAX;
-
-/// A lane to a receiver, with the receiver's cursor if the lane has several readers.
-#[derive(Clone)]
-pub(crate) struct IncomingLane {
-    pub(crate) lane: Arc<dyn AnyLane>,
-    pub(crate) cursor: Option<Arc<SubscriberCursor>>,
-}
-
-impl IncomingLane {
-    fn has_bell(&self) -> bool {
-        self.lane.state().has_bell()
-    }
-
-    /// Whether the lane has ended, or has a message that the receiver has not read.
-    fn has_news(&self) -> bool {
-        self.lane.state().has_news(self.cursor.as_deref())
-    }
-
-    /// Whether the lane has a message for this receiver that no pass has handed out.
-    fn has_unassigned(&self) -> bool {
-        let (state, end) =
-            (self.lane.state(), self.cursor.as_ref().map_or(u64::MAX, |it| it.end()));
-        state.assigned() < state.published().0.min(end)
-    }
-
-    /// Whether the lane has messages, and the dispatcher has yet to add this receiver to its readers.
-    fn is_joining(&self) -> bool {
-        let is_joining = self.cursor.as_ref().is_some_and(|cursor| cursor.is_joining());
-        is_joining && self.lane.state().published().0 > 0
-    }
-
-    /// How many messages were sent on the lane to this receiver, got a sequence number, and were received.
-    pub(crate) fn counts(&self) -> LaneCounts {
-        let counts = self.lane.state().counts();
-        self.cursor.as_ref().map_or(counts, |cursor| cursor.counts(counts))
-    }
-}
 
 struct EndpointState {
     /// The receiver was dropped and has taken the lanes.
@@ -142,6 +107,10 @@ struct EndpointState {
     past_stalls: u64,
     /// Where the receiver publishes its progress, if it does.
     progress: Option<Arc<ProgressCell>>,
+    /// The program has asked for that progress, and not only the engine or a node.
+    is_progress_public: bool,
+    /// The groups that the receiver has joined.
+    groups: Vec<Weak<dyn AnyGroup>>,
     /// The receiver is a stage, which ends early if a group removes it.
     is_stage: bool,
     /// The receiver belongs to a node, and its unread messages are no backlog of the program.
@@ -170,10 +139,15 @@ impl Endpoint {
             past_received: 0,
             past_stalls: 0,
             progress: None,
+            is_progress_public: false,
+            groups: Vec::new(),
             is_stage: false,
             is_internal: false,
         });
         let inbox = shard.engine.place_inbox(Inbox::new(inbox, skips));
+        if prefaults {
+            inbox.preallocate();
+        }
         let (shard, forwarded) = (Arc::downgrade(shard), ForwardedSeqs::default());
         let (id, missed) = (unique_id(), AtomicU64::new(0));
         let label = Label::new(name.as_deref(), id);
@@ -191,12 +165,32 @@ impl Endpoint {
             generation: AtomicU64::new(0),
             missed,
             passed_on,
+            jobs: OnceLock::new(),
         })
     }
 
     /// From now on, the receiver publishes its progress in `cell`.
     pub(super) fn set_progress(&self, cell: &Arc<ProgressCell>) {
         self.state.lock().progress = Some(cell.clone());
+    }
+
+    /// From now on, a close reports it if the receiver has not handled all that it has received.
+    pub(super) fn set_progress_public(&self) {
+        self.state.lock().is_progress_public = true;
+    }
+
+    /// The receiver joins a group, which it has to tell of its drop.
+    pub(crate) fn add_group(&self, group: Weak<dyn AnyGroup>) {
+        let groups = &mut self.state.lock().groups;
+        groups.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&group));
+        groups.reserve_exact(1);
+        groups.push(group);
+    }
+
+    /// Tells the groups that the receiver was dropped.
+    pub(super) fn leave_groups(&self) {
+        let groups = std::mem::take(&mut self.state.lock().groups);
+        groups.iter().filter_map(Weak::upgrade).for_each(|group| group.note_dropped_member());
     }
 
     /// From now on, the receiver is a stage.
@@ -250,7 +244,12 @@ impl Endpoint {
         if wants_bell {
             incoming.lane.state().connect_bell(self.inbox.parker(), key);
         }
+        // The sweeper's note of a first message is an allocation.
+        if incoming.has_bell() && !self.prefaults {
+            incoming.lane.state().set_new();
+        }
         state.lanes_without_bell += usize::from(!incoming.has_bell());
+        self.inbox.add_lane(key, incoming.lane.capacity(), incoming.cursor.as_ref());
         state.lanes.insert(incoming);
         Ok(key)
     }
@@ -259,10 +258,13 @@ impl Endpoint {
     pub(crate) fn remove_lane(&self, key: u32) {
         let mut state = self.state.lock();
         let lane = state.lanes.try_remove(key as usize);
-        state.past_received += lane.as_ref().map_or(0, |lane| lane.counts().received);
-        state.past_stalls += lane.as_ref().map_or(0, |lane| lane.lane.state().stalls.read().0);
-        state.lanes_without_bell -= usize::from(lane.as_ref().is_some_and(|it| !it.has_bell()));
-        free_if_empty(&mut state.lanes);
+        if let Some(incoming) = &lane {
+            state.past_received += incoming.counts().received;
+            state.past_stalls += incoming.lane.state().stalls.get();
+            state.lanes_without_bell -= usize::from(!incoming.has_bell());
+            self.inbox.remove_lane(key, incoming.lane.capacity());
+        }
+        shrink_table(&mut state.lanes);
         self.increment_generation();
         drop(state);
         // Outside the lock: this may be the last owner, and drop messages.
@@ -271,19 +273,8 @@ impl Endpoint {
 
     /// Frees the ended lanes of which a skipping member has lost each message. That can drop messages.
     pub(crate) fn release_lost_lanes(&self) {
-        let state = self.state.lock();
-        let keys = self.inbox.detach_lost_lanes(|run| {
-            let Some(IncomingLane { lane, cursor: Some(cursor) }) =
-                state.lanes.get(run.key as usize)
-            else {
-                return false;
-            };
-            cursor.start() + u64::from(run.len) == lane.state().assigned().min(cursor.end())
-        });
-        keys.iter().flat_map(|&key| &state.lanes[key as usize].cursor).for_each(|it| it.finish());
-        drop(state);
-        for key in keys {
-            // The caller is adding another lane, and a panic of these destructors is not its own.
+        for key in self.inbox.take_lost_lanes() {
+            // The caller has not asked for these messages, so a panic of their destructors is not its own.
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.remove_lane(key))).ok();
         }
     }
@@ -347,7 +338,7 @@ impl Endpoint {
         let mut state = self.state.lock();
         state.has_left = true;
         let held = self.held(&state);
-        let lanes = state.lanes.drain().collect();
+        let lanes = std::mem::take(&mut state.lanes).into_iter().map(|(_, lane)| lane).collect();
         drop(state);
         self.forwarded.clear();
         (lanes, held)
@@ -355,14 +346,25 @@ impl Endpoint {
 
     /// The receiver is shared from now on. A message counts as unread until it is [passed on](Self::pass_on).
     pub(super) fn share(&self) {
+        let state = self.state.lock();
+        let received = state.received();
         // Relaxed: a count.
-        self.passed_on.store(self.state.lock().received(), Relaxed);
+        self.passed_on.store(received, Relaxed);
+        if state.is_progress_public {
+            self.jobs.get_or_init(|| Box::new(Jobs::new(received)));
+        }
     }
 
     /// A message of a shared receiver has reached a caller. Calls of this do not overlap.
     pub(super) fn pass_on(&self) {
         // Relaxed, both: a count, which the lock of the work queue orders.
         self.passed_on.store(self.passed_on.load(Relaxed) + 1, Relaxed);
+    }
+
+    /// A message of a shared receiver is lost, because its `clone` has panicked.
+    pub(super) fn pass_on_panic(&self) {
+        self.pass_on();
+        self.jobs.get().inspect(|jobs| jobs.finish_lost());
     }
 
     /// How many messages a shared receiver has taken out of its lanes, and has not passed on.
@@ -454,7 +456,7 @@ impl NoticeKeys for Endpoint {
     fn release_notice_key(&self, key: u32) {
         let mut state = self.state.lock();
         let pending_notice = state.notices.try_remove(key as usize);
-        free_if_empty(&mut state.notices);
+        shrink_table(&mut state.notices);
         self.increment_generation();
         if state.notices.is_empty() {
             self.inbox.notices.set_capacity(0, ENTRIES_KEPT);

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use super::Endpoint;
-use crate::engine::board::{AnyReceiver, ReceiverStats};
+use super::{Endpoint, EndpointState};
+use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
 use crate::engine::lane::TargetLog;
 use crate::engine::receive::progress::ProgressCell;
-use crate::engine::trace::Label;
 use crate::sync::{Arc, Ordering::Relaxed};
 
 impl Endpoint {
@@ -19,17 +18,24 @@ impl Endpoint {
     pub(crate) fn is_internal(&self) -> bool {
         self.state.lock().is_internal
     }
+
+    /// Whether a worker of a shared receiver has not finished its job. None if the receiver counts no jobs: then its
+    /// progress decides.
+    fn has_open_job(&self) -> Option<bool> {
+        // Relaxed: the caller has found that the receiver holds no message, so this count has them all.
+        self.jobs.get().map(|jobs| jobs.finished() < self.passed_on.load(Relaxed))
+    }
+}
+
+impl EndpointState {
+    /// Returns the receiver's progress if there is a `Progress` of it. Then a message counts only when it is handled.
+    fn watched_progress(&self) -> Option<&Arc<ProgressCell>> {
+        // The endpoint and the receiver own one reference each.
+        self.progress.as_ref().filter(|cell| Arc::strong_count(cell) > 2)
+    }
 }
 
 impl AnyReceiver for Endpoint {
-    fn inbox_id(&self) -> usize {
-        self.inbox.id()
-    }
-
-    fn label(&self) -> Label {
-        self.label.clone()
-    }
-
     fn is_drained(&self) -> bool {
         let state = self.state.lock();
         if state.has_left {
@@ -38,14 +44,18 @@ impl AnyReceiver for Endpoint {
         if state.is_internal {
             return true;
         }
-        // The endpoint and the receiver own one reference each. A third one is a `Progress`: then a message counts only
-        // when it is handled.
-        let is_watched = |cell: &&Arc<ProgressCell>| Arc::strong_count(cell) > 2;
-        let watched = || state.progress.as_ref().filter(is_watched);
-        let is_done = || watched().is_none_or(|cell| cell.is_caught_up());
+        let is_done =
+            |cell: &Arc<ProgressCell>| !self.has_open_job().unwrap_or_else(|| !cell.is_caught_up());
         state.lanes.iter().all(|(_, incoming)| incoming.counts().depth() == 0)
             && self.held(&state) == 0
-            && is_done()
+            && state.watched_progress().is_none_or(is_done)
+    }
+
+    fn unfinished_id(&self) -> Option<u64> {
+        let state = self.state.lock();
+        let cell =
+            state.watched_progress().filter(|_| state.is_progress_public && !state.has_left)?;
+        self.has_open_job().unwrap_or_else(|| cell.has_unhandled_message()).then_some(self.id)
     }
 
     #[cold]
@@ -88,16 +98,15 @@ impl AnyReceiver for Endpoint {
         };
         for (_, incoming) in &state.lanes {
             let lane = &incoming.lane;
-            let (stalls, waits_for) = lane.state().stalls.read();
-            let waits_for = waits_for.map(|inbox| (inbox, inbox == self.inbox.id()));
-            stats.add_lane(
-                incoming.counts(),
-                stalls,
-                waits_for,
-                lane.capacity(),
-                lane.target_log().and_then(|log| outbox_index(log)),
-                self.forwarded.passed_by(lane.state()).map(Seq::new),
-            );
+            stats.add_lane(LaneReport {
+                counts: incoming.counts(),
+                id: Arc::as_ptr(lane.state()).addr(),
+                blocks: incoming.cursor.as_ref().is_none_or(|cursor| cursor.applies_backpressure()),
+                stalls: lane.state().stalls.get(),
+                capacity: lane.capacity(),
+                outbox: lane.target_log().and_then(|log| outbox_index(log)),
+                passed: self.forwarded.passed_by(lane.state()).map(Seq::new),
+            });
         }
         let is_internal = state.is_internal;
         drop(state);

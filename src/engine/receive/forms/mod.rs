@@ -62,9 +62,6 @@ pub(super) trait Reader {
     /// Whether it is certain that a pass can find no message, notice or end. Takes no lock, unless lanes have changed.
     fn is_quiet(&mut self) -> bool;
 
-    /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
-    fn has_unblocked_lane(&mut self) -> bool;
-
     /// Whether the reader, or one of its inputs, is behind other receivers.
     fn is_behind(&self) -> bool;
 

@@ -139,15 +139,9 @@ impl Waiter {
         reader: &mut R,
         find: impl Fn(&mut R) -> Option<Next>,
     ) -> Option<Next> {
-        loop {
-            self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
-            reader.note(CallStep::HasRunPass);
-            let found = find(reader);
-            // The pass may have filled the inbox with runs that have no message, such as the end of a lane.
-            if found.is_some() || !reader.has_unblocked_lane() {
-                return found;
-            }
-        }
+        self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
+        reader.note(CallStep::HasRunPass);
+        find(reader)
     }
 
     /// Waits until there is a message.

@@ -38,9 +38,6 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// See [`Reader::is_quiet`].
     fn is_quiet(&mut self) -> bool;
 
-    /// See [`Reader::has_unblocked_lane`].
-    fn has_unblocked_lane(&mut self) -> bool;
-
     /// Takes the message that [`peek`](Self::peek) has found.
     fn take(&mut self) -> Option<(Seq, M)>;
 
@@ -148,10 +145,6 @@ where
 
     fn is_quiet(&mut self) -> bool {
         self.receiver.events.is_quiet()
-    }
-
-    fn has_unblocked_lane(&mut self) -> bool {
-        self.receiver.events.has_unblocked_lane()
     }
 
     // In `take_ready`, the code for clones and dependencies would slow down each plain message.

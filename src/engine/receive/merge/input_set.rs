@@ -206,11 +206,6 @@ impl<M: 'static> InputSet<M> {
         self.heads.is_empty() && self.states_mut().all(|state| state.input.is_quiet())
     }
 
-    /// Whether a look since the last call has freed an inbox entry for which a lane was waiting.
-    pub(super) fn has_unblocked_lane(&mut self) -> bool {
-        self.states_mut().fold(false, |any, state| any | state.input.has_unblocked_lane())
-    }
-
     /// Takes the next message, after [`select`](Self::select) has returned `Ready`.
     pub(super) fn take(&mut self) -> Option<(Seq, M)> {
         self.inputs[self.current?].input.take()

@@ -17,7 +17,7 @@ pub(in crate::engine::receive) struct MergeReader<M> {
     pub(super) last_seq: Seq,
     /// The highest result of [`caught_up_to`](Self::caught_up_to), also of the parts of this merge.
     pub(super) caught_up: Seq,
-    /// All receivers had closed when the merge returned the last clock, so it returns no further clock.
+    /// The merge has returned the end, or the last clock before it. So it returns no further clock.
     pub(super) last_clock_returned: bool,
 }
 
@@ -115,7 +115,10 @@ impl<M: 'static> Reader for MergeReader<M> {
             Selection::Ready => Some(Next::Message),
             Selection::Notice => Some(Next::Notice),
             Selection::Empty | Selection::Blocked => None,
-            Selection::Closed => Some(Next::Closed),
+            Selection::Closed => {
+                self.last_clock_returned = true;
+                Some(Next::Closed)
+            }
         }
     }
 
@@ -158,10 +161,6 @@ impl<M: 'static> Reader for MergeReader<M> {
 
     fn is_quiet(&mut self) -> bool {
         self.inputs.are_quiet()
-    }
-
-    fn has_unblocked_lane(&mut self) -> bool {
-        self.inputs.has_unblocked_lane()
     }
 
     fn is_behind(&self) -> bool {

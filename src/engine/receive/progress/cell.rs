@@ -176,6 +176,11 @@ impl ProgressCell {
         self.handled() >= given || self.early_end().is_some()
     }
 
+    /// Whether the receiver was given a message that it has not handled, and can still handle.
+    pub(crate) fn has_unhandled_message(&self) -> bool {
+        self.handled() < self.inbox.last_message_seq() && self.early_end().is_none()
+    }
+
     /// The receiver has found this message and not handled it; with 0, it has found none.
     pub(crate) fn set_next(&self, next: u64) {
         // Relaxed: for statistics.

@@ -374,6 +374,12 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn progress(&mut self) -> Progress {
+        self.endpoint.set_progress_public();
+        self.internal_progress()
+    }
+
+    /// Returns the [progress](Self::progress) for a layer of this crate. The report of a close does not depend on it.
+    pub(crate) fn internal_progress(&mut self) -> Progress {
         let Self { shard, endpoint, events, .. } = self;
         let last_seq = events.last_seq();
         let dependencies = events.dependencies.get_or_insert_default();

@@ -20,11 +20,9 @@ impl<T: Send + 'static> Receiver<T> {
 
     /// Lets senders [recall](crate::Sender::recall) messages. The receiver has received nothing yet.
     ///
-    /// The receiver reports to `activity`. Its inbox never makes a sender wait for a sequence number, since that sender
-    /// could not recall meanwhile.
+    /// The receiver reports to `activity`.
     pub(crate) fn allow_recalls(&mut self, activity: Arc<Activity>) {
         self.events.dependencies.get_or_insert_default().activity = Some(activity);
-        self.endpoint.inbox.allow_overflow();
     }
 
     /// From now on only [`finish`](Self::finish) moves the progress. Returns false if the receiver publishes none.

@@ -17,18 +17,16 @@ mod pacing;
 mod run_seqs;
 mod wake_ups;
 
-use std::collections::VecDeque;
-
 use super::endpoint::{Endpoint, IncomingLane, Watch};
 use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, PendingNotice, Run,
-    SenderFences,
+    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, PendingNotice, Queued, Run,
+    SenderFences, TakenRuns,
 };
 use crate::engine::wait::{Parker, RungKeys};
-use crate::sync::{Arc, Local, Mechanism};
+use crate::sync::{Arc, Local, Mechanism, is_sparse, shrink_list};
 use gaps::Gap;
 use key_set::KeySet;
 use run_seqs::RunSeqs;
@@ -59,9 +57,7 @@ pub(super) struct RunReader<T> {
     is_one_by_one: bool,
     /// The receiver has parked since it last took a single message of [another lane](Self::take_from_rung_lane).
     was_parked: bool,
-    /// A look has freed an inbox entry for which a lane was waiting.
-    pub(super) has_unblocked_lane: bool,
-    /// Set before the first use of `notice` or `overflow`. Most receivers never read the cache lines of those two.
+    /// Set before the first use of `notice` or `taken`. Most receivers never read the cache lines of those two.
     may_hold_back: bool,
     /// A blocking call [pauses](pacing) before it looks for the next run.
     is_pause_due: bool,
@@ -77,8 +73,8 @@ pub(super) struct RunReader<T> {
 
     /// The notice that comes next, and its sequence number.
     notice: Option<(u64, NextNotice)>,
-    /// The runs that were taken from the inbox and not read yet: its overflow queue, or a run behind a notice.
-    overflow: VecDeque<Run>,
+    /// The runs that were taken from the inbox and not read yet: of its overflow queue, or behind a notice.
+    taken: TakenRuns,
     /// The other lanes that have had a run, by key. The current lane has an empty place, unless it is the only one.
     other_lanes: Vec<Option<Consumer<T>>>,
     /// How many lanes `other_lanes` has.
@@ -120,7 +116,7 @@ impl<T: Send + 'static> RunReader<T> {
         let inbox = InboxReader::new(endpoint.inbox.clone());
         let parker = endpoint.inbox.parker().clone();
         let mut reader = Self {
-            overflow: endpoint.inbox.new_spare_queue(),
+            taken: TakenRuns::default(),
             gap: endpoint.inbox.skips().then(Gap::new),
             may_hold_back: endpoint.inbox.skips(),
             board: shard.board().clone(),
@@ -137,7 +133,6 @@ impl<T: Send + 'static> RunReader<T> {
             other_lane_count: 0,
             consumed_up_to: 0,
             first_lost: None,
-            has_unblocked_lane: false,
             handed_out: 0,
             notice: None,
             lanes_to_rearm: KeySet::default(),
@@ -154,12 +149,13 @@ impl<T: Send + 'static> RunReader<T> {
         reader
     }
 
-    /// Allocates what the first messages of the first lanes would.
+    /// Allocates what the first messages of the first lanes would, and the first backlog.
     pub(super) fn reserve_lanes(&mut self) {
         self.other_lanes.resize_with(self.other_lanes.len().max(LANES_RESERVED), || None);
         self.streaming.reserve(LANES_RESERVED as u32 - 1);
         self.lanes_to_rearm.reserve(LANES_RESERVED as u32 - 1);
         self.watch.reserve(LANES_RESERVED);
+        self.taken.preallocate();
     }
 
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
@@ -274,7 +270,7 @@ impl<T: Send + 'static> RunReader<T> {
                     return true;
                 }
                 if let Some(rest) = current.finish_run(&self.endpoint, &mut self.first_lost) {
-                    self.overflow.push_front(rest);
+                    self.taken.put_back(Queued::Run(rest));
                 }
                 self.consumed_up_to = self.consumed_up_to.max(current.seqs.passed);
                 if current.last {
@@ -304,6 +300,12 @@ impl<T: Send + 'static> RunReader<T> {
         let key = current.key;
         drop(current);
         self.endpoint.remove_lane(key);
+
+        if is_sparse(self.other_lane_count, self.other_lanes.capacity()) {
+            let len = self.other_lanes.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+            self.other_lanes.truncate(len.max(LANES_RESERVED));
+            shrink_list(&mut self.other_lanes, 0);
+        }
     }
 
     /// Begins a run, which may be its lane's first.
@@ -448,8 +450,7 @@ impl<T: Send + 'static> CurrentLane<T> {
         let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
         let first_seq = self.seqs.peek();
         if self.lane.lost_ahead().is_some() {
-            let (key, len, last) = (self.key, missed as u32, std::mem::take(&mut self.last));
-            return Some(Run { key, len, first_seq, last, ..Run::default() });
+            return Some(Run { key: self.key, len: missed as u32, first_seq, ..Run::default() });
         }
         first_lost.get_or_insert(Seq::new(first_seq));
         for _ in 0..missed {

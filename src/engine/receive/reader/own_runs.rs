@@ -6,7 +6,7 @@
 use super::RunReader;
 use crate::engine::clock::Seq;
 use crate::engine::driver::SeqClaim;
-use crate::engine::lane::{Consumer, Run, SenderFences};
+use crate::engine::lane::{Consumer, Queued, Run, SenderFences};
 use crate::sync::{prefetch, prefetch_ends};
 
 impl<T: Send + 'static> RunReader<T> {
@@ -133,7 +133,7 @@ impl<T: Send + 'static> RunReader<T> {
             let run = Run { key, len: len as u32, first_seq, ..Run::default() };
             if self.inbox().notices.has_any() {
                 self.may_hold_back = true;
-                self.overflow.push_back(run);
+                self.taken.put_back(Queued::Run(run));
             } else {
                 self.begin_run(run);
             }

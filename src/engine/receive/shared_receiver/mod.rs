@@ -6,16 +6,18 @@ mod state;
 mod work_queue;
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use super::endpoint::{Jobs, Worker};
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
 use crate::engine::driver::TaskWait;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::wait::Deadline;
-use crate::sync::{Arc, ThreadBudget};
+use crate::sync::{Arc, ThreadBudget, unique_id};
 use state::{CallKind, HasOutcome, Outcome, RecvCall};
 use work_queue::{WorkQueue, to_outcome};
 
@@ -65,12 +67,17 @@ use work_queue::{WorkQueue, to_outcome};
 /// # Progress
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when any handle asks for the next, although a worker
-/// may still be busy with it. So [`Engine::close_when_quiet`](crate::Engine::close_when_quiet) can close the engine
-/// before the workers have sent their results. To know that a job is done, send a [`Reply`](crate::Reply) with it.
+/// may still be busy with it. To know that a job is done, send a [`Reply`](crate::Reply) with it.
+///
+/// If the program holds that progress, [`Engine::close`](crate::Engine::close) waits until each worker has asked for
+/// its next message, or has dropped its handle. Give each worker a clone of its own. Only threads that use `recv`,
+/// `recv_timeout` or `messages` are told apart when they share one handle.
 pub struct SharedReceiver<T: Send + 'static> {
     queue: Arc<WorkQueue<T>>,
     /// Drops the receiver with the last handle. Wakers can keep the queue itself for longer.
     lifetime: Arc<CloseOnDrop<T>>,
+    /// Names the handle among the receiver's [`Jobs`]. None if these are not counted.
+    id: Option<NonZeroU64>,
 }
 
 struct CloseOnDrop<T: Send + 'static>(Arc<WorkQueue<T>>);
@@ -94,7 +101,8 @@ impl<T: Send + 'static> Receiver<T> {
     /// ```
     pub fn into_shared(self) -> SharedReceiver<T> {
         let queue = WorkQueue::new(self);
-        SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue }
+        let id = queue.address.endpoint.jobs.get().and_then(|_| new_id());
+        SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue, id }
     }
 }
 
@@ -139,10 +147,12 @@ impl<T: Send + 'static> SharedReceiver<T> {
     ///
     /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come.
     pub fn try_recv(&self) -> Result<(Seq, T), TryRecvError> {
-        self.queue.receive(CallKind::Try).unwrap_or_else(|call| {
+        self.finish_job();
+        let outcome = self.queue.receive(CallKind::Try).unwrap_or_else(|call| {
             self.queue.address.shard.wait(&mut HasOutcome(&call), None).ok();
             to_outcome(call.take_outcome())
-        })
+        });
+        outcome.inspect(|_| self.begin_job(CallKind::Try))
     }
 
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -156,7 +166,8 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// [`Closed`](RecvError::Closed) if no message will come.
     pub fn recv_async(&self) -> SharedReceiving<'_, T> {
         SharedReceiving {
-            queue: &self.queue,
+            receiver: self,
+            has_begun: false,
             call: None,
             task_wait: TaskWait::default(),
             budget: ThreadBudget::default(),
@@ -193,7 +204,35 @@ impl<T: Send + 'static> SharedReceiver<T> {
         self.len() == 0
     }
 
+    /// Returns the receiver's jobs and this handle as their worker, if they are counted.
+    #[inline]
+    fn as_worker(&self) -> Option<(&Jobs, Worker)> {
+        let worker = Worker::new(self.id?.get(), std::ptr::from_ref(self).addr());
+        Some((self.queue.address.endpoint.jobs.get()?, worker))
+    }
+
+    #[inline]
+    fn begin_job(&self, kind: CallKind) {
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.begin(if kind == CallKind::Thread { worker.on_this_thread() } else { worker });
+        }
+    }
+
+    #[inline]
+    fn finish_job(&self) {
+        if let Some((jobs, worker)) = self.as_worker() {
+            jobs.finish_last(&worker);
+            self.queue.address.shard.notify_drain();
+        }
+    }
+
     fn receive(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
+        self.finish_job();
+        self.wait_for_message(deadline).inspect(|_| self.begin_job(CallKind::Thread))
+    }
+
+    #[inline(always)]
+    fn wait_for_message(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
         let call = match self.queue.receive(CallKind::Thread) {
             Ok(outcome) => return to_result(outcome),
             Err(call) => call,
@@ -215,7 +254,21 @@ fn to_result<T>(outcome: Outcome<T>) -> Result<(Seq, T), RecvTimeoutError> {
 impl<T: Send + 'static> Clone for SharedReceiver<T> {
     /// Creates another handle of the same receiver.
     fn clone(&self) -> Self {
-        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone() }
+        let id = self.id.and_then(|_| new_id());
+        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone(), id }
+    }
+}
+
+fn new_id() -> Option<NonZeroU64> {
+    NonZeroU64::new(unique_id() + 1)
+}
+
+impl<T: Send + 'static> Drop for SharedReceiver<T> {
+    fn drop(&mut self) {
+        if let Some((id, jobs)) = self.id.zip(self.queue.address.endpoint.jobs.get()) {
+            jobs.finish_all_of(id.get());
+            self.queue.address.shard.notify_drain();
+        }
     }
 }
 
@@ -264,7 +317,9 @@ impl<T: Send + 'static> Iterator for SharedMessages<'_, T> {
 /// this runs on a thread of the process, `mainspring-timer`, which ends after a second without a timer.
 #[must_use = "futures do nothing unless they are polled"]
 pub struct SharedReceiving<'a, T: Send + 'static> {
-    queue: &'a Arc<WorkQueue<T>>,
+    receiver: &'a SharedReceiver<T>,
+    /// The future was polled, and so has asked for a message.
+    has_begun: bool,
     /// After the first poll, if there was no message or the task has yielded.
     call: Option<Arc<RecvCall<T>>>,
     task_wait: TaskWait,
@@ -278,7 +333,20 @@ impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
     type Output = Result<(Seq, T), RecvError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { queue, call, task_wait, budget } = self.get_mut();
+        let this = self.get_mut();
+        if !std::mem::replace(&mut this.has_begun, true) {
+            this.receiver.finish_job();
+        }
+        let received = ready!(this.poll_message(cx));
+        this.has_begun = false;
+        Poll::Ready(received.inspect(|_| this.receiver.begin_job(CallKind::Task)))
+    }
+}
+
+impl<T: Send + 'static> SharedReceiving<'_, T> {
+    #[inline(always)]
+    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Self { receiver: SharedReceiver { queue, .. }, call, task_wait, budget, .. } = self;
         if budget.poll_proceed(cx).is_pending() {
             // The call takes its place before the task yields. Otherwise later calls would pass it.
             *call = Some(queue.enqueue(CallKind::Task));
@@ -305,7 +373,7 @@ impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
 impl<T: Send + 'static> Drop for SharedReceiving<'_, T> {
     fn drop(&mut self) {
         if let Some(call) = self.call.take() {
-            self.queue.abandon(&call);
+            self.receiver.queue.abandon(&call);
         }
     }
 }

@@ -135,7 +135,9 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// Gives a call a message, or the panic of its `clone`.
     pub(super) fn hand_out(&mut self, to: &WaitingCall<T>, message: std::thread::Result<(Seq, T)>) {
-        if to.kind == CallKind::Task && message.is_ok() {
+        if message.is_err() {
+            self.endpoint.pass_on_panic();
+        } else if to.kind == CallKind::Task {
             self.offers.push_back(Offer { call: to.call.clone(), is_timed: false });
         } else {
             self.endpoint.pass_on();

@@ -270,14 +270,16 @@ impl<T: Send + 'static> Receiver<T> {
 struct Serving<'a, T: Send + 'static> {
     queue: &'a Arc<WorkQueue<T>>,
     receiver: Option<Box<Receiver<T>>>,
-    /// The thread has taken a message for its own call, or the message's `clone` is panicking there.
+    /// The thread has taken a message for its own call.
     has_taken: bool,
+    /// It is looking for that message. If it drops this meanwhile, the message's `clone` is panicking.
+    is_looking: bool,
 }
 
 impl<'a, T: Send + 'static> Serving<'a, T> {
     fn new(queue: &'a Arc<WorkQueue<T>>, receiver: Box<Receiver<T>>) -> Self {
         SERVED.set(SERVED.get() + 1);
-        Self { queue, receiver: Some(receiver), has_taken: false }
+        Self { queue, receiver: Some(receiver), has_taken: false, is_looking: false }
     }
 
     fn receiver(&mut self) -> &mut Receiver<T> {
@@ -299,9 +301,9 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     }
 
     fn look_for_own_call(mut self, is_try: bool) -> Outcome<T> {
-        self.has_taken = true;
+        self.is_looking = true;
         let found = self.look(is_try);
-        self.has_taken = found.is_ok();
+        (self.is_looking, self.has_taken) = (false, found.is_ok());
         found
     }
 
@@ -383,7 +385,7 @@ fn finish_first<T: Send + 'static>(
     message: std::thread::Result<(Seq, T)>,
 ) {
     let Some(first) = state.calls.pop_front() else {
-        state.endpoint.pass_on();
+        state.endpoint.pass_on_panic();
         drop(state);
         return drop_catching(message, &mut None);
     };
@@ -399,6 +401,8 @@ impl<T: Send + 'static> Drop for Serving<'_, T> {
         let mut state = self.queue.state.lock();
         if self.has_taken {
             state.endpoint.pass_on();
+        } else if self.is_looking {
+            state.endpoint.pass_on_panic();
         }
         if state.is_abandoned {
             drop(state);

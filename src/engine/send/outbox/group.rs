@@ -38,9 +38,6 @@ impl Outbox {
             return Err(AddressError::Foreign);
         }
         let _united = self.shard.unite(group.shard());
-        if let Some(owner) = group.state.owner.get() {
-            self.log.state().tally.get_or_init(|| owner.tally.clone());
-        }
         let entry = GroupEntry::new(GroupRoutes::new(group));
         let free = self.groups.iter().position(GroupEntry::is_removed);
         let index = free.unwrap_or(self.groups.len());

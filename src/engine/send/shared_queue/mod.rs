@@ -99,6 +99,9 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Sends a value, or puts it into the queue.
     #[inline(always)]
     pub(super) fn submit(self: &Arc<Self>, value: T, needs_seq: bool) -> Submitted<T> {
+        if needs_seq {
+            self.shard().sweep_first_messages();
+        }
         let mut state = self.state.lock();
         match if !needs_seq && state.is_idle() { state.publish(value) } else { Err(value) } {
             Ok(flags) => {

@@ -113,19 +113,10 @@ impl Default for Policy {
 }
 
 impl TopicState {
-    /// Creates a receiver with the topic's name and sizes. Its lanes hold at least so many messages, and its inbox so
-    /// many runs.
-    pub(super) fn new_receiver<U: Send + 'static>(
-        &self,
-        messages: usize,
-        runs: Option<usize>,
-    ) -> Receiver<U> {
+    /// Creates a receiver with the topic's name and sizes. Its lanes hold at least so many messages.
+    pub(super) fn new_receiver<U: Send + 'static>(&self, messages: usize) -> Receiver<U> {
         let options = self.core.engine.options().name(&self.name);
         let options = options.capacity(self.group.capacity().max(messages).min(1 << 31));
-        let options = match runs {
-            Some(runs) => options.inbox(runs.next_power_of_two().min(1 << 20) * 2),
-            None => options,
-        };
         options.receiver().expect("the sizes are in range")
     }
 

@@ -59,7 +59,7 @@ impl TopicState {
             return None;
         }
 
-        let mut receiver = self.new_receiver(terms.prefetch, None);
+        let mut receiver = self.new_receiver(terms.prefetch);
         let sink = sink(self.core.engine.sender(&receiver.address()).ok()?);
         let node = self.core.id.clone();
         let profile = Profile {
@@ -112,9 +112,8 @@ impl TopicState {
         // The lane takes the whole replay, so that the subscriber has it from the beginning.
         let limit = self.settings.capacity.unwrap_or(SLOW_CAPACITY);
         let limit = (self.settings.policy.slow != Slow::Wait).then_some(limit);
-        // Each message that takes the place of a replayed one can be a run of its own.
         let messages = replay.messages.len() + limit.unwrap_or(0);
-        let mut receiver = self.new_receiver(messages, limit.map(|_| messages));
+        let mut receiver = self.new_receiver(messages);
         let address = receiver.address().cast();
         let mut sender = self.core.engine.sender(&receiver.address()).ok()?;
         let subscription = Subscription::of(id, plan, &mut receiver);

@@ -117,7 +117,7 @@ impl Subscription {
         plan: Plan,
         receiver: &mut Receiver<U>,
     ) -> Arc<Self> {
-        let subscription = Self::new(id, plan, receiver.progress());
+        let subscription = Self::new(id, plan, receiver.internal_progress());
         let observer = subscription.clone();
         receiver.observe_outcomes(move |seq, outcome| observer.add_outcome(seq, outcome.into()));
         if subscription.is_worker() {

@@ -142,10 +142,7 @@ impl Idle<'_> {
     }
 
     fn could_run(&self, visit @ (message, _): Visit<'_>) -> bool {
-        self.is_linked(message)
-            && self.has_credit(visit)
-            && !self.may_be_blocked(message)
-            && !self.may_lack_number(message)
+        self.is_linked(message) && self.has_credit(visit) && !self.may_be_blocked(message)
     }
 
     /// Whether the publisher knows the worker, and can recall the job from each other one.
@@ -228,24 +225,6 @@ impl Idle<'_> {
                 && self.record.visits(rival).any(lasts)
         };
         self.rivals().count() == 1 && self.rivals().all(is_stuck)
-    }
-
-    /// Whether the full inbox of another pool or subscriber may have kept a message from getting its sequence number.
-    fn may_lack_number(&self, message: &Message<'_>) -> bool {
-        let Self { record, team, from, to, .. } = *self;
-        let window = record.facts.window(message.line, message.line);
-        let sent = record
-            .published
-            .values()
-            .filter(|it| it.node == message.node && window.contains(&it.line));
-        let is_behind = |other: &Player<'_>| {
-            other.role.part.team() != Some(team)
-                && from < record.gone(other)
-                && record.visits(other).any(|(_, it)| it.line < to && from < it.ended())
-        };
-        message.receipts.iter().all(|it| from < it.line)
-            && sent.count() >= record.facts.nodes[&message.node].inbox
-            && record.players.values().any(is_behind)
     }
 
     /// Whether backpressure may have kept a job out of its pool. A full pool takes jobs again when it is half empty.

@@ -7,24 +7,33 @@
 //! ```
 //!
 //! A receiver that joins gets a cursor in each lane. A new lane gets a cursor for each member. Both happen under the
-//! group's lock, and the dispatcher learns of all these cursors by one change. So a broadcast reaches each receiver
-//! that was a member when the message got its sequence number.
+//! group's lock, and the dispatcher learns of all these cursors by one change. The change also says how far each
+//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). So a broadcast reaches
+//! each receiver that had joined before it was sent, and is still a member when it gets its sequence number.
 //!
 //! The lock is released before a pass is requested or an outbox is woken, since both can run user code.
+//!
+//! [`lists`] has what the lock protects.
+
+mod lists;
 
 use std::sync::{OnceLock, Weak};
 
 use smallvec::SmallVec;
 
-use crate::engine::board::{Change, Membership};
+use crate::engine::board::{Change, Join, Membership, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, RemovalFlag, SubscriberCursor, Tally};
-use crate::engine::receive::{Endpoint, IncomingLane, ReceiverSpec};
+use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, SubscriberCursor, Subscribers, Tally};
+use crate::engine::receive::{AnyGroup, Endpoint, ReceiverSpec};
 use crate::engine::trace::{self, Participant};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
+use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, shrink_list};
+use lists::{GroupLane, Member, MemberLists};
+
+/// A group keeps the memory of so many members that were dropped, or of half of its members.
+const DROPPED_MAX: usize = 16;
 
 /// What the handles of a group share.
 pub(crate) struct GroupState {
@@ -77,45 +86,9 @@ pub(crate) enum Selectable {
     Never,
 }
 
-struct MemberLists {
-    members: Vec<Member>,
-    /// Receivers that have left the group, and still have messages of the group to read.
-    former: Vec<Member>,
-    lanes: Vec<GroupLane>,
-    /// How many receivers have ever joined.
-    joined: u64,
-    /// Where outboxes park that wait for a free slot at any member.
-    outbox_parkers: Vec<Weak<Parker>>,
-}
-
-/// A lane to all members. If it is a forwarder's, the sequence numbers of its messages, too.
-struct GroupLane {
-    lane: Arc<dyn AnyLane>,
-    explicit_seqs: Option<Arc<ExplicitSeqs>>,
-}
-
-struct Member {
-    endpoint: Arc<Endpoint>,
-    /// How many receivers had joined before this one.
-    ordinal: u64,
-    /// Names the member when a key selects one.
-    id: u64,
-    options: MemberOptions,
-    removal: Arc<RemovalFlag>,
-    /// One for each lane.
-    memberships: Vec<Membership>,
-}
-
 impl GroupState {
     pub(super) fn new(shard: Arc<Shard>, name: Option<Box<str>>, spec: ReceiverSpec) -> Self {
-        let lists = MemberLists {
-            members: Vec::new(),
-            former: Vec::new(),
-            lanes: Vec::new(),
-            joined: 0,
-            outbox_parkers: Vec::new(),
-        };
-        let (generation, lists) = (AtomicU64::new(0), Mutex::new(lists));
+        let (generation, lists) = (AtomicU64::new(0), Mutex::new(MemberLists::default()));
         Self { shard, name, spec, generation, lists, owner: OnceLock::new() }
     }
 
@@ -136,34 +109,32 @@ impl GroupState {
 
     /// Adds a new receiver as a member, and announces the receiver to the dispatcher.
     pub(super) fn add_receiver(
-        &self,
+        self: &Arc<Self>,
         endpoint: Arc<Endpoint>,
         id: Option<u64>,
         options: MemberOptions,
     ) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
-        self.add_member(self.lists.lock(), endpoint, id, options, |memberships| {
-            Change::AddReceiver { inbox, memberships }
+        self.add_member(self.lists.lock(), endpoint, id, options, |join| Change::AddReceiver {
+            inbox,
+            join,
         });
         trace::joined(Participant::Receiver(&label));
         trace::joined(Participant::Member(self.name.as_deref(), &label));
     }
 
     /// Makes a receiver a member, unless it is one already.
-    pub(super) fn join(&self, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
+    pub(super) fn join(self: &Arc<Self>, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
         if endpoint.has_left() || endpoint.inbox.is_closed() {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {
-            self.add_member(
-                lists,
-                endpoint.clone(),
-                None,
-                MemberOptions::default(),
-                |memberships| Change::AddMembers { memberships },
-            );
+            self.add_member(lists, endpoint.clone(), None, MemberOptions::default(), |join| {
+                Change::AddMembers { join }
+            });
+            endpoint.release_lost_lanes();
             trace::joined(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
         Ok(())
@@ -171,15 +142,19 @@ impl GroupState {
 
     /// Adds a member, and releases the lock.
     fn add_member(
-        &self,
+        self: &Arc<Self>,
         mut lists: Guard<'_, MemberLists>,
         endpoint: Arc<Endpoint>,
         id: Option<u64>,
         options: MemberOptions,
-        make_change: impl FnOnce(Vec<Membership>) -> Change,
+        make_change: impl FnOnce(Join) -> Change,
     ) {
+        endpoint.add_group(Arc::<Self>::downgrade(self));
         let memberships = lists.add_member(endpoint, id, options, self.shard.clock().now());
         self.increment_generation();
+        let gets_all = options.gets_unnumbered || self.shard.is_follower();
+        let sent = if gets_all { Vec::new() } else { lists.unassigned() };
+        let make_change = |memberships| make_change(Join { memberships, sent });
         let listed = self.push_change(&mut lists, memberships, make_change);
         unlock_and_wake_outboxes(lists);
         self.shard.request_pass_for_changes(listed);
@@ -262,11 +237,17 @@ impl GroupState {
         let memberships = members.filter_map(|member| member.join_lane(&lane, now)).collect();
         lists.lanes.push(lane);
         let listed = self.push_change(&mut lists, memberships, make_change);
+        drop(lists);
+        self.shard.request_pass_for_changes(listed);
+        self.release_lost_lanes();
+    }
+
+    /// Frees the lanes of which a skipping member has lost everything, so that they do not pile up while it rests.
+    pub(super) fn release_lost_lanes(&self) {
+        let lists = self.lists.lock();
         let endpoints = lists.members.iter().map(|member| &member.endpoint);
         let skipping: Vec<_> = endpoints.filter(|it| it.inbox.skips()).cloned().collect();
         drop(lists);
-        self.shard.request_pass_for_changes(listed);
-        // So the lanes do not pile up at a member that never reads.
         skipping.iter().for_each(|endpoint| endpoint.release_lost_lanes());
     }
 
@@ -276,7 +257,14 @@ impl GroupState {
     /// of the lane's end, so their cursors are removed here.
     pub(crate) fn remove_lane(&self, lane: &Arc<LaneState>, has_sent: bool) {
         let mut lists = self.lists.lock();
-        lists.lanes.retain(|known| !Arc::ptr_eq(known.lane.state(), lane));
+        let MemberLists { lanes, ended, .. } = &mut *lists;
+        if ended.len() == ended.capacity() {
+            ended.retain(|sent| !sent.is_assigned());
+        }
+        let removed = lanes.extract_if(.., |known| Arc::ptr_eq(known.lane.state(), lane));
+        ended
+            .extend(removed.map(|known| Sent::on(&*known.lane)).filter(|sent| !sent.is_assigned()));
+        shrink_list(lanes, 0);
         // The dispatcher has released the lane of a fenced sender. It never tells the members that joined after that.
         let is_released = lane.is_released();
         if !has_sent || is_released {
@@ -389,6 +377,25 @@ impl GroupState {
     }
 }
 
+impl AnyGroup for GroupState {
+    fn note_dropped_member(&self) {
+        // The holder of the lock may be this thread: a destructor can own a receiver.
+        let Some(mut lists) = self.lists.try_lock() else { return };
+        lists.dropped += 1;
+        if lists.dropped > DROPPED_MAX.max(lists.members.len() / 2) {
+            lists.dropped = 0;
+            lists.remove_closed();
+            lists.remove_drained();
+            shrink_list(&mut lists.members, 0);
+            lists
+                .lanes
+                .iter()
+                .filter_map(|it| it.lane.subscribers())
+                .for_each(Subscribers::remove_finished);
+        }
+    }
+}
+
 /// Releases the lock after the members have changed, and wakes the outboxes that wait for a free slot at any member.
 fn unlock_and_wake_outboxes(lists: Guard<'_, MemberLists>) {
     let parkers: SmallVec<[_; 4]> = lists.outbox_parkers.iter().filter_map(Weak::upgrade).collect();
@@ -396,97 +403,4 @@ fn unlock_and_wake_outboxes(lists: Guard<'_, MemberLists>) {
     // Pairs with the barrier of an outbox that waits: it sees the generation, or this sees it parked.
     fence!("group.tell.fence", SeqCst);
     parkers.iter().for_each(|parker| parker.wake());
-}
-
-impl MemberLists {
-    fn position(&self, endpoint: &Arc<Endpoint>) -> Option<usize> {
-        self.members.iter().position(|member| Arc::ptr_eq(&member.endpoint, endpoint))
-    }
-
-    /// Adds a member, with a cursor in each lane.
-    fn add_member(
-        &mut self,
-        endpoint: Arc<Endpoint>,
-        id: Option<u64>,
-        options: MemberOptions,
-        now: u64,
-    ) -> Vec<Membership> {
-        if self.members.len() == self.members.capacity() {
-            self.remove_closed();
-            self.remove_drained();
-        }
-        let mut member = Member {
-            removal: Arc::new(RemovalFlag::new(endpoint.inbox.skips())),
-            endpoint,
-            ordinal: self.joined,
-            id: id.unwrap_or(self.joined + 1),
-            options,
-            memberships: Vec::new(),
-        };
-        self.joined += 1;
-        let lanes = self.lanes.iter();
-        let memberships = lanes.filter_map(|lane| member.join_lane(lane, now)).collect();
-        self.members.push(member);
-        memberships
-    }
-
-    /// Removes members whose receivers were dropped or have closed. A closed receiver stays closed.
-    fn remove_closed(&mut self) {
-        let is_closed =
-            |member: &Member| member.endpoint.has_left() || member.endpoint.inbox.is_closed();
-        self.members.retain(|member| !is_closed(member));
-    }
-
-    /// Removes cursors that have reached their end, and former members that have no cursor left.
-    fn remove_drained(&mut self) {
-        let Self { members, former, .. } = self;
-        for member in members.iter_mut().chain(&mut *former) {
-            member.memberships.retain(|membership| membership.cursor.needed_from().is_some());
-        }
-        former.retain(|member| !member.memberships.is_empty() && !member.endpoint.has_left());
-    }
-
-    /// Removes members that the topology has refused, since their receivers had closed before they could join.
-    fn remove_refused(&mut self, refused: Vec<Membership>) {
-        for membership in refused {
-            membership.cursor.finish();
-            let is_it = |member: &Member| Arc::ptr_eq(&member.endpoint.inbox, &membership.inbox);
-            if let Some(position) = self.members.iter().position(is_it) {
-                self.members.swap_remove(position).endpoint.remove_lane(membership.key);
-            }
-        }
-    }
-}
-
-impl Member {
-    /// Gives the member a cursor in a lane. Returns `None` if the receiver was dropped, or has too many lanes.
-    fn join_lane(
-        &mut self,
-        GroupLane { lane, explicit_seqs }: &GroupLane,
-        now: u64,
-    ) -> Option<Membership> {
-        let cursor = SubscriberCursor::new(self.removal.clone());
-        cursor.receiver_label.set(&self.endpoint.label);
-        let incoming = IncomingLane { lane: lane.clone(), cursor: Some(cursor.clone()) };
-        let key = self.endpoint.add_lane(incoming).ok()?;
-        lane.subscribers()?.add(&cursor);
-        // The group's lock also covers the publication, so the member gets exactly what is forwarded after this.
-        let explicit_seqs = explicit_seqs.as_ref().map(|seqs| {
-            let (from, _) = seqs.state().published();
-            self.endpoint.forwarded.add(seqs, from, now);
-            (seqs.clone(), from)
-        });
-        let begins_at_tail = lane.state().tally.get().is_some() && !self.options.gets_unnumbered;
-        let membership = Membership {
-            lane: lane.state().clone(),
-            target_log: lane.target_log().cloned(),
-            cursor,
-            explicit_seqs,
-            not_before: if begins_at_tail { lane.state().published().0 } else { 0 },
-            inbox: self.endpoint.inbox.clone(),
-            key,
-        };
-        self.memberships.push(membership.clone());
-        Some(membership)
-    }
 }

@@ -1,0 +1,114 @@
+//! The overflow queue: the runs of an inbox that its ring had no free entry for, and the memory that they take.
+//!
+//! Each run has a message of a lane, or ends a lane. So the capacities of the lanes bound the queue.
+//!
+//! The queue grows when it has to, and the receiver decides what remains of that (`taken.rs`). An inbox that must not
+//! allocate has the memory for all runs of a lane from the moment at which that lane joins.
+
+use std::collections::VecDeque;
+
+use super::run::{Lost, Queued};
+use super::skippable_lanes::SkippableLanes;
+use super::{Inbox, SubscriberCursor};
+use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_spinning};
+
+/// What the lock of an inbox protects.
+#[derive(Default)]
+pub(super) struct Overflow {
+    /// The oldest entry first.
+    pub(super) queue: VecDeque<Queued>,
+    /// How many runs the receiver's lanes can have together.
+    runs_max: usize,
+    is_preallocated: bool,
+    /// None unless the receiver is a skipping member.
+    pub(super) skippable: Option<Box<SkippableLanes>>,
+}
+
+impl Overflow {
+    pub(super) fn new(skips: bool) -> Self {
+        Self { skippable: skips.then(Box::default), ..Self::default() }
+    }
+
+    /// Returns how many entries the queue has to have memory for, also while it is empty.
+    fn capacity_min(&self) -> usize {
+        // A skipping member has a gap between any two runs at worst.
+        let entries_per_run = if self.skippable.is_some() { 2 } else { 1 };
+        if self.is_preallocated { self.runs_max.saturating_mul(entries_per_run) } else { 0 }
+    }
+
+    /// Allocates that memory, and touches it.
+    fn reserve(&mut self) {
+        let (len, needed) = (self.queue.len(), self.capacity_min());
+        if self.queue.capacity() < needed {
+            self.queue.reserve(needed - len);
+            self.queue.resize(self.queue.capacity(), Queued::Lost(Lost::default()));
+            self.queue.truncate(len);
+        }
+    }
+
+    /// Frees the memory that neither the entries nor a preallocated inbox need.
+    pub(super) fn shrink(&mut self) {
+        if self.queue.capacity() / 4 >= self.capacity_min().max(self.queue.len()) {
+            self.queue.shrink_to(self.capacity_min());
+        }
+    }
+}
+
+impl Inbox {
+    pub(super) fn lock_overflow(&self) -> Guard<'_, Overflow> {
+        // No thread may park there: a spinning one would have to wake it.
+        if self.serves_spinning() { lock_spinning(&self.overflow) } else { self.overflow.lock() }
+    }
+
+    /// Whether a thread that must make no system call may write or read the inbox.
+    pub(crate) fn serves_spinning(&self) -> bool {
+        // Relaxed: it only chooses between ways to wait.
+        self.serves_spinning.load(Relaxed)
+    }
+
+    pub(crate) fn set_serves_spinning(&self) {
+        if !self.serves_spinning() {
+            // Relaxed: see above.
+            self.serves_spinning.store(true, Relaxed);
+            self.preallocate();
+        }
+    }
+
+    /// From now on, no run allocates.
+    pub(crate) fn preallocate(&self) {
+        let mut overflow = self.lock_overflow();
+        overflow.is_preallocated = true;
+        overflow.reserve();
+    }
+
+    /// The receiver gets a lane of this capacity. It has a `cursor` there if the lane has several readers.
+    pub(crate) fn add_lane(
+        &self,
+        key: u32,
+        capacity: usize,
+        cursor: Option<&Arc<SubscriberCursor>>,
+    ) {
+        let mut overflow = self.lock_overflow();
+        overflow.runs_max += capacity + 1;
+        overflow.reserve();
+        if let (Some(lanes), Some(cursor)) = (&mut overflow.skippable, cursor) {
+            lanes.add(key, capacity, cursor.clone());
+        }
+    }
+
+    /// The inbox has no run of this lane any more.
+    pub(crate) fn remove_lane(&self, key: u32, capacity: usize) {
+        let mut overflow = self.lock_overflow();
+        overflow.runs_max -= capacity + 1;
+        if overflow.is_preallocated {
+            overflow.shrink();
+        }
+        overflow.skippable.iter_mut().for_each(|lanes| lanes.remove(key));
+    }
+
+    /// Frees the memory of the queue, after the receiver was dropped. Senders can keep the inbox for long.
+    pub(crate) fn clear_overflow(&self) {
+        let mut overflow = self.lock_overflow();
+        (overflow.queue, overflow.is_preallocated) = (VecDeque::new(), false);
+    }
+}

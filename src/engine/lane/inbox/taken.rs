@@ -1,0 +1,123 @@
+//! The receiver's side of the overflow queue: the runs that it has taken and not begun, and when memory is freed.
+//!
+//! A receiver that often has a backlog must not allocate for each one. But a single large backlog must not keep its
+//! memory in a receiver that rests afterwards. The engine has no timer for that, so the receiver counts runs:
+//!
+//! | at the end of a backlog that | the memory |
+//! |---|---|
+//! | was large, and more than twice as large as any recent one | is freed at once |
+//! | was small, or has repeated a recent one | stays, until many runs have passed that did not need it |
+
+use std::collections::VecDeque;
+
+use super::Inbox;
+use super::run::Queued;
+use crate::sync::Ordering::Relaxed;
+
+/// The receiver takes at most so many runs under one lock.
+const BATCH_LEN: usize = 32;
+/// It can put back so many more: a run that it has not finished, or that comes after a notice or a gap.
+const PUT_BACK_MAX: usize = 4;
+
+/// A backlog of up to so many runs is small.
+const SMALL_BACKLOG_MAX: usize = 1024;
+/// A backlog is recent until so many times as many runs have passed, and at least `RECENT_RUNS_MIN`.
+const RECENT_FACTOR: usize = 16;
+const RECENT_RUNS_MIN: usize = 1 << 16;
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(crate) struct TakenRuns {
+    /// They come before the runs of the ring.
+    runs: VecDeque<Queued>,
+    /// For how many further runs the `peak` is recent. 0 if no backlog is.
+    runs_left: usize,
+    /// The length of the longest recent backlog.
+    peak: usize,
+    /// The greatest length that the current backlog has had.
+    longest: usize,
+    /// The memory of `runs` is freed when they are read.
+    frees_runs: bool,
+    is_preallocated: bool,
+}
+
+impl TakenRuns {
+    /// From now on, no run allocates.
+    pub(crate) fn preallocate(&mut self) {
+        self.runs.reserve(BATCH_LEN + PUT_BACK_MAX);
+        (self.is_preallocated, self.frees_runs) = (true, false);
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<Queued> {
+        let next = self.runs.pop_front();
+        if self.frees_runs && self.runs.is_empty() {
+            (self.runs, self.frees_runs) = (VecDeque::new(), false);
+        }
+        next
+    }
+
+    /// Makes an entry the next one.
+    pub(crate) fn put_back(&mut self, next: Queued) {
+        self.runs.push_front(next);
+    }
+
+    /// Takes the first runs of the overflow queue. The caller has read all other runs, also those of the ring.
+    ///
+    /// Returns whether the inbox has [lost lanes](Inbox::take_lost_lanes).
+    pub(crate) fn take_from(&mut self, inbox: &Inbox) -> bool {
+        let mut overflow = inbox.lock_overflow();
+        let len = overflow.queue.len();
+        // The dispatcher has to see the runs that a skipping member has not begun.
+        let count = len.min(if inbox.skips() { 1 } else { BATCH_LEN });
+        self.runs.extend(overflow.queue.drain(..count));
+        // Relaxed: under the lock. A writer that misses the 0 goes on with the queue, which is in order, too.
+        inbox.overflow_len.store(len - count, Relaxed);
+
+        self.longest = self.longest.max(len);
+        if count == len && !self.keeps_memory_after_backlog() {
+            overflow.shrink();
+            self.frees_runs = !self.is_preallocated;
+        }
+        overflow.skippable.as_ref().is_some_and(|lanes| lanes.has_lost())
+    }
+
+    fn keeps_memory_after_backlog(&mut self) -> bool {
+        let len = std::mem::take(&mut self.longest);
+        if len < self.peak / 4 {
+            return self.is_peak_recent_after(len);
+        }
+        let keeps = len <= SMALL_BACKLOG_MAX || len / 2 <= self.peak;
+        self.peak = self.peak.max(len);
+        self.runs_left = self.peak.saturating_mul(RECENT_FACTOR).max(RECENT_RUNS_MIN);
+        keeps
+    }
+
+    fn is_peak_recent_after(&mut self, runs: usize) -> bool {
+        self.runs_left = self.runs_left.saturating_sub(runs);
+        if self.runs_left == 0 {
+            self.peak = 0;
+        }
+        self.runs_left > 0
+    }
+
+    /// The receiver has had so many runs that did not pass through the overflow queue.
+    #[inline]
+    pub(crate) fn count_other_runs(&mut self, runs: usize, inbox: &Inbox) {
+        if self.runs_left > 0 && !self.is_peak_recent_after(runs) {
+            self.free_memory(inbox);
+        }
+    }
+
+    #[cold]
+    fn free_memory(&mut self, inbox: &Inbox) {
+        if !self.is_preallocated {
+            inbox.lock_overflow().shrink();
+            self.runs.shrink_to_fit();
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! The memory of inboxes: little while a receiver is idle, bounded by its lanes while it is stuck, and returned after a
+//! rare backlog and after ends are dropped.
+
+use mainspring::{Broadcaster, Engine, Group, Receiver, parts};
+
+use super::{asked_by, kept_by};
+
+/// What the manual gives for one run in an overflow queue.
+const RUN_BYTES: usize = 32;
+
+/// Sends so many broadcasts, each of which is a run of its own.
+fn send_runs(engine: &Engine, feed: &mut Broadcaster<u8>, count: usize) {
+    for _ in 0..count {
+        feed.try_send(0).unwrap();
+        engine.pass();
+    }
+}
+
+fn read_all(rx: &mut Receiver<u8>) -> usize {
+    std::iter::from_fn(|| rx.try_recv().ok()).count()
+}
+
+fn group_of(engine: &Engine, capacity: usize) -> Group<u8> {
+    engine.options().capacity(capacity).group().unwrap()
+}
+
+#[test]
+fn an_idle_receiver_or_member_takes_at_most_four_kilobytes() {
+    const COUNT: usize = 1000;
+    let engine = Engine::new();
+    let group = engine.group::<u8>();
+    let mut feed = group.broadcaster();
+    let kinds: [(&str, &dyn Fn() -> Receiver<u8>); 3] = [
+        ("a receiver", &|| engine.receiver()),
+        ("a member", &|| group.subscribe()),
+        ("a skipping member", &|| group.subscribe_skipping()),
+    ];
+    for (kind, make) in kinds {
+        let mut receivers = Vec::new();
+        let bytes = kept_by(|| {
+            receivers.extend((0..COUNT).map(|_| make()));
+            for _ in 0..40 {
+                send_runs(&engine, &mut feed, 1);
+                receivers.iter_mut().for_each(|rx| _ = read_all(rx));
+            }
+        });
+        let each = bytes / COUNT as isize;
+        assert!(each <= 4096, "{kind} takes {each} bytes");
+    }
+}
+
+/// The bound of the manual is members × broadcasters × capacity × 32 bytes. A queue grows by doubling.
+#[test]
+fn stuck_members_take_what_the_lanes_allow() {
+    for (members, broadcasters, capacity) in [(3, 2, 256), (8, 4, 2048)] {
+        let engine = Engine::new();
+        let group = group_of(&engine, capacity);
+        let mut stuck: Vec<_> = (0..members).map(|_| group.subscribe()).collect();
+        let mut feeds: Vec<_> = (0..broadcasters).map(|_| group.broadcaster()).collect();
+        feeds.iter_mut().for_each(|feed| send_runs(&engine, feed, 1));
+
+        let bytes = kept_by(|| {
+            for _ in 1..capacity {
+                feeds.iter_mut().for_each(|feed| send_runs(&engine, feed, 1));
+            }
+            assert!(feeds.iter_mut().all(|feed| feed.try_send(0).is_err()));
+        });
+        let bound = members * broadcasters * capacity * RUN_BYTES;
+        assert!((bound / 2..=bound).contains(&(bytes as usize)), "{bytes} bytes of {bound}");
+        assert!(stuck.iter_mut().all(|rx| read_all(rx) == broadcasters * capacity));
+    }
+}
+
+/// Its broadcasters go on for ever, and others come and go.
+#[test]
+fn a_stuck_skipping_member_takes_no_more_as_time_passes() {
+    for capacity in [16, 256] {
+        let engine = Engine::new();
+        let group = group_of(&engine, capacity);
+        let (mut stuck, mut feed) = (group.subscribe_skipping(), group.broadcaster());
+        let mut rounds = |count| {
+            for round in 0..count {
+                send_runs(&engine, &mut feed, 3);
+                send_runs(&engine, &mut group.broadcaster(), round % 3);
+                if round % 16 == 0 {
+                    assert!(group.leave(&stuck.address()));
+                    group.join(&stuck.address()).unwrap();
+                }
+            }
+        };
+        // Keeps the receiver open while it is no member.
+        let _source = engine.sender(&stuck.address()).unwrap();
+
+        let early = kept_by(|| rounds(1_500));
+        let later = kept_by(|| rounds(6_000));
+        assert!(later <= early / 4, "{early} bytes after 1,500 rounds, then {later} more");
+        assert_eq!(read_all(&mut stuck) as u64 + stuck.missed(), 7_500 * 4);
+    }
+}
+
+#[test]
+fn a_backlog_that_repeats_allocates_nothing() {
+    for (len, skips) in [(100, false), (100, true), (5_000, false), (5_000, true)] {
+        let engine = Engine::new();
+        let group = group_of(&engine, 8192);
+        let mut rx = if skips { group.subscribe_skipping() } else { group.subscribe() };
+        let mut feed = group.broadcaster();
+        // A quiet time lies between two backlogs.
+        let mut round = |_| {
+            send_runs(&engine, &mut feed, len);
+            assert_eq!(read_all(&mut rx), len);
+            for _ in 0..len {
+                send_runs(&engine, &mut feed, 1);
+                assert_eq!(read_all(&mut rx), 1);
+            }
+        };
+        (0..2).for_each(&mut round);
+        assert_eq!(asked_by(|| (0..4).for_each(&mut round)), (0, 0), "{len} runs");
+    }
+}
+
+#[test]
+fn a_prefaulted_member_allocates_nothing_for_its_first_backlog() {
+    let engine = Engine::new();
+    let group = engine.options().capacity(4096).prefault().group().unwrap();
+    let mut members = [group.subscribe(), group.subscribe_skipping()];
+    let mut feeds = [group.broadcaster(), group.broadcaster()];
+    feeds.iter_mut().for_each(|feed| send_runs(&engine, feed, 1));
+    assert!(members.iter_mut().all(|rx| read_all(rx) == 2));
+
+    let asked = asked_by(|| {
+        feeds.iter_mut().for_each(|feed| send_runs(&engine, feed, 4096));
+        assert!(members.iter_mut().all(|rx| read_all(rx) == 2 * 4096));
+    });
+    assert_eq!(asked, (0, 0));
+}
+
+#[test]
+fn memory_returns_after_a_rare_large_backlog() {
+    for skips in [false, true] {
+        let engine = Engine::new();
+        let group = group_of(&engine, 16_384);
+        let mut rx = if skips { group.subscribe_skipping() } else { group.subscribe() };
+        let mut feed = group.broadcaster();
+        send_runs(&engine, &mut feed, 1);
+
+        let at_peak = kept_by(|| send_runs(&engine, &mut feed, 10_000));
+        let afterwards = at_peak + kept_by(|| assert_eq!(read_all(&mut rx), 10_001));
+        assert!(at_peak > 300_000 && afterwards < 1024, "{at_peak} bytes, then {afterwards}");
+    }
+}
+
+#[test]
+fn memory_returns_when_backlogs_have_stopped() {
+    let engine = Engine::new();
+    let (mut tx, mut rx) = engine.options::<u8>().capacity(4096).channel().unwrap();
+    tx.send(0).unwrap();
+    rx.recv().unwrap();
+
+    let while_repeated = kept_by(|| {
+        for _ in 0..3 {
+            (0..2_000).for_each(|_| parts::send_with_pass(&mut tx, 0).unwrap());
+            assert_eq!(read_all(&mut rx), 2_000);
+        }
+    });
+    let change = kept_by(|| {
+        for _ in 0..70_000 {
+            tx.send(0).unwrap();
+            rx.recv().unwrap();
+        }
+    });
+    let afterwards = while_repeated + change;
+    assert!(while_repeated > 60_000 && afterwards < 1024, "{while_repeated}, then {afterwards}");
+}
+
+#[test]
+fn memory_returns_after_ends_are_dropped() {
+    const COUNT: usize = 10_000;
+    let engine = Engine::builder().capacity(4).build().unwrap();
+    let (first, mut rx) = engine.channel::<u8>();
+    let group = engine.group::<u8>();
+    let mut feed = group.broadcaster();
+
+    let of_channels = kept_by(|| {
+        let mut channels: Vec<_> = (0..COUNT).map(|_| engine.channel::<u8>()).collect();
+        for (tx, rx) in &mut channels {
+            tx.send(0).unwrap();
+            rx.recv().unwrap();
+        }
+    });
+    let of_senders = kept_by(|| {
+        let mut senders = vec![first.clone(); COUNT];
+        senders.iter_mut().for_each(|tx| tx.send(0).unwrap());
+        drop(senders);
+        assert_eq!(read_all(&mut rx), COUNT);
+    });
+    let of_members = kept_by(|| {
+        let mut members: Vec<_> = (0..COUNT).map(|_| group.subscribe()).collect();
+        send_runs(&engine, &mut feed, 1);
+        assert!(members.iter_mut().all(|rx| read_all(rx) == 1));
+        drop(members);
+        // The broadcaster has a copy of the cursors until it next looks for free slots.
+        send_runs(&engine, &mut feed, 4);
+    });
+    // Each had taken more than 1,000 bytes. A large engine keeps a stock for further channels.
+    let each = [of_channels, of_senders, of_members].map(|bytes| bytes / COUNT as isize);
+    assert!(each.iter().all(|&bytes| bytes <= 100), "{each:?} bytes stay for each");
+}
