@@ -12,7 +12,7 @@ models! {
     a_blocked_sender_wakes_for_a_free_slot, 2, 4000;
     a_wait_for_the_clock_ends_beside_a_busy_receiver, 2, 190;
     a_stamping_sender_gets_its_number, 2, 400;
-    a_full_inbox_delays_no_other_target, 3, 600;
+    a_backlog_delays_no_other_target, 3, 600;
     a_receiver_of_events_wakes_for_the_clock, 2, 10;
     what_was_sent_before_is_found, 2, 20;
 }
@@ -97,8 +97,8 @@ fn a_stamping_sender_gets_its_number() {
     let _tx = sender.join().unwrap();
 }
 
-/// An outbox: a message for a parked receiver is behind one for a full inbox, whose receiver never reads.
-fn a_full_inbox_delays_no_other_target() {
+/// An outbox: a message for a parked receiver is behind one for a receiver that has a backlog, and never reads.
+fn a_backlog_delays_no_other_target() {
     let engine = engine(4, 1);
     let (mut a, b) = (engine.receiver::<u64>(), engine.receiver::<u64>());
     let mut out = engine.outbox();

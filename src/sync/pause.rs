@@ -6,7 +6,7 @@
 //! So the first engine of a process measures the hint, and a pause repeats a short one.
 
 use std::hint::spin_loop;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::timer::now;
@@ -18,19 +18,21 @@ const HINTS_MAX: u32 = 16;
 const SAMPLES: usize = 5;
 const HINTS_PER_SAMPLE: u32 = 128;
 
-static HINTS_PER_PAUSE: OnceLock<u32> = OnceLock::new();
+/// 0 until the hint was measured.
+static HINTS_PER_PAUSE: AtomicU32 = AtomicU32::new(0);
 
 /// Spins for about [`PAUSE`], or for one hint if that lasts longer.
 #[inline]
 pub(crate) fn pause() {
-    spin(HINTS_PER_PAUSE.get().copied().unwrap_or(1));
+    // Relaxed: no other data depends on it, and each measurement will do.
+    spin(HINTS_PER_PAUSE.load(Relaxed).max(1));
 }
 
 /// Measures the hint, once per process. That takes some microseconds.
 pub(super) fn calibrate() {
-    // WebAssembly need not have a clock.
-    if !cfg!(target_family = "wasm") {
-        HINTS_PER_PAUSE.get_or_init(|| hints_per_pause(std::array::from_fn(|_| take_sample())));
+    // WebAssembly need not have a clock. Relaxed, both: see `pause`.
+    if !cfg!(target_family = "wasm") && HINTS_PER_PAUSE.load(Relaxed) == 0 {
+        HINTS_PER_PAUSE.store(hints_per_pause(std::array::from_fn(|_| take_sample())), Relaxed);
     }
 }
 

@@ -1,21 +1,26 @@
 //! Timers for any executor: one thread of the process wakes the waiters that are due.
 
 use std::pin::Pin;
-use std::sync::LazyLock;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
+
+use once_cell::race::OnceBox;
 
 use super::timer::{TimerThread, now};
 use super::unique_id;
 
-static TIMERS: LazyLock<TimerThread> = LazyLock::new(|| TimerThread::new("mainspring-timer"));
+fn timers() -> &'static TimerThread {
+    // The thread sanitizer does not see how the standard library's `LazyLock` publishes its value.
+    static TIMERS: OnceBox<TimerThread> = OnceBox::new();
+    TIMERS.get_or_init(|| Box::new(TimerThread::new("mainspring-timer")))
+}
 
 /// Has a waker woken after a time. Returns false if the system refuses a thread for that.
 pub(crate) fn wake_after(time: Duration, waker: Waker) -> bool {
     let key = unique_id();
-    let is_set = TIMERS.set(key, now() + time, waker);
+    let is_set = timers().set(key, now() + time, waker);
     if !is_set {
-        TIMERS.clear(key);
+        timers().clear(key);
     }
     is_set
 }
@@ -41,7 +46,7 @@ impl Future for Sleep {
         if due <= now() {
             return Poll::Ready(());
         }
-        if !TIMERS.set(self.key, due, cx.waker().clone()) {
+        if !timers().set(self.key, due, cx.waker().clone()) {
             // The system has no thread left. Polling keeps the deadline.
             cx.waker().wake_by_ref();
         }
@@ -52,7 +57,7 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         if self.due.is_some() {
-            TIMERS.clear(self.key);
+            timers().clear(self.key);
         }
     }
 }

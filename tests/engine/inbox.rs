@@ -84,7 +84,7 @@ fn run_until_idle_numbers_each_earlier_message_beside_a_thread_that_sweeps() {
     let mut channels = [(); 4].map(|()| engine.channel::<u64>());
     let is_over = AtomicBool::new(false);
     let is_behind = thread::scope(|scope| {
-        scope.spawn(|| {
+        let sweeping = scope.spawn(|| {
             while !is_over.load(SeqCst) {
                 parts::sweep(&engine);
             }
@@ -97,6 +97,7 @@ fn run_until_idle_numbers_each_earlier_message_beside_a_thread_that_sweeps() {
             clock != seq(4 * round)
         });
         is_over.store(true, SeqCst);
+        sweeping.join().unwrap();
         is_behind
     });
     assert_eq!(is_behind, None);
@@ -110,10 +111,10 @@ fn run_until_idle_waits_for_a_held_shard_and_pass_does_not() {
         let (rx, mut all) = (group.subscribe(), group.broadcaster());
         let (tell, told) = mpsc::channel();
         thread::scope(|scope| {
-            parts::hold_shard(&rx.address(), || {
+            let waiting = parts::hold_shard(&rx.address(), || {
                 all.send(7).unwrap();
                 scope.spawn(|| engine.pass()).join().unwrap();
-                scope.spawn(|| {
+                let waiting = scope.spawn(|| {
                     engine.run_until_idle();
                     tell.send(engine.clock().now()).unwrap();
                 });
@@ -121,7 +122,9 @@ fn run_until_idle_waits_for_a_held_shard_and_pass_does_not() {
                 if let Ok(clock) = told.recv_timeout(Duration::from_millis(50)) {
                     tell.send(clock).unwrap();
                 }
+                waiting
             });
+            waiting.join().unwrap();
         });
         assert_eq!(told.recv(), Ok(seq(1)));
     });

@@ -151,7 +151,7 @@ fn the_rule_holds_beside_a_thread_that_sends() {
             let (begun, returned) = (AtomicU64::new(0), AtomicU64::new(0));
             let is_over = AtomicBool::new(false);
             let wrong = thread::scope(|scope| {
-                scope.spawn(|| {
+                let sending = scope.spawn(|| {
                     while !is_over.load(SeqCst) {
                         let value = begun.fetch_add(1, SeqCst);
                         send(value);
@@ -168,6 +168,7 @@ fn the_rule_holds_beside_a_thread_that_sends() {
                     (!is_right).then(|| (earliest..=latest, first, number, rx.joined_at()))
                 });
                 is_over.store(true, SeqCst);
+                sending.join().unwrap();
                 wrong
             });
             assert_eq!(wrong, None);

@@ -32,7 +32,7 @@ fn the_reply_of_a_worker_arrives_before_the_engine_closes() {
             let (begun, has_begun) = mpsc::channel();
             thread::scope(|scope| {
                 // The second worker waits for a job all the time.
-                for _ in 0..2 {
+                let workers = [0; 2].map(|_| {
                     scope.spawn(|| {
                         for (_, reply) in asked.messages() {
                             begun.send(()).unwrap();
@@ -40,10 +40,13 @@ fn the_reply_of_a_worker_arrives_before_the_engine_closes() {
                             thread::sleep(SHORT);
                             reply.send(7).unwrap();
                         }
-                    });
-                }
+                    })
+                });
                 has_begun.recv().unwrap();
                 assert!(engine.close(Duration::from_secs(60)).is_clean());
+                for worker in workers {
+                    worker.join().unwrap();
+                }
             });
             assert_eq!(answer.wait().unwrap().1, 7);
         });
