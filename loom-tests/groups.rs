@@ -206,9 +206,9 @@ fn new_member_that_is_parked() {
     take(&mut members[0], 1);
     let mut sleeper = engine.receiver::<Value>();
     let address = sleeper.address();
-    let passes = parts::passes(&engine);
+    let requests = parts::pass_requests(&engine);
     let sleeper = thread::spawn(move || assert_eq!(*sleeper.recv().unwrap().1, 2));
-    while parts::passes(&engine).is_none_or(|now| Some(now) == passes) {
+    while parts::pass_requests(&engine) == requests {
         thread::yield_now();
     }
     // The member makes no pass any more, until it is woken.

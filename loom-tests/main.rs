@@ -77,11 +77,15 @@ mod skipping;
 #[cfg(loom)]
 mod slots;
 #[cfg(loom)]
+mod steps;
+#[cfg(loom)]
 mod supervise;
 #[cfg(loom)]
 mod tasks;
 #[cfg(loom)]
 mod waiting;
+#[cfg(loom)]
+mod watcher;
 #[cfg(loom)]
 mod weaken;
 
@@ -98,6 +102,7 @@ fn main() -> std::process::ExitCode {
         doorbell::MODELS,
         idle_lanes::MODELS,
         waiting::MODELS,
+        watcher::MODELS,
         overflow::MODELS,
         barriers::MODELS,
         fences::MODELS,
@@ -115,6 +120,7 @@ fn main() -> std::process::ExitCode {
         merge::MODELS,
         follower::MODELS,
         shutdown::MODELS,
+        steps::MODELS,
         supervise::MODELS,
     ]
     .concat();

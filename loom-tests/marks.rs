@@ -21,7 +21,7 @@ models! {
     a_gate_opens_though_the_end_races_with_it, 2, 150;
     a_mark_of_an_outbox_keeps_its_place, 2, 10;
     a_parked_receiver_wakes_for_a_notice, 2, 100;
-    a_notice_keeps_its_place_at_a_full_inbox, 2, 100;
+    a_notice_keeps_its_place_in_a_backlog, 2, 100;
 }
 
 pub(crate) fn by_hand() -> Engine {
@@ -257,7 +257,7 @@ fn a_parked_receiver_wakes_for_a_notice() {
 }
 
 /// Messages before it and after it; the receiver reads its overflow queue while another thread passes.
-fn a_notice_keeps_its_place_at_a_full_inbox() {
+fn a_notice_keeps_its_place_in_a_backlog() {
     must_reach(&["past the inbox"]);
     let engine = by_hand();
     let mut rx = engine.options().capacity(4).inbox(1).receiver().unwrap();

@@ -1,7 +1,7 @@
 //! Two receivers read as one stream, while messages come and the clock moves; parked, and not.
 
 use loom::thread;
-use mainspring::parts::send_with_pass;
+use mainspring::parts::{self, send_with_pass};
 use mainspring::{Event, Merge, Receiver, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -13,6 +13,8 @@ models! {
     a_parked_merge_wakes_for_a_message, 2, 40;
     a_parked_merge_wakes_for_its_end, 2, 300;
     a_dependent_merge_wakes_for_progress, 2, 1300;
+    a_silent_input_is_not_passed_over, 3, 100;
+    a_silent_input_wakes_its_merge_again, 2, 100;
 }
 
 /// Receives once, and checks that the numbers rise.
@@ -124,4 +126,35 @@ fn a_dependent_merge_wakes_for_progress() {
     assert!(first.try_recv().is_err());
     let _all = receiver.join().unwrap();
     drop((tx, tx2, first));
+}
+
+/// Both inputs are silent. A pass may number the first message before its sender has rung.
+fn a_silent_input_is_not_passed_over() {
+    must_reach(&["numbered before the other"]);
+    let engine = engine(2, 2);
+    let (mut tx, rx) = engine.channel::<u64>();
+    let (mut tx2, rx2) = engine.channel::<u64>();
+    let mut all = merge(rx, rx2);
+    assert!(all.try_recv().is_err());
+    let sender = thread::spawn(move || (tx.send(1), tx));
+    parts::pass_each_shard(&engine);
+    tx2.send_stamped(2).unwrap();
+
+    let first = all.try_recv().unwrap();
+    let _tx = sender.join().unwrap();
+    assert!(first.0 < all.try_recv().unwrap().0);
+    if first.1 == 1 {
+        reach("numbered before the other");
+    }
+}
+
+/// The first message takes the input's waker. The input is silent again before the merge parks for the second.
+fn a_silent_input_wakes_its_merge_again() {
+    let engine = engine(2, 2);
+    let (_tx, rx) = engine.channel::<u64>();
+    let (mut tx2, rx2) = engine.channel::<u64>();
+    let mut all = merge(rx, rx2);
+    let sender = thread::spawn(move || (tx2.send(1), tx2.send(2), tx2));
+    assert_eq!([all.recv().unwrap().1, all.recv().unwrap().1], [1, 2]);
+    let _tx2 = sender.join().unwrap();
 }

@@ -17,6 +17,7 @@ models! {
     a_dependent_receiver_wakes_for_progress, 3, 10_000;
     a_dependent_receiver_wakes_for_an_end, 2, 40;
     nothing_passes_a_dead_stage, 2, 100;
+    a_dependent_receiver_wakes_when_a_floor_is_lifted, 3, 50;
 }
 
 /// The receiver takes a message, has an effect, and asks for more; the number of another receiver follows. A thread
@@ -164,4 +165,18 @@ fn nothing_passes_a_dead_stage() {
     assert_eq!(rx.recv(), Err(RecvError::Notice));
     stage.join().unwrap();
     drop((all, group));
+}
+
+/// The receiver ahead is idle, and publishes nothing. But a claim for another receiver of its shard lowers its floor.
+fn a_dependent_receiver_wakes_when_a_floor_is_lifted() {
+    let engine = engine(2, 2);
+    let group = engine.group::<u64>();
+    let (mut ahead, other) = (group.subscribe(), group.subscribe());
+    let mut to_other = engine.sender(&other.address()).unwrap();
+    let (mut tx, mut rx) = engine.channel::<u64>();
+    rx.behind(&[ahead.progress()]).unwrap();
+    let claiming = thread::spawn(move || (to_other.send_stamped(1), to_other));
+    tx.send_stamped(2).unwrap();
+    assert_eq!(rx.recv().unwrap().1, 2);
+    let _to_other = claiming.join().unwrap();
 }

@@ -16,7 +16,7 @@ models! {
     o2_per_handle_of_an_outbox, 2, 3000;
     o3_causal_after_the_clock, 2, 10;
     o5_clock_safety, 2, 5000;
-    o5_with_a_full_inbox, 2, 200;
+    o5_with_a_backlog, 2, 200;
     o5_with_overflow, 2, 2500;
     o5_with_overflow_at_once, 2, 1000;
     o5_joining_late, 2, 700;
@@ -137,7 +137,7 @@ fn o5_clock_safety() {
 }
 
 /// An inbox of one entry, two lanes: the second run goes to the overflow queue, and no clock passes over it.
-fn o5_with_a_full_inbox() {
+fn o5_with_a_backlog() {
     let engine = engine(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let mut tx2 = tx.clone();
@@ -176,7 +176,7 @@ fn o5_with_overflow_at_once() {
     let mut tx2 = tx.clone();
     tx.send(0).unwrap();
     rx.recv().unwrap();
-    tx2.send(1).unwrap();
+    send_with_pass(&mut tx2, 1).unwrap();
     let sender = thread::spawn(move || tx.send(2).unwrap());
     let told = watch(&mut rx, 2);
     if told.iter().any(|(_, value)| *value == Some(2)) {

@@ -84,6 +84,21 @@ pub fn sweep(engine: &Engine) {
     engine.shard.sweep_for_waiter();
 }
 
+/// Returns whether a waiter for the clock, or the timer thread, watches for all waiters.
+pub fn has_watcher(engine: &Engine) -> bool {
+    !engine.shard.global.watch.is_off()
+}
+
+/// Runs `work` during a watch that never sweeps, and then ends that watch as a thread does.
+pub fn while_watching<R>(engine: &Engine, work: impl FnOnce() -> R) -> R {
+    let begins = engine.shard.global.watch.begin();
+    let result = work();
+    if begins {
+        engine.shard.end_watch();
+    }
+    result
+}
+
 /// Returns how many shards have memory: also those that were absorbed, and that a handle still names.
 pub fn shard_count(engine: &Engine) -> usize {
     engine.shard.shards().len()

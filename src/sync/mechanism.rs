@@ -14,7 +14,7 @@ pub const HAS_SWITCHES: bool =
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mechanism {
-    /// A receiver assigns the sequence numbers of its own lane, without a pass.
+    /// A receiver assigns the sequence numbers of one source, without a pass.
     FastPath,
     /// After a burst, a receiver waits for several messages.
     Coalescing,
@@ -22,7 +22,7 @@ pub(crate) enum Mechanism {
     Pacing,
     /// The fast path has the processor fetch its cache lines all at once.
     Prefetch,
-    /// A task parks without a pass.
+    /// A task that waits for single messages parks by a short cut.
     DirectWake,
     /// A receiver's thread polls a while longer before it parks.
     Lingering,
@@ -30,6 +30,10 @@ pub(crate) enum Mechanism {
     OutboxWindow,
     /// Passes do not poll lanes that were silent for long.
     IdleLanes,
+    /// A merge does not check the inputs whose senders ring.
+    SilentInputs,
+    /// Beside traffic, a waiter for the clock sweeps now and then, and no sender runs a pass for it.
+    Watcher,
     /// A large engine allocates the busy parts of many channels at once.
     Stock,
 }
@@ -51,6 +55,8 @@ impl Mechanism {
             "lingering" => Self::Lingering,
             "outbox-window" => Self::OutboxWindow,
             "idle-lanes" => Self::IdleLanes,
+            "silent-inputs" => Self::SilentInputs,
+            "watcher" => Self::Watcher,
             "stock" => Self::Stock,
             _ => return None,
         })

@@ -9,7 +9,7 @@ use mainspring::{
 };
 use smol::stream::StreamExt;
 
-use crate::support::executors::block_on;
+use crate::support::executors::{block_on, counter, poll_until_asleep};
 use crate::support::{by_hand, engines, seq, to_the_end, until_kicked_since};
 
 /// Takes the notice that ends a receiver behind a stage, and what follows.
@@ -319,4 +319,25 @@ fn every_way_of_receiving_ends() {
         }
         assert_eq!(got, [(quoted, 2)]);
     });
+}
+
+#[test]
+fn an_idle_receiver_hears_of_an_early_end_when_the_others_have_come_as_far() {
+    let engine = Engine::new();
+    let ((mut to_stage, mut stage), (mut to_other, mut other)) =
+        (engine.channel(), engine.channel());
+    let mut rx = engine.receiver::<u64>();
+    rx.behind(&[stage.stage(), other.progress()]).unwrap();
+    to_other.send_stamped(1).unwrap();
+    to_stage.send_stamped(2).unwrap();
+    let (number, _) = stage.recv().unwrap();
+    stage.handled(number);
+    drop(stage);
+
+    let ((waker, wakes), mut receiving) = (counter(), rx.recv_async());
+    poll_until_asleep(&mut receiving, &waker);
+    let before = wakes.count();
+    assert_eq!(other.recv_batch(1, |_, _| ()), Ok(1));
+    assert!(wakes.count() > before);
+    assert_eq!(block_on(receiving), Err(RecvError::Notice));
 }

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | [`floor`] | how far everything for a shard's receivers is handed out |
 //! | [`reservations`] | numbers that a sweep has claimed for a shard's unread messages |
+//! | [`clock_watch`] | how waiters for the clock learn of unread messages |
 //! | [`topology`] | the list of joins, leaves and ends |
 //! | [`mark`] | an event without a receiver |
 //! | [`mark_queue`] | marks that wait for a pass |
@@ -24,6 +25,7 @@
 //! | [`report`] | what receivers report for statistics |
 
 mod callbacks;
+mod clock_watch;
 mod floor;
 mod mark;
 mod mark_queue;
@@ -49,8 +51,9 @@ use crossbeam_utils::CachePadded;
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
 use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters};
 use crate::sync::atomic::AtomicBool;
-use crate::sync::{Arc, Count, Ordering::Relaxed, WATCHED_SEQS, prefetch};
+use crate::sync::{Arc, Count, Ordering::Relaxed, prefetch};
 use callbacks::CallbackQueue;
+use clock_watch::ClockWatch;
 use mark_queue::PendingMarks;
 use reservations::{Description, Reservations, Spares};
 
@@ -87,8 +90,7 @@ pub(crate) struct Global {
     pub(crate) callbacks: CachePadded<CallbackQueue>,
     /// Threads and tasks that wait until the clock reaches a number, or moves at all.
     pub(crate) clock_waiters: CachePadded<SeqWaiters>,
-    /// The clock counts as watched below this number. A hint.
-    watched_until: CachePadded<Count>,
+    pub(crate) watch: CachePadded<ClockWatch>,
     /// Sequence numbers for which slots keep old versions.
     pub(crate) read_points: ReadPoints,
     pub(crate) spare_reservations: CachePadded<Spares>,
@@ -122,7 +124,7 @@ impl OnceFlags {
         set_once(&self.has_ended_stage);
     }
 
-    /// Whether a stage has ended early. A receiver that misses it waits for the clock, and is woken.
+    /// Whether a stage has ended early. A receiver that misses it is in the clock's list, and is woken.
     #[inline]
     pub(crate) fn has_ended_stage(&self) -> bool {
         // Relaxed: the lock of the clock's waiters orders it.
@@ -204,25 +206,11 @@ impl Global {
             once_flags: Arc::default(),
             callbacks: CachePadded::default(),
             clock_waiters: CachePadded::default(),
-            watched_until: CachePadded::default(),
+            watch: CachePadded::default(),
             read_points: ReadPoints::default(),
             spare_reservations: CachePadded::default(),
             is_closing: AtomicBool::new(false),
         }
-    }
-
-    /// Notes that a waiter is about to park until the clock moves. Returns the list to which it adds itself.
-    pub(crate) fn watch_clock(&self) -> &SeqWaiters {
-        if WATCHED_SEQS > 0 {
-            self.watched_until.raise(self.clock.now().saturating_add(WATCHED_SEQS));
-        }
-        &self.clock_waiters
-    }
-
-    /// Whether the clock has a waiter, or had one a few numbers before `seq`. That one is likely to park again.
-    #[inline]
-    pub(crate) fn is_clock_watched(&self, seq: u64) -> bool {
-        self.clock_waiters.has_waiters() || seq < self.watched_until.get()
     }
 
     /// Claims the next number for a mark, unless the mark was withdrawn or the engine is closed.

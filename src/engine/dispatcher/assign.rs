@@ -107,7 +107,7 @@ impl Turns<'_> {
     /// Assigns numbers to the messages of a source before the position `end`, whether the pass has polled it or not.
     ///
     /// The source keeps its wake-up flag: it may be idle, or the sweeper may have forgotten it.
-    #[cold]
+    #[inline]
     pub(super) fn assign_up_to(&mut self, id: usize, end: u64) {
         let keeps_flags = self.sources.keeps_flags();
         let source = &mut self.sources[id];
@@ -151,6 +151,8 @@ fn run_lane_turn(
     let (ended, first_seq) = (source.ended, sequencer.assign(len));
     let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
     destinations.deliver_to(route.destination).push(run);
+    // The sender may not have rung yet.
+    lane.ring_merge();
     source.assigned += len;
     if len > 0 {
         lane.set_assigned(source.assigned, sequencer.last());

@@ -41,6 +41,7 @@ pub(super) fn run_turn(
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     let run = Run { len: len as u32, last: source.ended, ..Run::default() };
     broadcast.assign(run, position, keeps_flags, sequencer, destinations);
+    broadcast.wake_members(destinations);
     source.assigned += len;
 
     if run.last {
@@ -60,7 +61,8 @@ pub(super) fn run_turn(
 }
 
 impl Broadcast {
-    /// Assigns sequence numbers to a run that begins at `position`, and hands it out.
+    /// Assigns sequence numbers to a run that begins at `position`, and [hands it out](Self::hand_out).
+    #[inline(always)]
     pub(super) fn assign(
         &self,
         run: Run,
@@ -72,8 +74,8 @@ impl Broadcast {
         let (len, end) = (u64::from(run.len), position + u64::from(run.len));
         // Before the entries are written: a receiver that reads one may park, and set the flag again. A member that
         // gets nothing of the run still relies on the flag.
-        let is_for_all = len > 0 && self.members.iter().all(|member| member.start < end);
-        self.lane.clear_needs_pass(keeps_flags || !is_for_all);
+        let is_for_all = || len > 0 && self.members.iter().all(|member| member.start < end);
+        self.lane.clear_needs_pass(keeps_flags || !is_for_all());
         let first_seq = sequencer.assign(len);
         if len > 0 {
             self.lane.set_assigned(end, sequencer.last());
@@ -89,27 +91,42 @@ impl Broadcast {
     }
 
     /// Hands out a run that begins at `position` to the members that have begun there. Its key is still missing.
+    ///
+    /// The caller has to [wake](Self::wake_members) the members.
+    #[inline(always)]
     pub(super) fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
         for member in &self.members {
             if member.start <= position {
                 member.hand_out(run, position, destinations);
             } else if run.last {
-                member.hand_out(Run { len: 0, mask: 0, ..run }, member.start, destinations);
+                member.hand_out_end(run.first_seq, member.start, destinations);
             }
         }
+    }
+
+    /// Has the pass wake each member that is parked.
+    pub(super) fn wake_members(&self, destinations: &mut Destinations) {
+        self.members.iter().for_each(|member| destinations.wake_receiver(member.route.destination));
     }
 }
 
 impl Member {
-    #[inline]
+    #[inline(always)]
     fn hand_out(&self, run: Run, position: u64, destinations: &mut Destinations) {
         let Route { destination, key } = self.route;
-        let writer = destinations.deliver_to(destination);
+        let writer = destinations[destination].writer();
         if writer.inbox().skips() {
             writer.push_skippable(Run { key, ..run }, position, &self.cursor);
         } else {
             writer.push(Run { key, ..run });
         }
+    }
+
+    /// Hands out the end of the lane, as a run without messages.
+    #[cold]
+    fn hand_out_end(&self, first_seq: u64, position: u64, destinations: &mut Destinations) {
+        self.hand_out(Run { first_seq, last: true, ..Run::default() }, position, destinations);
+        destinations.wake_receiver(self.route.destination);
     }
 
     /// The member gets the messages from this position on. To be called before one of them is handed out.
@@ -131,7 +148,8 @@ pub(super) fn add_member(
     let Some(route) = destinations.connect(&membership.inbox, membership.key) else { return };
     // The receiver has had no run of this lane, and may be parked: it relies on the flag. See `Dispatcher::collect`.
     broadcast.lane.set_needs_pass();
-    broadcast.members.push(Member { cursor: membership.cursor.clone(), route, start: NO_POSITION });
+    let (cursor, parker) = (membership.cursor.clone(), membership.inbox.parker().clone());
+    broadcast.members.push(Member { cursor, route, parker, start: NO_POSITION });
     destinations[route.destination].broadcasters.push(id);
     // The writer may wait until the member has joined.
     sources.wake_writer(id);
@@ -183,7 +201,7 @@ pub(super) fn end_member(
     // A follower may have reached the highest sequence number, after which none comes.
     let is_forwarded = matches!(sources[id].kind, SourceKind::Forwarder(_));
     let first_seq = if is_forwarded { sequencer.last() } else { sequencer.next() };
-    member.hand_out(Run { first_seq, last: true, ..Run::default() }, position, destinations);
+    member.hand_out_end(first_seq, position, destinations);
     destinations.end_broadcaster(member.route.destination, id);
 }
 

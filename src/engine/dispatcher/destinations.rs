@@ -29,6 +29,12 @@ pub(super) struct Destination {
 }
 
 impl Destination {
+    #[inline]
+    pub(super) fn writer(&mut self) -> &mut InboxWriter {
+        &mut self.writer
+    }
+
+    #[inline]
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
         self.writer.inbox()
     }
@@ -168,6 +174,12 @@ impl Destinations {
         }
     }
 
+    /// Whether a receiver may have lost its last source.
+    #[inline]
+    pub(super) fn has_abandoned(&self) -> bool {
+        !self.closing.is_empty()
+    }
+
     /// Closes the inboxes that have no source left. True if another pass has to follow: a source may have joined since
     /// `generation`, and the pass that applies this change decides.
     pub(super) fn close_abandoned(&mut self, topology: &Topology, generation: u64) -> bool {
@@ -210,6 +222,21 @@ impl Destinations {
             }
         }
         None
+    }
+
+    /// Forgets the receivers to wake that are not parked. True if one is left for the next pass.
+    #[inline]
+    pub(super) fn keep_parked(&mut self) -> bool {
+        while let Some(&id) = self.receivers_to_wake.last() {
+            if let Some(destination) = self.slab.get_mut(id) {
+                if destination.inbox().parker().has_waiter() {
+                    return true;
+                }
+                destination.is_to_wake = false;
+            }
+            self.receivers_to_wake.pop();
+        }
+        false
     }
 
     /// Whether there may be receivers left to wake.

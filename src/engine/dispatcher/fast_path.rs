@@ -1,22 +1,28 @@
-//! The dispatcher's part of the fast path: a receiver assigns the sequence numbers of its own lane, without a pass.
+//! Steps, which are the fast path: a receiver assigns the sequence numbers of one source, without a pass.
 //!
-//! The receiver has read everything in its inbox, and holds the lock of its shard. The messages get the next sequence
-//! numbers, as in a pass. The run goes to the receiver directly, without an entry in its inbox. So a round trip shares
-//! little memory: the lane with the message, and the clock. All promises hold.
+//! The receiver holds the lock of its shard. The messages get the next sequence numbers, as in a pass, and all promises
+//! hold. A step clears no wake-up flag, so the sweeper need not hear of it.
 //!
-//! The fast path does not touch the dispatcher's table of sources, which would cost two more cache lines. The next pass
-//! reads from the lane how far the fast path has come. The only receiver of a shard needs neither the dispatcher nor
-//! the entries of its inbox, until a pass has run (`driver/lock.rs`). With thousands of channels, each of these lines
-//! is a cache miss.
+//! **A sender's** run goes to the receiver directly, which has read everything in its inbox. So a round trip shares
+//! little memory: the lane with the message, and the clock. Such a step does not touch the dispatcher's table of
+//! sources, which would cost two more cache lines. The next pass reads from the lane how far the steps have come. The
+//! only receiver of a shard needs neither the dispatcher nor the entries of its inbox, until a pass has run
+//! (`driver/lock.rs`). With thousands of channels, each of these lines is a cache miss.
+//!
+//! **A broadcaster's or an outbox's** runs can be for other receivers, too. So the step writes them to the inboxes, as
+//! the source's turn in a pass does. It requests a pass if it finds a thread or a task to wake.
 //!
 //! Everything else is left to a pass: other lanes, marks, reservations, changes of the topology, ends, and busy
 //! lanes with the flag `NEEDS_PASS`. A receiver with lanes that do not ring runs a full pass now and then
-//! (`receive/fast_path.rs`), so none of these waits for long.
+//! (`receive/reader/look.rs`), so none of these waits for long.
 
-use super::Dispatcher;
+use std::ptr;
+
+use super::source::{SourceKind, TURN_MAX};
+use super::{Dispatcher, reach_waiters};
 use crate::engine::board::Board;
 use crate::engine::clock::ClockCell;
-use crate::engine::lane::{Inbox, InboxReader, LaneState};
+use crate::engine::lane::{Inbox, InboxReader, LaneState, Run};
 
 /// The numbers that a receiver has assigned to the new messages of one lane.
 #[derive(Clone, Copy, Default)]
@@ -84,6 +90,64 @@ impl Dispatcher {
         let run = assign_own_run(lane, inbox.inbox(), &self.board, clock, floor)?;
         self.note_fast_path(run.last_seq());
         Some(run)
+    }
+
+    /// Runs a step: assigns numbers to the messages of a source, and hands them out. None if it has no message, or a
+    /// pass has to do something first. Otherwise whether a pass has to follow.
+    #[inline(always)]
+    pub(crate) fn step(&mut self, state: &LaneState) -> Option<bool> {
+        let Self { board, sequencer, sources, destinations, changes, .. } = self;
+        let (id, pass) = (state.id()? as usize, sources.passes());
+        let (source, (tail, has_ended)) = (sources.get_mut(id)?, state.published());
+        // Marks and changes after the tail: those that came before a message take effect before it.
+        let has_other_work = board.marks.has_pending()
+            || board.reservations.is_open()
+            || board.topology.generation() != changes.generation();
+        if has_other_work || has_ended || tail <= source.assigned || source.is_revoked() {
+            return None;
+        }
+
+        // The id can be one of another shard, or of a source that has ended just now.
+        let broadcast = match &source.kind {
+            SourceKind::Broadcast(it) if ptr::eq(&*it.lane, state) && it.predecessor.is_none() => {
+                it
+            }
+            SourceKind::Outbox(it) if ptr::eq(it.log.state(), state) => {
+                source.active_pass = pass;
+                return Some(self.step_outbox(id, tail));
+            }
+            _ => return None,
+        };
+        let len = (tail - source.assigned).min(TURN_MAX);
+        let run = Run { len: len as u32, ..Run::default() };
+        broadcast.assign(run, source.assigned, true, sequencer, destinations);
+        source.assigned += len;
+        (source.tail, source.active_pass) = (source.assigned, pass);
+        board.fast_path_runs.increment_alone();
+        sequencer.publish(0);
+
+        reach_waiters();
+        let has_parked = state.parker().has_waiter()
+            || broadcast.members.iter().any(|it| it.parker.has_waiter());
+        if has_parked {
+            std::hint::cold_path();
+            broadcast.wake_members(destinations);
+            sources.wake_writer(id);
+        }
+        Some(has_parked)
+    }
+
+    /// Runs the turns of an outbox up to the position `tail`. True if a pass has to follow.
+    #[inline(never)]
+    fn step_outbox(&mut self, id: usize, tail: u64) -> bool {
+        self.board.fast_path_runs.increment_alone();
+        self.turns().assign_up_to(id, tail);
+        self.sequencer.publish(0);
+
+        reach_waiters();
+        let has_parked = self.destinations.keep_parked() | self.sources.keep_parked();
+        let has_rare_work = self.wake_ups.has_marks() | self.destinations.has_abandoned();
+        has_parked | has_rare_work | self.sources.take_needs_pass()
     }
 
     /// Whether the shard has only one receiver.

@@ -333,7 +333,10 @@ impl Recipients {
             Self::One(Route { destination, key }) => {
                 destinations.deliver_to(*destination).push(Run { key: *key, ..run });
             }
-            Self::Group(broadcast) => broadcast.hand_out(run, position, destinations),
+            Self::Group(broadcast) => {
+                broadcast.hand_out(run, position, destinations);
+                broadcast.wake_members(destinations);
+            }
         }
     }
 }

@@ -158,6 +158,7 @@ impl OutboxTurn<'_> {
         if let Some(broadcast) = &target.broadcast {
             outbox.log.state().clear_needs_pass(keeps_flags);
             broadcast.assign(run, target.assigned, keeps_flags, sequencer, destinations);
+            broadcast.wake_members(destinations);
         } else if let Some(Route { destination, key }) = route {
             target.clear_wakeup_flag(&destinations[destination], keeps_flags);
             outbox.log.state().clear_needs_pass(keeps_flags);

@@ -5,6 +5,7 @@
 
 use crate::engine::board::{Chain, Origin, QUEUE_LINK};
 use crate::engine::lane::{ExplicitSeqs, LaneState, NO_POSITION, SubscriberCursor, TargetLog};
+use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// A turn assigns sequence numbers to at most this many messages of a source, so that the others do not wait for long.
@@ -58,6 +59,7 @@ pub(super) enum Phase {
     Idle,
 }
 
+#[repr(u8)] // a step tests the kind for each message
 pub(super) enum SourceKind {
     Lane {
         lane: Arc<LaneState>,
@@ -96,6 +98,8 @@ impl Broadcast {
 pub(super) struct Member {
     pub(super) cursor: Arc<SubscriberCursor>,
     pub(super) route: Route,
+    /// Where its receiver waits.
+    pub(super) parker: Arc<Parker>,
     /// The position of its first message; [`NO_POSITION`] until it [begins](super::joins).
     pub(super) start: u64,
 }
@@ -288,7 +292,13 @@ impl SourceState {
     #[inline]
     pub(super) fn published(&self) -> (u64, bool) {
         let (tail, ended) = self.state().published();
-        (tail.min(self.revoked_at), ended || self.revoked_at != NO_POSITION)
+        (tail.min(self.revoked_at), ended || self.is_revoked())
+    }
+
+    /// Whether a fence has ended the source.
+    #[inline]
+    pub(super) fn is_revoked(&self) -> bool {
+        self.revoked_at != NO_POSITION
     }
 
     /// Leaves the rest of the source to the next pass.

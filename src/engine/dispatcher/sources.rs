@@ -272,6 +272,15 @@ impl Sources {
         None
     }
 
+    /// Forgets the writers to wake that are not parked. True if one is left for the next pass.
+    #[inline]
+    pub(super) fn keep_parked(&mut self) -> bool {
+        let Self { writers_to_wake, slab, .. } = self;
+        let is_parked = |id| slab.get(id).is_some_and(|it| it.state().parker().has_waiter());
+        while writers_to_wake.pop_if(|id| !is_parked(*id)).is_some() {}
+        self.has_writers_to_wake()
+    }
+
     /// Whether there may be writers left to wake.
     pub(super) fn has_writers_to_wake(&self) -> bool {
         !self.writers_to_wake.is_empty() || !self.revoked_to_wake.is_empty()

@@ -17,8 +17,6 @@ pub(crate) struct PassEffects {
     marks: Chain<DONE_LINK>,
     /// Whether callbacks of marks wait to be run.
     pub(crate) has_callbacks: bool,
-    /// Whether to wake the threads and tasks that wait for the clock.
-    pub(crate) clock_moved: bool,
     /// Whether another pass has to follow at once.
     pub(crate) needs_pass: bool,
     /// Whether the pass has assigned sequence numbers.
@@ -51,6 +49,12 @@ impl WakeUps {
     /// Notes that a mark has got its sequence number, or never gets one.
     pub(super) fn finish_mark(&mut self, mark: Arc<Mark>) {
         self.marks.push(mark);
+    }
+
+    /// Whether the waiters of a mark are to be woken.
+    #[inline]
+    pub(super) fn has_marks(&self) -> bool {
+        !self.marks.is_empty()
     }
 
     /// Takes the marks whose waiters are to be woken.

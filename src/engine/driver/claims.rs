@@ -17,7 +17,7 @@ use crate::engine::lane::{InboxReader, LaneState};
 pub(crate) struct Deferred {
     /// Another thread has requested a pass meanwhile.
     needs_pass: bool,
-    /// Threads or tasks wait for the clock.
+    /// The clock has reached the number of a waiter.
     wakes_clock_waiters: bool,
 }
 
@@ -76,7 +76,7 @@ impl Shard {
     }
 
     /// The fast path after a pass, or beside other receivers. Also returns whether a pass was requested meanwhile.
-    #[cold]
+    #[inline(never)]
     fn assign_by_dispatcher(
         &self,
         held: BoardGuard<'_>,
@@ -89,6 +89,21 @@ impl Shard {
             held.dispatcher.leave_to_receiver(run.last_seq());
         }
         (run, held.dispatcher.release())
+    }
+
+    /// Assigns numbers to the messages of a broadcaster or an outbox, if the shard is free and needs no pass first.
+    /// False if another thread holds the shard.
+    pub(crate) fn try_step(&self, source: &LaneState) -> bool {
+        if self.engine.shutdown.get().is_some() {
+            return true;
+        }
+        let Some(mut held) = self.try_lock() else { return false };
+        let stepped = held.poison_on_panic(|dispatcher| dispatcher.step(source));
+        let needs_pass = held.dispatcher.release() | (stepped == Some(true));
+        // The step has passed the fence that a waiter for the clock relies on.
+        let wakes_clock_waiters = stepped.is_some() && self.global.has_reached_waiter();
+        self.run_deferred(Deferred { needs_pass, wakes_clock_waiters });
+        true
     }
 
     /// Whether a thread claims the number of a plain mark or a state itself. Otherwise it submits a mark to a pass.
@@ -131,7 +146,7 @@ impl Shard {
         }
         // A claim clears no wake-up flag, so the waiters that remain need nothing.
         if wakes_clock_waiters {
-            self.global.clock_waiters.wake(self.clock().now());
+            self.global.wake_reached_waiters();
         }
     }
 }
@@ -142,5 +157,5 @@ impl Shard {
 fn find_waiters(global: &Global) -> Deferred {
     // Pairs with the barrier before a thread parks: it sees the clock, or this sees that it waits.
     fence_after_write!("claim.fence");
-    Deferred { needs_pass: false, wakes_clock_waiters: global.clock_waiters.has_waiters() }
+    Deferred { needs_pass: false, wakes_clock_waiters: global.has_reached_waiter() }
 }

@@ -92,7 +92,7 @@ impl Shard {
         others_run_passes && !self.live().board.topology.is_pass_due()
     }
 
-    /// Whether the shard still runs, [has handed out all](Self::has_handed_out_all), and no change of its topology
+    /// Whether the shard still runs, has handed out all that it has claimed, and no change of its topology
     /// waits for a pass.
     #[inline(always)]
     pub(crate) fn is_settled(&self) -> bool {
@@ -102,10 +102,13 @@ impl Shard {
             && self.board.has_handed_out_all()
     }
 
-    /// Whether each message that the caller has seen the clock cover is in its inbox, or the receiver reads the tails
-    /// of all its lanes. A message can get its number before its sender has rung.
-    pub(crate) fn has_handed_out_all(&self) -> bool {
-        !self.is_sharded() || self.live().board.has_handed_out_all()
+    /// Whether the shard has no work that the lanes of a receiver would not show. The caller reads its inbox next.
+    ///
+    /// A message can get its number before its sender has rung. So all claimed numbers have to be handed out, unless
+    /// the receiver reads the tails of all its lanes.
+    #[inline]
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.may_skip_pass() && (!self.is_sharded() || self.live().board.has_handed_out_all())
     }
 
     /// Runs a pass for a `try_` method that has found nothing.

@@ -16,7 +16,7 @@ use super::mode::Drive;
 use super::shards::Locked;
 use super::sweep::Occasion;
 use crate::engine::dispatcher::PassEffects;
-use crate::sync::{self, EXTRA_PASSES};
+use crate::sync::{self, EXTRA_PASSES, Mechanism};
 
 /// What some passes in a row have done, and have left to do.
 #[derive(Default)]
@@ -174,10 +174,20 @@ impl Shard {
         held.poison_on_panic(|it| if watches { it.pass_and_watch(now) } else { it.pass(now) })
     }
 
-    /// Wakes the waiters that a pass has found. True if others remain, for numbers that the clock has not reached.
+    /// Wakes the waiters that a pass has found. True if others remain for the clock, and rely on the lanes' flags.
     fn apply_effects(&self, effects: &mut PassEffects) -> bool {
         self.wake_mark_waiters(effects.take_marks());
         effects.take_wakes().for_each(|parker| parker.wake());
-        effects.clock_moved && self.global.clock_waiters.wake(self.clock().now())
+        if !(effects.has_assigned && self.global.clock_waiters.has_waiters()) {
+            return false;
+        }
+        if self.global.has_reached_waiter() {
+            self.global.wake_reached_waiters();
+        }
+        let needs_flags = self.global.needs_flags();
+        if needs_flags && self.is_sharded() && Mechanism::Watcher.is_on() {
+            self.global.ask_for_watcher();
+        }
+        needs_flags
     }
 }

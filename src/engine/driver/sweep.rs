@@ -17,7 +17,8 @@
 //!
 //! **A parked waiter misses no message.** Its sweep sets the flags of all listed sources, passes a heavy barrier if one
 //! was clear, and then reads the tails. A pass that clears a flag later sees the waiter: see
-//! `dispatcher/active_set.rs`. A thread that lists a source passes a fence, and sweeps if there is a waiter.
+//! `dispatcher/active_set.rs`. A thread that lists a source passes a fence, and sweeps if there is a waiter. Beside
+//! traffic, a watcher takes the place of the flags: see `board/clock_watch.rs`.
 //!
 //! **No source is forgotten with a clear flag.** The sweeper notes that the source is not listed, sets the flag, passes
 //! a heavy barrier, and checks that the flag is still set. A pass clears the flag, passes a fence, and lists
@@ -141,12 +142,12 @@ impl Shard {
         self.engine.sweeper.listings.get() >= LISTINGS_MAX
     }
 
-    /// Whether a thread or task waits for the clock. The caller's last write was a read-modify-write: its listing, or
-    /// its ring.
+    /// Whether a waiter for the clock relies on the flags. The caller's last write was a read-modify-write: its
+    /// listing, or its ring.
     fn has_waiter_after_listing(&self) -> bool {
         // Pairs with the barrier of a waiter: its sweep finds the sources, or this thread finds the waiter.
         fence_after_write!("sweep.list.fence");
-        self.global.clock_waiters.has_waiters()
+        self.global.needs_flags()
     }
 
     /// Spares a sender with a bell the pass that its lane's flag asks for. The sweeper learns of the lane instead, in
@@ -180,6 +181,7 @@ impl Shard {
 
     /// Has numbers assigned to all messages of the engine that were sent before. Never waits.
     pub(crate) fn sweep_for_waiter(&self) {
+        self.global.watch.note_sweep();
         self.sweep(Occasion::Waiting);
     }
 
@@ -228,9 +230,11 @@ impl Shard {
             if occasion > Occasion::Stamping {
                 sweeper.listings.set(0);
                 let part = list.begin_sweep(sweeper.added.take(), occasion);
-                let has_waiters =
-                    occasion >= Occasion::Waiting && self.global.clock_waiters.has_waiters();
-                list.set_flags(part.clone(), has_waiters);
+                let needs_flags = occasion >= Occasion::Waiting && self.global.needs_flags();
+                if needs_flags {
+                    self.global.watch.finish_ending();
+                }
+                list.set_flags(part.clone(), needs_flags);
                 forgotten = list.check(part, occasion, &mut due);
             }
             let follow_ups = self.reserve_all(&due, occasion);

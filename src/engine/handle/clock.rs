@@ -95,7 +95,9 @@ impl Clock {
     /// # Blocking
     ///
     /// Blocks the thread until then, and runs passes as the [`Drive`](crate::Drive) allows, also for receivers that
-    /// are not reading. In a task, use [`reached`](Self::reached).
+    /// are not reading. Beside traffic, it learns of their messages
+    /// [within about a millisecond](crate::how_it_works#waiting-for-the-clock). In a task, use
+    /// [`reached`](Self::reached).
     ///
     /// # Errors
     ///

@@ -215,12 +215,14 @@ impl SubscriberCursor {
     }
 
     /// Returns the position below which the subscriber has to skip. 0 unless it is a skipping one.
+    #[inline]
     pub(super) fn lost_to(&self) -> u64 {
         // Relaxed: see `expire_below`.
         let expired_to = self.line.skipping.as_ref().map_or(0, |it| it.expired_to.load(Relaxed));
         self.skip_to().max(expired_to)
     }
 
+    #[inline]
     fn skip_to(&self) -> u64 {
         // Relaxed: the fences order it for a subscriber that reads, and the sender reads its own store.
         self.line.skipping.as_ref().map_or(0, |it| it.skip_to.load(Relaxed))
@@ -271,6 +273,7 @@ impl SubscriberCursor {
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
 
     /// Returns the position from which on the subscriber may still read. None if it reads no more, which is final.
+    #[inline]
     pub(crate) fn needed_from(&self) -> Option<u64> {
         self.needed_beyond(0)
     }
@@ -309,6 +312,7 @@ impl SubscriberCursor {
         true
     }
 
+    #[inline(always)]
     fn needed_beyond(&self, skip_to: u64) -> Option<u64> {
         // Acquire: pairs with `revoke`: the head that is read next is not older than the barrier.
         let revoked = self.line.revoked.load(ord!("tap.revoked.read", Acquire));

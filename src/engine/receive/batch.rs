@@ -4,7 +4,7 @@
 //! of that looks once more. A batch that had nothing at hand has looked already.
 
 use super::event_reader::EventReader;
-use super::forms::{CallStep, Reader};
+use super::forms::{CallPhase, Reader};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::sync::Local;
@@ -20,7 +20,7 @@ impl<T: Send + 'static> EventReader<T> {
         let mut taken = 0;
         loop {
             taken += self.lend_at_hand(max - taken, &mut f);
-            if taken == max || self.has_looked || !self.find_later(caller) {
+            if taken == max || self.runs.has_looked || !self.find_later(caller) {
                 return taken;
             }
         }
@@ -30,7 +30,7 @@ impl<T: Send + 'static> EventReader<T> {
     /// break that promise.
     fn lend_at_hand(&mut self, max: usize, mut f: impl FnMut(Seq, &T)) -> usize {
         let mut taken = 0;
-        while taken < max && self.find_run() {
+        while taken < max && self.find_run_of_batch() {
             let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             let mut last_seq = Local::of(&mut self.last_seq);
             let mut lend = |seq, value: &T| {
@@ -61,7 +61,7 @@ impl<T: Send + 'static> EventReader<T> {
         let mut taken = 0;
         loop {
             taken += self.take_batch_up_to(max - taken, u64::MAX, &mut f);
-            if taken == max || self.has_looked || !self.find_later(caller) {
+            if taken == max || self.runs.has_looked || !self.find_later(caller) {
                 return taken;
             }
         }
@@ -69,12 +69,14 @@ impl<T: Send + 'static> EventReader<T> {
 
     /// Notes whether the call has looked for messages itself.
     #[inline]
-    pub(super) fn note_step(&mut self, step: CallStep) {
-        match step {
-            CallStep::BatchBegins => self.has_looked = false,
-            CallStep::HasRunPass => self.has_looked = true,
+    pub(super) fn note_phase(&mut self, phase: CallPhase) {
+        match phase {
+            CallPhase::BatchBegins => self.runs.has_looked = false,
+            CallPhase::HasRunPass => self.runs.has_looked = true,
             // With a dispatcher thread, a wait often ends with the first of many messages, so that is no look.
-            CallStep::Waits => self.has_looked |= self.fast_path_uses.is_some(),
+            CallPhase::Waits => {
+                self.runs.has_looked |= self.runs.runs_steps() && !self.runs.can_step_leave_lanes();
+            }
         }
     }
 
@@ -82,7 +84,7 @@ impl<T: Send + 'static> EventReader<T> {
     #[cold]
     #[inline(never)]
     fn find_later(&mut self, caller: Caller) -> bool {
-        self.has_looked = true;
+        self.runs.has_looked = true;
         if self.runs.is_lane_consumed() || self.shard.is_manual() {
             return false;
         }
@@ -98,7 +100,14 @@ impl<T: Send + 'static> EventReader<T> {
         mut f: impl FnMut(Seq, T),
     ) -> usize {
         let mut taken = 0;
-        while taken < max && self.find_run() && self.runs.seq_at_hand() <= Some(until) {
+        while taken < max && self.find_run_of_batch() && self.runs.seq_at_hand() <= Some(until) {
+            // A chunk takes longer to prepare than a single message takes in all.
+            if self.runs.has_one_left() {
+                let Some((seq, value)) = self.take_from_run() else { continue };
+                taken += 1;
+                f(seq, value);
+                continue;
+            }
             let count @ 1.. = self.limit_for_recalls(max - taken) else { continue };
             let mut last_seq = Local::of(&mut self.last_seq);
             let mut take = |seq, value| {

@@ -84,8 +84,11 @@ impl<T: Send + 'static> Receiver<T> {
             return Ok(next);
         }
         // The receivers ahead go on after the engine was closed.
-        let kind =
-            if events.is_behind() { WaitFor::DependentEvent } else { WaitFor::Seq(seq.get()) };
+        let kind = match (events.is_behind(), events.shard.is_follower()) {
+            (true, true) => WaitFor::DependentEvent,
+            (true, false) => WaitFor::DependentSeq(seq.get()),
+            (false, _) => WaitFor::Seq(seq.get()),
+        };
         let next = waiter.wait(events, kind, None, &mut |events| events.find_up_to(seq));
         next.map_err(RecvTimeoutError::without_limit)
     }
@@ -108,7 +111,7 @@ impl<T: Send + 'static> EventReader<T> {
             return if self.has_gap() { None } else { self.find_past_gaps() };
         }
 
-        if self.cap_clock(now.min(seq).get()) == seq.get() {
+        if now >= seq && self.cap_clock(seq.get()) == seq.get() {
             return Some(Next::Clock(seq));
         }
         if ends {

@@ -5,27 +5,20 @@
 //! The receiver's clock covers only what its shard has handed out (`board/floor.rs`). So after a look that finds
 //! nothing, the receiver has everything up to that clock.
 
-use std::task::{Context, Poll};
-
 use super::endpoint::Endpoint;
-use super::forms::{CallStep, Next, Reader, Waiter};
+use super::forms::{CallPhase, Next, Reader};
 use super::progress::{Dependencies, LastNotice, Outcome};
-use super::reader::RunReader;
+use super::reader::{Look, RunReader};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, WaitFor};
 use crate::engine::lane::{MessageRef, Notice};
-use crate::engine::wait::Parker;
-use crate::sync::{Arc, drop_catching};
+use crate::sync::{Arc, LINGER, Mechanism, SPIN_ROUNDS, drop_catching};
 
 /// See the module's documentation. What each message needs is next to the first fields of `runs`.
 #[repr(C)]
 pub(super) struct EventReader<T> {
     /// The receiver has returned the end, or the last clock before it. So it returns no further clock.
     pub(super) last_clock_returned: bool,
-    /// The batch that is under way has looked for messages itself, or has waited for them. So it need not look again.
-    pub(super) has_looked: bool,
-    /// How often the receiver has used the [fast path](super::fast_path); none if it must not.
-    pub(super) fast_path_uses: Option<u32>,
     /// The receiver's published progress, and the receivers that it is behind; none for most.
     pub(super) dependencies: Option<Box<Dependencies>>,
     /// The sequence number of the last event that was returned.
@@ -40,8 +33,6 @@ pub(super) struct EventReader<T> {
 
 impl<T: Send + 'static> EventReader<T> {
     pub(super) fn new(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Self {
-        // The first message takes a pass, which counts as a use.
-        let fast_path_uses = shard.allows_fast_path().then_some(1);
         let timed = shard.time_origin().map(|_| Dependencies::with_timestamps(&endpoint.inbox));
         let dependencies = timed.map(|(dependencies, cell)| {
             endpoint.set_progress(&cell);
@@ -54,8 +45,6 @@ impl<T: Send + 'static> EventReader<T> {
             last_seq: Seq::ZERO,
             caught_up: Seq::ZERO,
             last_clock_returned: false,
-            has_looked: false,
-            fast_path_uses,
             dependencies,
             last_notice: None,
         }
@@ -145,19 +134,35 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Whether there is a message that may be returned. Everything returned before counts as handled.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find_run(&mut self) -> bool {
-        if self.dependencies.is_some() {
-            let next = self.peek();
-            self.notice_seq().is_none() && next.is_some_and(|next| self.allows(next))
-        } else {
-            self.runs.find_run()
-        }
+        let Some(dependencies) = &mut self.dependencies else { return self.runs.find_run() };
+        self.runs.seq_at_hand().is_some_and(|next| dependencies.allows_at_once(next))
+            || self.find_allowed_run()
+    }
+
+    /// [Finds](Self::find_run) the next run of a batch. The caller publishes its progress afterwards.
+    #[inline(always)]
+    pub(super) fn find_run_of_batch(&mut self) -> bool {
+        let checks_each = self.dependencies.as_ref().is_some_and(|it| it.checks_each_look());
+        (checks_each || self.runs.find_next()) && self.find_run()
+    }
+
+    #[inline(never)]
+    fn find_allowed_run(&mut self) -> bool {
+        let next = self.peek();
+        self.notice_seq().is_none() && next.is_some_and(|next| self.allows(next))
     }
 
     /// The sequence number of the next message or notice that is there, even if dependencies hold it back. Everything
     /// returned before counts as handled.
+    #[inline(always)]
     pub(super) fn peek(&mut self) -> Option<u64> {
+        if self.dependencies.is_none() { self.runs.next_seq() } else { self.peek_and_publish() }
+    }
+
+    #[inline(never)]
+    fn peek_and_publish(&mut self) -> Option<u64> {
         self.publish_handled();
         let mut next = self.runs.next_seq();
         if self.dependencies.as_ref().is_some_and(|it| it.may_follow_ended_stage()) {
@@ -187,8 +192,10 @@ impl<T: Send + 'static> EventReader<T> {
     #[cold]
     fn check_stages(&mut self, next: &mut Option<u64>) {
         let Some(dependencies) = &mut self.dependencies else { return };
+        dependencies.awaits_own_floor = false;
         let Some((handled, notice)) = dependencies.find_ended_stage(*next) else { return };
-        if self.now().get() < handled && !self.shard.is_poisoned() {
+        if self.runs.handed_out() < handled && !self.shard.is_poisoned() {
+            dependencies.awaits_own_floor = true;
             // The stage got its last message from a pass that still hands out others. The clock wakes this receiver.
             return;
         }
@@ -201,6 +208,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Publishes that everything returned before is handled.
+    #[inline]
     pub(super) fn publish_handled(&mut self) {
         if let Some(dependencies) = &mut self.dependencies {
             let consumed = self.runs.consumed_up_to();
@@ -299,8 +307,29 @@ impl<T: Send + 'static> Reader for EventReader<T> {
     type Message = T;
 
     #[inline(always)]
-    fn find_ready(&mut self) -> bool {
-        self.find_ready_in_lane() || self.find_run()
+    fn look(&mut self) -> Look {
+        let look = self.runs.look();
+        if look != Look::Found && self.dependencies.is_none() {
+            return look;
+        }
+        if self.find_run() {
+            return Look::Found;
+        }
+        match look {
+            // No pass brings the receivers ahead any further. It can only lift their floor.
+            Look::Found => Look::without_find(self.runs.has_more() && self.shard.is_at_rest()),
+            other => other,
+        }
+    }
+
+    #[inline(always)]
+    fn is_gathering(&self) -> bool {
+        self.runs.is_gathering()
+    }
+
+    #[inline(always)]
+    fn find_at_hand(&mut self) -> bool {
+        self.find_run()
     }
 
     fn find_message(&mut self) -> Option<Next> {
@@ -379,41 +408,25 @@ impl<T: Send + 'static> Reader for EventReader<T> {
         !is_held_back && self.runs.endpoint.needs_pass()
     }
 
-    fn is_quiet(&mut self) -> bool {
-        !self.is_behind() && self.runs.is_quiet()
-    }
-
     fn is_behind(&self) -> bool {
         self.dependencies.as_ref().is_some_and(|dependencies| dependencies.is_behind())
     }
 
     fn kind_of_plain_wait(&self) -> WaitFor {
         WaitFor::Message {
-            pace: self.runs.pace,
+            pace: self.runs.pace(),
             is_single: self.waits_for_single_messages(),
             lingers: self.runs.has_parked(),
         }
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        let is_heavy = self.runs.request_wakeups();
-        self.shard.notify_drain();
-        if let Some(dependencies) = &mut self.dependencies {
-            dependencies.announce(parker);
-        }
-        is_heavy
+    fn request_wakeups(&mut self) -> bool {
+        self.runs.request_wakeups()
     }
 
-    fn after_empty_look(&mut self, parker: &Parker) {
-        if let Some(dependencies) = &self.dependencies {
-            dependencies.after_empty_look(parker);
-        }
-    }
-
-    fn withdraw(&mut self) {
-        if let Some(dependencies) = &mut self.dependencies {
-            dependencies.withdraw();
-        }
+    #[inline]
+    fn for_dependencies(&mut self, each: impl FnMut(&mut Dependencies)) {
+        self.dependencies.as_deref_mut().into_iter().for_each(each);
     }
 
     #[inline(always)]
@@ -423,20 +436,18 @@ impl<T: Send + 'static> Reader for EventReader<T> {
 
     #[inline]
     fn spin(&mut self) -> bool {
-        self.spin_on_lane()
+        self.runs.spin_on_lanes()
     }
 
+    /// A message that comes during a yield waits for its end. The first yields come at once: the sender may need this
+    /// core.
     fn spins_after(&self, nth_look: u32) -> bool {
-        self.spins_between_yields(nth_look)
-    }
-
-    #[inline(always)]
-    fn poll_ready(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> Poll<bool> {
-        self.poll_lane(waiter, cx)
+        let lingers = LINGER.is_some() && Mechanism::Lingering.is_on();
+        nth_look > SPIN_ROUNDS + 2 && lingers && self.waits_for_single_messages()
     }
 
     #[inline]
-    fn note(&mut self, step: CallStep) {
-        self.note_step(step);
+    fn note(&mut self, phase: CallPhase) {
+        self.note_phase(phase);
     }
 }

@@ -172,9 +172,9 @@ impl<T: Send + 'static> Receiver<T> {
         if events.runs.has_more() || waiter.budget.is_spent() {
             self.poll_any(cx)
         } else if events.runs.has_other_rung() {
-            self.poll_rung_lane(cx)
-        } else if events.runs.is_fast_path_worthwhile() {
-            self.poll_next_in_lane(cx)
+            self.poll_other_single(cx)
+        } else if events.runs.is_current_due() {
+            self.poll_single(cx)
         } else {
             self.poll_empty(cx)
         }
@@ -183,22 +183,21 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_empty(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
-        let is_heard = events.waits_for_single_messages() && events.runs.are_all_flags_set();
-        if is_heard && events.park_without_pass(waiter, cx) {
+        if events.park_for_single(waiter, cx) {
             return waiter.budget.record(Poll::Pending);
         }
-        self.poll_any(cx)
+        self.poll_other_single(cx)
     }
 
     #[inline(never)]
-    fn poll_rung_lane(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        let Some(message) = self.events.take_from_rung_lane() else { return self.poll_any(cx) };
+    fn poll_other_single(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Some(message) = self.events.take_other_single() else { return self.poll_any(cx) };
         self.waiter.finish_poll(message)
     }
 
     #[inline(never)]
-    fn poll_next_in_lane(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        let Some(message) = self.events.take_from_current_lane() else { return self.poll_any(cx) };
+    fn poll_single(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
+        let Some(message) = self.events.take_single() else { return self.poll_any(cx) };
         self.waiter.finish_poll(message)
     }
 

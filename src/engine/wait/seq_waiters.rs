@@ -107,21 +107,13 @@ impl SeqWaiters {
     /// Adds a waiter for `seq`; 0 stands for any advance, and the highest number for the end. To be followed by a
     /// barrier and a last check.
     pub(crate) fn add(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
-        self.insert(
-            Alarm::plain(parker),
-            if seq == u64::MAX { NEVER } else { seq.min(ALL_REACHED) },
-        )
+        self.insert(Alarm::plain(parker), place_of(seq))
     }
 
-    /// Adds a receiver that waits for any advance, and for its messages. A thread that is suspended while it wakes the
-    /// receiver does not keep the senders from waking it. To be followed by a barrier and a last check.
-    pub(crate) fn add_receiver(&self, parker: &Arc<Parker>) -> WaiterId {
-        self.insert(Alarm::with_copy(parker), 0)
-    }
-
-    /// Adds a waiter for something else, which is woken when the engine is closed.
-    pub(crate) fn add_for_close(&self, parker: &Arc<Parker>) -> WaiterId {
-        self.insert(Alarm::plain(parker), NEVER)
+    /// [Adds](Self::add) a receiver that also waits for its messages. A thread that is suspended while it wakes the
+    /// receiver does not keep the senders from waking it.
+    pub(crate) fn add_receiver(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
+        self.insert(Alarm::with_copy(parker), place_of(seq))
     }
 
     /// Adds a waker without a parker, which is woken when the engine is closed.
@@ -181,18 +173,37 @@ impl SeqWaiters {
     /// Whether there is a waiter for a number that will be reached. Meaningful after a fence.
     #[inline]
     pub(crate) fn has_waiters(&self) -> bool {
-        // Relaxed: the barriers of both sides order it.
-        self.least.load(Relaxed) < NEVER
+        self.least().is_some()
     }
 
-    /// Wakes the waiters for numbers up to `now`. True if others may be left, for higher numbers that will be reached.
-    pub(crate) fn wake(&self, now: u64) -> bool {
+    /// Returns the lowest number that a waiter needs, and that will be reached. Meaningful after a fence.
+    #[inline(always)]
+    pub(crate) fn least(&self) -> Option<u64> {
+        // Relaxed: the barriers of both sides order it.
+        Some(self.least.load(Relaxed)).filter(|&least| least < NEVER)
+    }
+
+    /// Wakes so many of the waiters for the lowest numbers, unless another thread holds the list.
+    pub(crate) fn wake_first(&self, count: usize) {
+        let Some(mut list) = self.list.try_lock() else { return };
+        let mut first = Alarms::new();
+        while first.len() < count
+            && let Some(Reverse((_, ticket, key))) = list.order.pop()
+        {
+            first.extend(list.remove(key, ticket));
+        }
+        self.serve_and_release(list, None);
+        first.into_iter().for_each(Alarm::ring);
+    }
+
+    /// Wakes the waiters for numbers up to `now`.
+    pub(crate) fn wake(&self, now: u64) {
         if let Some(list) = self.list.try_lock() {
             return self.serve_and_release(list, Some(now));
         }
         // Release: pairs with `take_reached`. A holder can take the number before the request is there.
         self.reached.fetch_max(now.saturating_add(1), ord!("waiters.reached.publish", Release));
-        self.serve_or_request()
+        self.serve_or_request();
     }
 
     /// Releases a list whose order has not changed.
@@ -203,28 +214,25 @@ impl SeqWaiters {
         }
     }
 
-    fn serve_or_request(&self) -> bool {
-        self.list.lock_or_request().is_none_or(|list| self.serve_and_release(list, None))
+    fn serve_or_request(&self) {
+        if let Some(list) = self.list.lock_or_request() {
+            self.serve_and_release(list, None);
+        }
     }
 
-    /// Does what other threads have left to the holder, and wakes the waiters up to `now`. True if waiters are left
-    /// for numbers that will be reached.
-    fn serve_and_release<'a>(
-        &'a self,
-        mut list: CombiningGuard<'a, List>,
-        mut now: Option<u64>,
-    ) -> bool {
+    /// Does what other threads have left to the holder, and wakes the waiters up to `now`.
+    fn serve_and_release<'a>(&'a self, mut list: CombiningGuard<'a, List>, mut now: Option<u64>) {
         loop {
             let gone = self.remove_those_that_left(&mut list);
             let woken = list.take_up_to(now.take().max(self.take_reached()));
-            let has_more = self.update_least(&mut list) < NEVER;
+            self.update_least(&mut list);
             let is_requested = list.release();
 
             drop(gone);
             woken.into_iter().for_each(Alarm::ring);
             match is_requested.then(|| self.list.lock_or_request()).flatten() {
                 Some(again) => list = again,
-                None => return has_more,
+                None => return,
             }
         }
     }
@@ -250,13 +258,17 @@ impl SeqWaiters {
     }
 
     /// Publishes the lowest number. Under the lock.
-    fn update_least(&self, list: &mut List) -> u64 {
+    fn update_least(&self, list: &mut List) {
         list.prune();
         let least = list.order.peek().map_or(NONE, |Reverse((seq, ..))| *seq);
         // Relaxed: the barrier of a new waiter orders it before its last check.
         self.least.store(least, Relaxed);
-        least
     }
+}
+
+/// Returns the number under which a waiter for `seq` is listed.
+fn place_of(seq: u64) -> u64 {
+    if seq == u64::MAX { NEVER } else { seq.min(ALL_REACHED) }
 }
 
 impl List {

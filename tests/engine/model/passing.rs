@@ -77,6 +77,7 @@ impl World {
             );
             if claimed > 0 || is_short {
                 self.settle_marks();
+                self.stamp_words();
                 self.history.check_clock(self.seen);
             }
             self.expect_messages(passed);

@@ -46,7 +46,7 @@ impl Sequencer {
     }
 
     /// Claims `len` sequence numbers. Returns the first.
-    #[inline]
+    #[inline(always)]
     pub(super) fn assign(&mut self, len: u64) -> u64 {
         if len == 0 || self.is_reserved {
             self.last += len;

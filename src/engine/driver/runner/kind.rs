@@ -29,6 +29,10 @@ pub(crate) enum WaitFor {
     /// Like `Event`, for a receiver that is behind others. It also waits for its assigned messages after the engine was
     /// closed, since the others continue to handle theirs.
     DependentEvent,
+    /// The messages of such a receiver. It [needs the clock](super::Condition::needs_clock) only rarely.
+    DependentMessage,
+    /// The messages of such a receiver, or the clock to reach this sequence number.
+    DependentSeq(u64),
     /// The sequence number of the caller's own message. The parker is that of its source.
     OwnSeq,
     /// The clock, or the progress of a receiver, to reach this sequence number.
@@ -64,6 +68,24 @@ impl WaitFor {
     pub(crate) const EAGER: Self =
         Self::Message { pace: Pace::AtOnce, is_single: false, lingers: false };
 
+    /// Whether a pass can help only with the lanes of the waiter's receiver.
+    pub(super) fn is_for_own_lanes(self) -> bool {
+        matches!(self, Self::Message { .. } | Self::DependentMessage)
+    }
+
+    /// Whether the waiter is a receiver that is behind others.
+    pub(super) fn is_dependent(self) -> bool {
+        matches!(self, Self::DependentEvent | Self::DependentMessage | Self::DependentSeq(_))
+    }
+
+    /// The number that the clock has to reach.
+    pub(super) fn awaited_seq(self) -> Option<u64> {
+        match self {
+            Self::Seq(seq) | Self::DependentSeq(seq) => Some(seq),
+            _ => None,
+        }
+    }
+
     /// Whether a thread may go on polling for a while before it parks.
     pub(super) fn lingers(self) -> bool {
         matches!(self, Self::Message { lingers: true, .. })
@@ -89,7 +111,7 @@ impl WaitFor {
     /// Whether a thread yields between all its looks, and never pauses. Each look takes a cache line that another
     /// thread writes for each message: its progress, or its head.
     pub(super) fn only_yields(self) -> bool {
-        matches!(self, Self::DependentEvent | Self::FreeSlots { has_time: true, .. })
+        self.is_dependent() || matches!(self, Self::FreeSlots { has_time: true, .. })
     }
 
     /// Whether a receiver ends the wait, and in a sharded engine runs the passes for that itself.

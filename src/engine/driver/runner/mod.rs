@@ -8,6 +8,8 @@
 //!   └──── spinning ────┘   └───────────────── the parking steps ──────────────────┘
 //! ```
 //!
+//! A receiver that waits for its messages has a pass run only if its look needs one.
+//!
 //! Only the runner spins for a condition, parks, passes the waiter's barrier, counts stalls and traces backpressure.
 //! (A short lock has a back-off of its own.) The runner knows no message type, so it is compiled once. A call that
 //! finds what it wants at once never reaches it. `wait/parker.rs` explains why a waiter cannot sleep through a
@@ -19,6 +21,7 @@
 //! - [`parking`]: the parking steps, which threads and tasks share.
 //! - [`backpressure`]: the count and the trace of a sender's wait.
 //! - [`thread`], [`task`]: how a thread waits, and how a task does.
+//! - [`watcher`]: the waiter that sweeps for all others beside traffic.
 //! - [`spinning`]: how a thread waits at an end that spins.
 
 mod backpressure;
@@ -27,6 +30,7 @@ mod parking;
 mod spinning;
 mod task;
 mod thread;
+mod watcher;
 
 pub(crate) use backpressure::Backpressure;
 pub(crate) use kind::{Pace, WaitFor};
@@ -58,15 +62,17 @@ pub(crate) trait Condition {
         self.look()
     }
 
-    /// Replaces [`look`](Self::look) when a thread was woken. It may do what its waker has left to it.
-    fn look_after_wake_up(&mut self) -> bool {
-        self.look()
-    }
-
-    /// Whether a pass can help. A thread that [only spins](spinning) runs one only then, and leaves the shard to
-    /// others.
+    /// Whether a pass can help. A receiver finds that out by its look, which can have its messages numbered.
+    ///
+    /// The runner asks each thread that [only spins](spinning), and each receiver that waits for its messages.
     fn needs_pass(&mut self) -> bool {
         self.backpressure().is_none_or(Backpressure::needs_pass)
+    }
+
+    /// Whether a receiver that is behind others has to be woken by any claim, and by the end of any pass. Called before
+    /// each park.
+    fn needs_clock(&mut self) -> bool {
+        false
     }
 
     /// The parker that the publishers know. Without one, the runner makes a parker when it needs one.

@@ -7,6 +7,10 @@ use crate::engine::driver::Shard;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
 
+/// In the list of the clock's waiters: any claim wakes the waiter; only the end of the engine or of a stage does.
+const ANY_MOVE: u64 = 0;
+const THE_END: u64 = u64::MAX;
+
 impl Shard {
     /// Takes the parking steps for a waiter that has just registered at `parker`. Returns none if the waiter has to
     /// sleep now. `clock_id` is the waiter's place among the waiters of the clock.
@@ -18,12 +22,20 @@ impl Shard {
         parker: &Arc<Parker>,
         clock_id: &mut Option<WaiterId>,
     ) -> Option<Result<(), Unfinished>> {
-        self.register_for_clock(clock_id, parker, kind);
+        let is_on_clock = self.register_for_clock(clock_id, parker, condition, kind);
         pass_barrier(kind, condition.announce(parker));
         let skips_pass = caller == Caller::Task && self.task_skips_passes(kind);
         if !(skips_pass || kind.is_locked() || kind.passes_in_look()) {
-            self.request_pass();
-            self.sweep_for(kind);
+            if self.is_pass_worthwhile(condition, kind) {
+                self.request_pass();
+            } else {
+                // The statistics count each park, also if the receiver's look has served its request.
+                self.board.requests.add(1);
+            }
+            // The timer of a watch may have woken this waiter for a sweep.
+            if !self.sweep_for(kind) && is_on_clock && !self.global.watch.is_off() {
+                self.sweep_for_waiter();
+            }
         }
         self.look_for_the_last_time(condition, kind)
     }
@@ -66,16 +78,22 @@ impl Shard {
         if condition.look() {
             return Some(Ok(()));
         }
-        let waits_on = kind == WaitFor::DependentEvent && self.global.is_closing();
+        let waits_on = kind.is_dependent() && self.global.is_closing();
         (!waits_on).then_some(Err(Unfinished::Poisoned))
     }
 
-    /// Registers the waiter with the clock, if it waits for the clock or for the engine's end.
+    /// Registers the waiter with the clock, if it waits for the clock or for the engine's end. True for the clock.
     #[inline]
-    fn register_for_clock(&self, id: &mut Option<WaiterId>, parker: &Arc<Parker>, kind: WaitFor) {
+    fn register_for_clock(
+        &self,
+        id: &mut Option<WaiterId>,
+        parker: &Arc<Parker>,
+        condition: &mut dyn Condition,
+        kind: WaitFor,
+    ) -> bool {
         // A waiter that was woken by something else is still registered.
         self.unregister_from_clock(id);
-        *id = match kind {
+        let seq = match kind {
             WaitFor::Message { .. }
             | WaitFor::FreeSlots { .. }
             | WaitFor::Turn
@@ -83,19 +101,29 @@ impl Shard {
             | WaitFor::Outcome
             | WaitFor::Pass
             | WaitFor::OwnSeq
-            | WaitFor::Drain => None,
-            WaitFor::Event | WaitFor::DependentEvent => {
-                Some(self.global.watch_clock().add_receiver(parker))
-            }
-            WaitFor::Work => Some(self.global.watch_clock().add(parker, 0)),
-            WaitFor::Seq(seq) if seq > self.keep_handed_out() => {
-                Some(self.global.watch_clock().add(parker, seq))
-            }
-            // These wait for something else than the clock, but the engine may close.
-            WaitFor::Seq(_) | WaitFor::Answer | WaitFor::SlotChange => {
-                Some(self.global.clock_waiters.add_for_close(parker))
-            }
+            | WaitFor::Drain => return false,
+            WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
+            _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
+            WaitFor::Seq(seq) | WaitFor::DependentSeq(seq) if seq > self.keep_handed_out() => seq,
+            // These wait for something else than the clock. But the engine may close, or a stage may end.
+            WaitFor::Seq(_)
+            | WaitFor::DependentSeq(_)
+            | WaitFor::DependentMessage
+            | WaitFor::Answer
+            | WaitFor::SlotChange => THE_END,
         };
+
+        if seq != THE_END {
+            self.global.note_clock_waiter(seq);
+        }
+        let waiters = &self.global.clock_waiters;
+        let is_receiver = kind == WaitFor::Event || kind.is_dependent();
+        *id = Some(if is_receiver {
+            waiters.add_receiver(parker, seq)
+        } else {
+            waiters.add(parker, seq)
+        });
+        seq != THE_END
     }
 
     /// Removes a waiter from the waiters of the clock.
@@ -112,10 +140,18 @@ impl Shard {
         kind.is_left_to_receiver() && self.is_sharded()
     }
 
+    /// Whether a waiter has a pass run before it looks. A receiver has its own messages numbered without one.
+    #[inline]
+    pub(super) fn is_pass_worthwhile(&self, condition: &mut dyn Condition, kind: WaitFor) -> bool {
+        !(kind.is_for_own_lanes() && self.is_sharded()) || condition.needs_pass()
+    }
+
     /// Runs a pass for a waiter, if the drive allows that.
     pub(crate) fn try_pass_for(&self, kind: WaitFor) {
         match kind {
             WaitFor::Answer => {}
+            // The thread that serves the queue has the messages numbered.
+            WaitFor::Outcome if self.is_sharded() => {}
             kind if kind.passes_in_look() => {}
             kind if kind.runs_passes_beside_thread() => self.try_pass_beside_thread(),
             _ => self.try_pass(),
@@ -124,15 +160,17 @@ impl Shard {
 
     /// Has the messages of other shards numbered, for a waiter that needs the clock to move. True if it is one.
     pub(super) fn sweep_for(&self, kind: WaitFor) -> bool {
-        let needs_clock = match kind {
-            WaitFor::Event | WaitFor::DependentEvent => true,
-            WaitFor::Seq(seq) => seq > self.clock().now(),
-            _ => false,
-        };
+        let needs_clock =
+            matches!(kind, WaitFor::Event | WaitFor::DependentEvent) || self.is_beyond_clock(kind);
         if needs_clock {
             self.sweep_for_waiter();
         }
         needs_clock
+    }
+
+    /// Whether the waiter needs a number that the clock has not reached.
+    pub(super) fn is_beyond_clock(&self, kind: WaitFor) -> bool {
+        kind.awaited_seq().is_some_and(|seq| seq > self.clock().now())
     }
 }
 

@@ -4,8 +4,8 @@
 //! the task has come. Instead of yielding its thread, the task asks its executor once to be polled again,
 //! behind the executor's other tasks. After that it registers its waker.
 //!
-//! **Without a pass.** A receiver that waits for single messages can poll its lanes itself. It parks by
-//! [`park_without_pass`](Shard::park_without_pass), and its senders wake it without a pass. If all tasks run on one
+//! **A short cut.** A receiver that waits for single messages parks by
+//! [`park_without_pass`](Shard::park_without_pass), since each of its senders rings already. If all tasks run on one
 //! thread, the receiver first asks to be polled again: the next task may send the message.
 //!
 //! **Dropped or forgotten waits.** Dropping a `TaskWait` takes the task off every list, and drops its waker. A
@@ -166,7 +166,7 @@ impl Shard {
             condition.backpressure().inspect(|full| full.count_stall());
         }
 
-        if !self.task_skips_passes(kind) {
+        if !self.task_skips_passes(kind) && self.is_pass_worthwhile(condition, kind) {
             self.try_pass_for(kind);
         }
         let mut look = || match stage {
@@ -188,8 +188,12 @@ impl Shard {
             *trace = BackpressureTrace::begin(condition).map(Box::new);
         }
         parker.register_waker(cx.waker().clone());
-        self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id)
-            .map_or(Poll::Pending, Poll::Ready)
+        let is_asked = stage == PARKED && self.is_task_asked(kind);
+        let result = self.take_parking_steps(condition, Caller::Task, kind, parker, clock_id);
+        if result.is_none() && is_asked {
+            self.watch_for_task();
+        }
+        result.map_or(Poll::Pending, Poll::Ready)
     }
 
     /// How often a task asks to be polled again.

@@ -1,9 +1,10 @@
 //! How a thread waits.
 //!
-//! The thread first runs a few passes, with a look after each, and pauses or yields in between. A receiver may linger a
-//! while longer. Then the thread parks, until a look succeeds or the time is up.
+//! The thread first looks a few times, each after a pass if that can help, and pauses or yields in between. A receiver
+//! may linger a while longer. Then the thread parks, until a look succeeds or the time is up.
 
 use super::backpressure::BackpressureTrace;
+use super::watcher::Watcher;
 use super::{Caller, Condition, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::wait::{Deadline, Parker};
@@ -75,7 +76,7 @@ impl Shard {
         condition.backpressure().inspect(|full| full.count_stall());
         let mut spinning = Spinning { condition, looks: 0 };
         let is_found = self.spin(&mut spinning, kind)
-            || kind.lingers() && self.linger(&mut spinning, deadline);
+            || kind.lingers() && self.linger(&mut spinning, kind, deadline);
         let result = if is_found { Ok(()) } else { self.park_until(condition, kind, deadline) };
         condition.withdraw();
         result
@@ -100,13 +101,15 @@ impl Shard {
         }
         let first = if kind.only_yields() { SPIN_ROUNDS } else { 0 };
         for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
-            self.try_pass_for(kind);
+            if self.is_pass_worthwhile(spinning.condition, kind) {
+                self.try_pass_for(kind);
+            }
             if spinning.look() {
                 return true;
             }
             // The clock often moves by other receivers' passes. A waiter for any event gives them a moment.
             let sweeps = match kind {
-                WaitFor::Seq(_) => round == first,
+                WaitFor::Seq(_) | WaitFor::DependentSeq(_) => round == first,
                 kind => kind == WaitFor::Event && round == SPIN_ROUNDS,
             };
             if sweeps && self.sweep_for(kind) && spinning.look() {
@@ -119,7 +122,12 @@ impl Shard {
 
     /// Goes on polling for a short time, if that has often spared the receiver a park. To park and to be woken takes
     /// about as long, and delays the message.
-    fn linger(&self, spinning: &mut Spinning<'_>, deadline: Option<Deadline>) -> bool {
+    fn linger(
+        &self,
+        spinning: &mut Spinning<'_>,
+        kind: WaitFor,
+        deadline: Option<Deadline>,
+    ) -> bool {
         let time = LINGER.filter(|_| !self.is_manual() && Mechanism::Lingering.is_on());
         let is_worthwhile = || spinning.condition.parker().is_some_and(|it| it.lingering.begin());
         let Some(end) = time.filter(|_| is_worthwhile()).and_then(Deadline::after) else {
@@ -128,7 +136,9 @@ impl Shard {
 
         let end = deadline.map_or(end, |deadline| deadline.min(end));
         while !end.has_passed() {
-            self.try_pass();
+            if self.is_pass_worthwhile(spinning.condition, kind) {
+                self.try_pass();
+            }
             if spinning.look() {
                 spinning.condition.parker().inspect(|it| it.lingering.succeed());
                 return true;
@@ -147,25 +157,25 @@ impl Shard {
     ) -> Result<(), Unfinished> {
         let parker = condition.parker().cloned().unwrap_or_default();
         let mut trace = BackpressureTrace::begin(condition);
+        let mut watcher: Option<Watcher<'_>> = None;
         let result = loop {
             let next_report = trace.as_mut().and_then(BackpressureTrace::report_if_slow);
-            let wake_at = Deadline::earlier(deadline, next_report);
+            let interval_end = watcher.as_ref().and_then(|watcher| watcher.interval_end);
+            let wake_at = Deadline::earlier(Deadline::earlier(deadline, next_report), interval_end);
             if let Some(result) = self.park_at(&parker, condition, kind, wake_at) {
                 break result;
             }
-            if condition.look_after_wake_up() {
-                break Ok(());
-            }
-            if matches!(kind, WaitFor::Message { .. }) && self.is_sharded() {
-                // A sender that rings leaves the pass to its receiver.
+            // A sender that rings leaves the numbers to its receiver.
+            if kind.is_for_own_lanes() && self.is_sharded() && condition.needs_pass() {
                 self.try_pass();
-                if condition.look() {
-                    break Ok(());
-                }
+            }
+            if condition.look() {
+                break Ok(());
             }
             if deadline.is_some_and(Deadline::has_passed) {
                 break Err(Unfinished::Timeout);
             }
+            watcher = Watcher::update(watcher, self, kind);
         };
         if let Some(trace) = trace {
             trace.finish(result.is_ok() && BackpressureTrace::is_open(condition));

@@ -30,6 +30,12 @@ impl SenderFences {
         self.until != 0
     }
 
+    /// Whether the sender does not ring, so that the receiver has to read the lane's tail.
+    #[inline]
+    pub(crate) fn is_polled(&self) -> bool {
+        !(self.has_bell & self.are_on())
+    }
+
     /// The receiver is about to park. Asks for fences if they would have lasted from its last park to this one. True if
     /// a heavy barrier has to follow, also if another subscriber has asked before.
     pub(crate) fn request_if_frequent(&mut self, lane: &LaneState, granted: u64) -> bool {

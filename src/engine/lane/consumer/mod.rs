@@ -137,6 +137,12 @@ impl<T> Consumer<T> {
         self.head != self.granted
     }
 
+    /// Returns how many granted messages are left.
+    #[inline]
+    pub(crate) fn left(&self) -> u64 {
+        self.granted - self.head
+    }
+
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
     /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to an empty `lost`.
     #[inline(always)]

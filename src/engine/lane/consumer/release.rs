@@ -18,6 +18,12 @@ impl<T> Consumer<T> {
         }
     }
 
+    /// Whether the consumer has slots to [free](Self::release_slots), or [skipped](Self::take_missed) messages.
+    #[inline(always)]
+    pub(crate) fn is_unsettled(&self) -> bool {
+        self.owes_slots | (self.missed != 0)
+    }
+
     /// Wakes a broadcaster that waits for one of the slots that the subscriber has freed since the last call.
     #[inline(always)]
     pub(super) fn wake_broadcaster(&mut self) {

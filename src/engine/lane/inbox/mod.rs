@@ -42,7 +42,7 @@ use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use crate::sync::{Arc, LineAligned, Mutex, Ordering::Relaxed, prefetch};
 use notices::NoticeQueue;
 use overflow::Overflow;
-pub(crate) use run::{Lost, Queued, Run};
+pub(crate) use run::{Lost, Peeked, Queued, Run};
 pub(crate) use taken::TakenRuns;
 
 /// The largest number of entries of an inbox.
@@ -170,6 +170,7 @@ impl Inbox {
         self.notices.close();
         // Release: pairs with `is_closed`: all entries and notices were written before.
         self.closed.store(true, ord!("inbox.close", Release));
+        self.parker.doorbell.ring_relay();
     }
 
     /// Whether nothing more will be handed out. The receiver reads this *before* the look that finds nothing.
@@ -213,6 +214,7 @@ impl Inbox {
     }
 
     /// Returns the clock when the dispatcher added the inbox, if it has.
+    #[inline]
     pub(crate) fn joined_at(&self) -> Option<u64> {
         // Relaxed: see `set_joined_at`.
         Some(self.joined_at.load(Relaxed)).filter(|&at| at != NOT_JOINED)
@@ -254,23 +256,25 @@ impl InboxWriter {
         Self { inbox, tail: 0, limit }
     }
 
+    #[inline]
     pub(crate) fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
     }
 
     /// Hands out a run.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, run: Run) {
-        self.push_as(run, Queued::Run(run));
+        self.push_as(run, || Queued::Run(run));
     }
 
     /// Hands out a run. `queued` stands for it if it has to go to the overflow queue.
     #[inline(always)]
-    fn push_as(&mut self, run: Run, queued: Queued) {
+    fn push_as(&mut self, run: Run, queued: impl FnOnce() -> Queued) {
         if self.has_free_entry() {
             self.write(run);
         } else {
-            self.push_overflow(queued);
+            std::hint::cold_path();
+            self.push_overflow(queued());
         }
         if let Some(last) = run.last_seq() {
             self.inbox.set_last_seq(last);
@@ -293,7 +297,7 @@ impl InboxWriter {
         self.tail < self.limit
     }
 
-    #[inline]
+    #[inline(always)]
     fn write(&mut self, run: Run) {
         let (entry, lap) = entry_at(&self.inbox.entries, self.tail);
         // Relaxed: the last store releases it.
@@ -362,12 +366,8 @@ impl InboxReader {
     #[inline(always)]
     pub(crate) fn has_next(&self) -> bool {
         let (entry, lap) = entry_at(&self.entries, self.head);
-        let Inbox { overflow_len, notices, .. } = &*self.inbox;
-        // Relaxed, both: a caller that relies on "nothing" holds the shard, under which both are written, or has
-        // passed a barrier.
-        (entry.run.load(Relaxed) & LAP == lap)
-            | (overflow_len.load(Relaxed) > 0)
-            | notices.has_any()
+        // Relaxed: a caller that relies on "nothing" holds the shard, has passed a barrier, or has read the floor.
+        (entry.run.load(Relaxed) & LAP == lap) | self.has_more_than_ring()
     }
 
     /// Has the processor fetch the words that the fast path needs.
@@ -379,17 +379,42 @@ impl InboxReader {
     /// Reads the next run, and frees its entry.
     #[inline]
     pub(crate) fn next(&mut self) -> Option<Run> {
+        let (entry, word) = self.next_entry();
+        (word & LAP == 0).then(|| entry.read(word)).inspect(|_| self.advance())
+    }
+
+    /// Returns what the next entry of the ring is, and leaves it there.
+    #[inline(always)]
+    pub(crate) fn peek(&self) -> Peeked {
+        let (entry, word) = self.next_entry();
+        if word & LAP != 0 {
+            return Peeked::Nothing;
+        }
+        let Run { key, first_seq: seq, .. } = entry.read(word & KEY_MASK);
+        if word & !KEY_MASK == 1 { Peeked::Single { key, seq } } else { Peeked::Other }
+    }
+
+    /// Whether there may be a notice, or a run in the overflow queue.
+    #[inline(always)]
+    pub(crate) fn has_more_than_ring(&self) -> bool {
+        // Relaxed: see `has_next`.
+        (self.inbox.overflow_len.load(Relaxed) > 0) | self.inbox.notices.has_any()
+    }
+
+    /// Returns the next entry and its first word. That has no [`LAP`] if the entry was written.
+    #[inline(always)]
+    fn next_entry(&self) -> (&Entry, u64) {
         let (entry, lap) = entry_at(&self.entries, self.head);
         // Acquire: pairs with `InboxWriter::write`.
-        let word = entry.run.load(ord!("inbox.entry.read", Acquire));
-        if word & LAP != lap {
-            return None;
-        }
-        let run = entry.read(word);
+        (entry, entry.run.load(ord!("inbox.entry.read", Acquire)) ^ lap)
+    }
+
+    /// Frees the entry of the run that was read.
+    #[inline(always)]
+    pub(crate) fn advance(&mut self) {
         self.head += 1;
         // Release: pairs with `InboxWriter::has_free_entry`: the entry was read before it is written again.
         self.inbox.head.store(self.head, ord!("inbox.head.publish", Release));
-        Some(run)
     }
 
     /// Notes that the receiver has set `NEEDS_PASS` on its lanes.

@@ -26,6 +26,18 @@ impl Run {
     }
 }
 
+/// The next entry of an inbox's ring.
+#[derive(Clone, Copy)]
+pub(crate) enum Peeked {
+    Nothing,
+    /// A run of one message, whose lane goes on.
+    Single {
+        key: u32,
+        seq: u64,
+    },
+    Other,
+}
+
 /// An entry of an overflow queue. Only a [skipping](super::skipping) member has other entries than runs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Queued {

@@ -31,6 +31,7 @@ impl Inbox {
 
 impl InboxWriter {
     /// Hands out a run to a skipping member. It begins at `position` of the lane in which the member has `cursor`.
+    #[inline(always)]
     pub(crate) fn push_skippable(
         &mut self,
         run: Run,
@@ -39,7 +40,7 @@ impl InboxWriter {
     ) {
         let Run { key, len, first_seq, .. } = run;
         if len > 0 {
-            let queued = Queued::Skippable(SkippableRun { key, len, first_seq, position });
+            let queued = || Queued::Skippable(SkippableRun { key, len, first_seq, position });
             self.push_as(Run { last: false, ..run }, queued);
         }
         if run.last {

@@ -38,12 +38,16 @@ impl LaneState {
         self.sender.bell.get().inspect(|(receiver, key)| receiver.doorbell.ring(*key));
     }
 
-    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring).
+    /// Rings the doorbell of the merge of which the lane's receiver is an input, if there is one.
+    #[inline]
+    pub(crate) fn ring_merge(&self) {
+        self.sender.bell.get().inspect(|(receiver, _)| receiver.doorbell.ring_relay());
+    }
+
+    /// Wakes the receiver if it is parked. The caller has [rung](Self::ring), which is a fence.
     #[inline(always)]
     pub(crate) fn wake_receiver(&self) {
         let Some((receiver, _)) = self.sender.bell.get() else { return };
-        // Pairs with the fence of a receiver that parks: it sees our tail and our bit, or we see its waiter.
-        fence_after_write!("doorbell.fence");
         if receiver.has_waiter() {
             receiver.wake();
         }

@@ -33,6 +33,7 @@ use crate::engine::lane::{
     ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneState, Notice, NoticeKeys, PendingNotice, Producer,
 };
 use crate::engine::trace::Label;
+use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{Arc, ENTRIES_KEPT, Mutex, Ordering::Relaxed, shrink_table, unique_id};
 
@@ -428,6 +429,14 @@ impl Endpoint {
     fn increment_generation(&self) {
         // Relaxed: see `generation`.
         self.generation.store(self.generation() + 1, Relaxed);
+        self.inbox.parker().doorbell.ring_relay();
+    }
+
+    /// Has the receiver's doorbell ring that of a merge from now on, with this key.
+    pub(super) fn relay_to(&self, merge: &Arc<Parker>, key: u32) {
+        // A change of the table comes before this, or finds the relay.
+        let _table = self.state.lock();
+        self.inbox.parker().doorbell.relay_to(merge, key);
     }
 
     /// Whether a pass has to find out which messages of a group are for the receiver.

@@ -9,7 +9,7 @@
 //! which skip idle lanes.
 
 use super::Endpoint;
-use crate::engine::lane::{LaneState, SubscriberCursor};
+use crate::engine::lane::{LaneState, SubscriberCursor, TargetLog};
 use crate::sync::Arc;
 
 /// To read more tails than these costs about as much as a pass.
@@ -25,6 +25,8 @@ pub(in crate::engine::receive) struct Watch {
     needs_pass: bool,
     /// There are lanes to watch, or `needs_pass` holds. An empty `try_recv` reads only this.
     has_work: bool,
+    /// The next search for news begins behind this lane, so that a busy one hides no other.
+    last: usize,
 }
 
 struct WatchedLane {
@@ -32,6 +34,8 @@ struct WatchedLane {
     /// The lane had no news when this was its [`tail_word`](LaneState::tail_word).
     quiet_at: u64,
     cursor: Option<Arc<SubscriberCursor>>,
+    /// If the lane is one of an outbox.
+    target_log: Option<Arc<TargetLog>>,
 }
 
 impl Watch {
@@ -40,16 +44,44 @@ impl Watch {
         self.lanes.reserve(lanes);
     }
 
-    /// Whether it is certain that a pass would find nothing for the receiver, but in lanes with a bell.
-    #[inline]
-    pub(in crate::engine::receive) fn is_quiet(&mut self, endpoint: &Endpoint) -> bool {
+    /// Copies the table if it has changed.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn update(&mut self, endpoint: &Endpoint) {
         if self.generation != endpoint.generation() {
             self.copy(endpoint);
         }
-        !self.needs_pass && !self.lanes.iter_mut().any(WatchedLane::has_news)
     }
 
-    /// Whether the watch [is quiet](Self::is_quiet) because it has no lanes.
+    /// Returns the index of a lane that has news. It holds until the next call.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn find_news(&mut self, endpoint: &Endpoint) -> Option<usize> {
+        self.update(endpoint);
+        if let [only] = &mut self.lanes[..] {
+            return only.has_news().then_some(0);
+        }
+        for _ in 0..self.lanes.len() {
+            self.last = if self.last + 1 < self.lanes.len() { self.last + 1 } else { 0 };
+            if self.lanes[self.last].has_news() {
+                return Some(self.last);
+            }
+        }
+        None
+    }
+
+    /// Returns the source of a lane: the lane itself, or the log of its outbox.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn source(&self, index: usize) -> &LaneState {
+        let WatchedLane { state, target_log, .. } = &self.lanes[index];
+        target_log.as_ref().map_or(state, |log| log.state())
+    }
+
+    /// Whether only a pass can tell if a lane has news, as of the last look.
+    #[inline]
+    pub(in crate::engine::receive) fn needs_pass(&self) -> bool {
+        self.needs_pass
+    }
+
+    /// Whether the watch has no lanes, and nothing else [needs a pass](Self::needs_pass).
     #[inline]
     pub(in crate::engine::receive) fn is_empty(&self, endpoint: &Endpoint) -> bool {
         self.generation == endpoint.generation() && !self.has_work
@@ -70,20 +102,24 @@ impl Watch {
                 state: incoming.lane.state().clone(),
                 quiet_at: 0,
                 cursor: incoming.cursor.clone(),
+                target_log: incoming.lane.target_log().cloned(),
             }));
         }
+        self.last = self.lanes.len();
         self.has_work = self.needs_pass || !self.lanes.is_empty();
     }
 }
 
 impl WatchedLane {
-    #[inline]
+    #[inline(always)]
     fn has_news(&mut self) -> bool {
         let tail = self.state.tail_word();
         if tail == self.quiet_at {
             return false;
         }
-        let has_news = self.state.has_news(self.cursor.as_deref());
+        // Most often the message has no number yet.
+        let has_news =
+            tail > self.state.assigned_relaxed() || self.state.has_news(self.cursor.as_deref());
         if !has_news {
             self.quiet_at = tail;
         }

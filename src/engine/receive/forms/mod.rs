@@ -23,8 +23,8 @@ pub use event::Event;
 pub(super) use event::Next;
 pub(super) use task::{EventStream, Receiving, WaitGuard};
 
-use std::task::{Context, Poll};
-
+use super::progress::Dependencies;
+use super::reader::Look;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, Condition, Shard, TaskWait, WaitFor};
 use crate::engine::lane::Notice;
@@ -35,8 +35,13 @@ use crate::sync::{Arc, Budget};
 pub(super) trait Reader {
     type Message;
 
-    /// Whether a message is there, and may be returned. Runs no pass for other lanes.
-    fn find_ready(&mut self) -> bool;
+    /// Finds whether a message may be taken. Has the new messages of one source numbered for that, without a pass.
+    ///
+    /// After another answer, a notice, the clock or the end may still come next.
+    fn look(&mut self) -> Look;
+
+    /// Whether a message was handed out, and may be returned.
+    fn find_at_hand(&mut self) -> bool;
 
     /// Finds whether a message or a notice comes next, or the end. None if it is too early to say.
     fn find_message(&mut self) -> Option<Next>;
@@ -59,30 +64,49 @@ pub(super) trait Reader {
     /// Whether a pass can find something.
     fn needs_pass(&self) -> bool;
 
-    /// Whether it is certain that a pass can find no message, notice or end. Takes no lock, unless lanes have changed.
-    fn is_quiet(&mut self) -> bool;
-
     /// Whether the reader, or one of its inputs, is behind other receivers.
     fn is_behind(&self) -> bool;
 
     /// How the reader waits for a message that depends on nothing but its own lanes.
     fn kind_of_plain_wait(&self) -> WaitFor;
 
-    /// Has the senders, and the receivers ahead, wake `parker`. True if a heavy barrier has to follow.
-    fn announce(&mut self, parker: &Arc<Parker>) -> bool;
+    /// Has the senders wake the reader, which is about to park. True if a heavy barrier has to follow.
+    fn request_wakeups(&mut self) -> bool;
 
-    /// Follows a look of a wait that has found nothing.
-    fn after_empty_look(&mut self, parker: &Parker);
+    /// Calls `each` for the dependencies of each receiver that may be behind others.
+    fn for_dependencies(&mut self, each: impl FnMut(&mut Dependencies));
 
     /// Leaves the waiter lists of the receivers ahead.
-    fn withdraw(&mut self);
+    fn withdraw(&mut self) {
+        self.for_dependencies(Dependencies::withdraw);
+    }
 
-    // The short cuts of a single receiver.
+    /// The [look](Self::look) of a call that may wait. It leaves new messages to a pass if more of them should gather.
+    #[inline(always)]
+    fn look_unless_gathering(&mut self) -> Look {
+        if !self.is_gathering() {
+            return self.look();
+        }
+        if self.find_at_hand() { Look::Found } else { Look::NeedsPass }
+    }
+
+    /// Whether that look finds a message.
+    #[inline(always)]
+    fn find_ready(&mut self) -> bool {
+        self.look_unless_gathering() == Look::Found
+    }
+
+    // How a single receiver paces its calls.
+
+    /// Whether messages come in bursts, and the next one has yet to gather.
+    fn is_gathering(&self) -> bool {
+        false
+    }
 
     /// Lets messages gather before a blocking call for messages looks for them. Calls for events do not pause.
     fn pause_if_due(&mut self) {}
 
-    /// Spins on the lane of the last message. True if there may be something to find.
+    /// Spins on the lanes for a moment. True if there may be something to find.
     fn spin(&mut self) -> bool {
         false
     }
@@ -92,13 +116,8 @@ pub(super) trait Reader {
         false
     }
 
-    /// Polls without the runner. Ready with false if the wait needs the runner.
-    fn poll_ready(&mut self, _waiter: &mut Waiter, _cx: &Context<'_>) -> Poll<bool> {
-        Poll::Ready(self.find_ready())
-    }
-
     /// Notes what a call has done so far, by which a batch decides whether it looks for more.
-    fn note(&mut self, _step: CallStep) {}
+    fn note(&mut self, _phase: CallPhase) {}
 
     /// Takes the event that was found; `Some(None)` at the end. None if it is lost.
     fn take_event(&mut self, next: Next) -> Option<Option<Event<Self::Message>>> {
@@ -117,7 +136,7 @@ pub(super) trait Reader {
 
 /// See [`Reader::note`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CallStep {
+pub(super) enum CallPhase {
     BatchBegins,
     HasRunPass,
     Waits,
@@ -125,7 +144,7 @@ pub(super) enum CallStep {
 
 /// Where a receiver or a merge waits, and what its task has done.
 #[derive(Default)]
-#[repr(C)] // the fast path writes the last field
+#[repr(C)] // the short cut writes the last field
 pub(super) struct Waiter {
     /// None for a merge of nothing, which is closed.
     pub(super) shard: Option<Arc<Shard>>,
@@ -136,7 +155,7 @@ pub(super) struct Waiter {
     pub(super) has_ended: bool,
     /// As a `Stream` of messages, it has passed over so many notices.
     pub(super) passed_notices: u64,
-    /// How many `try_` calls have needed no pass, since the last sweep or use of the fast path.
+    /// How many `try_` calls have needed no pass, since the last sweep or short cut.
     pub(super) empty_tries: u32,
 }
 
@@ -163,8 +182,10 @@ impl Waiter {
 /// How a reader has to wait for a message.
 fn kind_of_message_wait(reader: &impl Reader, shard: &Shard) -> WaitFor {
     // In a follower, any idle forwarder can hold back a message, even one with another receiver.
-    if reader.is_behind() || shard.is_follower() {
+    if shard.is_follower() {
         kind_of_event_wait(reader)
+    } else if reader.is_behind() {
+        WaitFor::DependentMessage
     } else {
         reader.kind_of_plain_wait()
     }
@@ -188,6 +209,33 @@ struct Found<'a, R> {
     parker: &'a Arc<Parker>,
     /// What the last look has found. The end, if the engine has ended before that.
     next: Next,
+    /// The answer of a look that the caller has just made.
+    first_look: Option<Look>,
+    /// Whether any move of the clock wakes the reader. None before it takes the parking steps.
+    is_on_clock: Option<bool>,
+}
+
+impl<'a, R> Found<'a, R> {
+    fn new(
+        reader: &'a mut R,
+        find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
+        kind: WaitFor,
+        caller: Caller,
+        shard: &'a Shard,
+        parker: &'a Arc<Parker>,
+    ) -> Self {
+        Self {
+            reader,
+            find,
+            kind,
+            caller,
+            shard,
+            parker,
+            next: Next::Closed,
+            first_look: None,
+            is_on_clock: None,
+        }
+    }
 }
 
 impl<R: Reader> Condition for Found<'_, R> {
@@ -197,7 +245,14 @@ impl<R: Reader> Condition for Found<'_, R> {
 
     fn look(&mut self) -> bool {
         let Some(next) = (self.find)(self.reader) else {
-            self.reader.after_empty_look(self.parker);
+            let Self { reader, parker, is_on_clock, .. } = self;
+            if let Some(is_on_clock) = *is_on_clock {
+                let mut may_sleep = true;
+                reader.for_dependencies(|it| may_sleep &= it.may_sleep(is_on_clock));
+                if !may_sleep {
+                    parker.wake();
+                }
+            }
             return false;
         };
         self.next = next;
@@ -210,18 +265,15 @@ impl<R: Reader> Condition for Found<'_, R> {
         self.look() || may_spin && self.reader.spins_after(nth) && self.reader.spin() && self.look()
     }
 
-    /// The caches of a thread that has slept are cold, and the fast path needs far fewer lines than a pass.
-    fn look_after_wake_up(&mut self) -> bool {
-        if matches!(self.kind, WaitFor::Message { .. }) {
-            self.reader.find_ready();
-        }
-        self.look()
+    fn needs_pass(&mut self) -> bool {
+        self.first_look.take().unwrap_or_else(|| self.reader.look_unless_gathering())
+            == Look::NeedsPass
     }
 
-    fn needs_pass(&mut self) -> bool {
-        let is_quiet = self.reader.is_quiet() && self.shard.may_skip_pass();
-        // The fast path may spare the pass. A wait for events must not look that way: a merge would pass over gaps.
-        !(is_quiet || matches!(self.kind, WaitFor::Message { .. }) && self.reader.find_ready())
+    fn needs_clock(&mut self) -> bool {
+        let mut needs_clock = false;
+        self.reader.for_dependencies(|it| needs_clock |= it.needs_clock());
+        *self.is_on_clock.insert(needs_clock)
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {
@@ -229,7 +281,12 @@ impl<R: Reader> Condition for Found<'_, R> {
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        self.reader.announce(parker)
+        let is_heavy = self.reader.request_wakeups();
+        self.shard.notify_drain();
+        self.reader.for_dependencies(|it| it.announce(parker));
+        // A wait for events does not ask whether it needs the clock.
+        self.is_on_clock.get_or_insert(true);
+        is_heavy
     }
 
     fn withdraw(&mut self) {

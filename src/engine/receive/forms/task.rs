@@ -8,11 +8,12 @@ use futures_core::Stream;
 use futures_core::stream::FusedStream;
 
 use super::{
-    CallStep, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
+    CallPhase, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
 };
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, WaitFor};
 use crate::engine::error::RecvError;
+use crate::engine::receive::reader::Look;
 
 /// A receiver or a merge, as a future borrows it.
 pub(in crate::engine::receive) trait Receiving {
@@ -42,11 +43,16 @@ impl<'a, S: Receiving> WaitGuard<'a, S> {
         let (waiter, reader) = self.0.parts();
         loop {
             ready!(waiter.budget.poll_proceed(cx));
-            let found = match reader.find_event() {
+            let ready = reader.find_ready().then_some(Next::Message);
+            let found = match ready.or_else(|| reader.find_event()) {
                 Some(next) => Poll::Ready(next),
-                None => {
-                    waiter.poll(reader, kind_of_event_wait(reader), cx, &mut Reader::find_event)
-                }
+                None => waiter.poll(
+                    reader,
+                    kind_of_event_wait(reader),
+                    None,
+                    cx,
+                    &mut Reader::find_event,
+                ),
             };
             let next = ready!(waiter.budget.record(found));
             waiter.task_wait.finish();
@@ -65,14 +71,14 @@ impl<'a, S: Receiving> WaitGuard<'a, S> {
     where
         F: FnMut(&mut S::Reader) -> usize + Unpin,
     {
-        let mut step = CallStep::BatchBegins;
+        let mut phase = CallPhase::BatchBegins;
         poll_fn(move |cx| {
             let (waiter, reader) = self.0.parts();
             ready!(waiter.budget.poll_proceed(cx));
             if max == 0 {
                 return waiter.budget.record(Poll::Ready(Ok(0)));
             }
-            reader.note(std::mem::replace(&mut step, CallStep::Waits));
+            reader.note(std::mem::replace(&mut phase, CallPhase::Waits));
             let mut taken = 0;
             while taken == 0 {
                 let found = waiter.poll_ensure_message(reader, cx);
@@ -162,22 +168,24 @@ impl Waiter {
         reader: &mut R,
         cx: &Context<'_>,
     ) -> Poll<Result<(), RecvError>> {
-        if ready!(reader.poll_ready(self, cx)) {
+        let look = reader.look_unless_gathering();
+        if look == Look::Found {
             self.task_wait.finish();
             return Poll::Ready(Ok(()));
         }
-        self.poll_with_pass(reader, cx)
+        self.poll_in_runner(reader, look, cx)
     }
 
-    #[cold]
-    fn poll_with_pass<R: Reader>(
+    #[inline(never)]
+    fn poll_in_runner<R: Reader>(
         &mut self,
         reader: &mut R,
+        look: Look,
         cx: &Context<'_>,
     ) -> Poll<Result<(), RecvError>> {
         let Some(shard) = &self.shard else { return Poll::Ready(Err(RecvError::Closed)) };
         let kind = kind_of_message_wait(reader, shard);
-        self.poll(reader, kind, cx, &mut R::find_message).map(Next::expect_message)
+        self.poll(reader, kind, Some(look), cx, &mut R::find_message).map(Next::expect_message)
     }
 
     /// Is ready when `find` finds what comes next.
@@ -185,14 +193,15 @@ impl Waiter {
         &mut self,
         reader: &mut R,
         kind: WaitFor,
+        first_look: Option<Look>,
         cx: &Context<'_>,
         find: &mut dyn FnMut(&mut R) -> Option<Next>,
     ) -> Poll<Next> {
         let Self { shard: Some(shard), parker, task_wait, .. } = self else {
             return Poll::Ready(Next::Closed);
         };
-        let (caller, next) = (Caller::Task, Next::Closed);
-        let mut found = Found { reader, find, kind, caller, shard, parker, next };
+        let mut found = Found::new(reader, find, kind, Caller::Task, shard, parker);
+        found.first_look = first_look;
         shard.poll(&mut found, task_wait, cx).map(|_| found.next)
     }
 }

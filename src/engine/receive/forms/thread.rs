@@ -1,11 +1,12 @@
 //! The forms of receiving for threads: blocking, with a time limit, and `try_`.
 
 use super::{
-    CallStep, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
+    CallPhase, Event, Found, Next, Reader, Waiter, kind_of_event_wait, kind_of_message_wait,
 };
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, Unfinished, WaitFor};
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
+use crate::engine::receive::reader::Look;
 use crate::engine::wait::Deadline;
 
 /// A loop that finds nothing sweeps after so many tries. So the clock moves in a program that only polls.
@@ -13,7 +14,7 @@ const EMPTY_TRIES_PER_SWEEP: u32 = 256;
 
 impl Waiter {
     /// Receives the next message; waits for it until the deadline.
-    #[inline]
+    #[inline(always)]
     pub(in crate::engine::receive) fn recv<R: Reader>(
         &self,
         reader: &mut R,
@@ -28,7 +29,7 @@ impl Waiter {
     }
 
     /// Receives the next message, if there is one now.
-    #[inline]
+    #[inline(always)]
     pub(in crate::engine::receive) fn try_recv<R: Reader>(
         &mut self,
         reader: &mut R,
@@ -71,8 +72,9 @@ impl Waiter {
         deadline: Option<Deadline>,
     ) -> Result<Event<R::Message>, RecvTimeoutError> {
         loop {
-            let found =
-                reader.find_event().or_else(|| reader.spin().then(|| reader.find_event())?);
+            let found = reader.find_ready().then_some(Next::Message).or_else(|| {
+                reader.find_event().or_else(|| reader.spin().then(|| reader.find_event())?)
+            });
             let next = match found {
                 Some(next) => next,
                 None => {
@@ -91,7 +93,9 @@ impl Waiter {
         reader: &mut R,
     ) -> Result<Event<R::Message>, TryRecvError> {
         loop {
-            let found = reader.find_event().or_else(|| self.find_after_pass(reader, R::find_event));
+            let found = (reader.look() == Look::Found).then_some(Next::Message).or_else(|| {
+                reader.find_event().or_else(|| self.find_after_pass(reader, R::find_event))
+            });
             let next = found.or_else(|| {
                 // The messages of other shards move the clock, too.
                 self.shard.as_ref().filter(|it| it.is_sharded() && !it.spins())?.sweep_for_waiter();
@@ -104,29 +108,34 @@ impl Waiter {
     }
 
     /// Succeeds if there is a message, at the latest after a pass.
-    #[inline]
+    #[inline(always)]
     pub(in crate::engine::receive) fn try_ensure_message<R: Reader>(
         &mut self,
         reader: &mut R,
     ) -> Result<(), TryRecvError> {
-        let found = match reader.find_message() {
-            None if reader.is_quiet() && self.skip_pass() => None,
-            None => self.find_after_pass(reader, R::find_message),
-            found => found,
-        };
-        Ok(found.ok_or(TryRecvError::Empty)?.expect_message()?)
+        match reader.look() {
+            Look::Found => Ok(()),
+            look => self.try_find_message(reader, look),
+        }
     }
 
-    /// Decides whether a `try_` call whose reader is quiet does without a pass. Sweeps if that is due.
-    fn skip_pass(&mut self) -> bool {
-        if !self.count_empty_try() {
+    #[inline(never)]
+    fn try_find_message<R: Reader>(
+        &mut self,
+        reader: &mut R,
+        look: Look,
+    ) -> Result<(), TryRecvError> {
+        let mut found = reader.find_message();
+        if found.is_none() && look == Look::NeedsPass {
+            found = self.find_after_pass(reader, R::find_message);
+        } else if found.is_none() && !self.count_empty_try() {
             self.empty_tries = 0;
             self.shard.as_ref().inspect(|shard| shard.sweep_while_busy());
         }
-        self.shard.as_ref().is_none_or(|shard| shard.may_skip_pass())
+        Ok(found.ok_or(TryRecvError::Empty)?.expect_message()?)
     }
 
-    /// Counts a `try_` call whose reader is quiet. False if the call has to sweep.
+    /// Counts a `try_` call that has found nothing without a pass. False if the call has to sweep.
     #[inline(always)]
     pub(in crate::engine::receive) fn count_empty_try(&mut self) -> bool {
         self.empty_tries += 1;
@@ -140,7 +149,7 @@ impl Waiter {
         find: impl Fn(&mut R) -> Option<Next>,
     ) -> Option<Next> {
         self.shard.as_ref()?.pass_for_try(|| reader.needs_pass());
-        reader.note(CallStep::HasRunPass);
+        reader.note(CallPhase::HasRunPass);
         find(reader)
     }
 
@@ -161,7 +170,7 @@ impl Waiter {
         reader: &mut R,
         deadline: Option<Deadline>,
     ) -> Result<(), RecvTimeoutError> {
-        reader.note(CallStep::Waits);
+        reader.note(CallPhase::Waits);
         if reader.spin()
             && let Some(next) = reader.find_message()
         {
@@ -181,8 +190,7 @@ impl Waiter {
         find: &mut dyn FnMut(&mut R) -> Option<Next>,
     ) -> Result<Next, RecvTimeoutError> {
         let Self { shard: Some(shard), parker, .. } = self else { return Ok(Next::Closed) };
-        let (caller, next) = (Caller::Thread, Next::Closed);
-        let mut found = Found { reader, find, kind, caller, shard, parker, next };
+        let mut found = Found::new(reader, find, kind, Caller::Thread, shard, parker);
         match shard.wait(&mut found, deadline) {
             Ok(()) | Err(Unfinished::Poisoned) => Ok(found.next),
             Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),
@@ -199,7 +207,7 @@ fn batch<R: Reader, E>(
     mut take: impl FnMut(&mut R) -> usize,
 ) -> Result<usize, E> {
     let mut taken = 0;
-    reader.note(CallStep::BatchBegins);
+    reader.note(CallPhase::BatchBegins);
     while max > 0 && taken == 0 {
         ensure(reader)?;
         taken = take(reader);

@@ -1,19 +1,34 @@
 //! A receiver as part of a merge, without the type of its messages.
 
 use crate::engine::clock::Seq;
-use crate::engine::lane::{Inbox, Notice};
-use crate::engine::receive::Receiver;
+use crate::engine::driver::Shard;
+use crate::engine::lane::Notice;
 use crate::engine::receive::forms::Reader;
 use crate::engine::receive::progress::Dependencies;
+use crate::engine::receive::reader::Look;
+use crate::engine::receive::{Endpoint, Receiver};
 use crate::sync::Arc;
+
+/// What the check of an idle input has found.
+pub(super) enum Checked {
+    /// The sequence number of its next message or notice.
+    Next(u64),
+    Empty,
+    /// It is empty, and each of its senders rings. The engine took it in at this clock.
+    Silent {
+        joined_at: u64,
+    },
+    /// It has closed, and has nothing left.
+    Closed,
+}
 
 /// A receiver whose messages become `M`. Each call except [`received_up_to`](Self::received_up_to) asks for the next
 /// event, so everything that was returned before counts as handled.
 pub(super) trait MergeInput<M>: Send + Sync {
-    fn inbox(&self) -> &Arc<Inbox>;
+    fn endpoint(&self) -> &Endpoint;
 
-    /// Allocates the memory for the first lanes, because the merge spins.
-    fn reserve_lanes(&mut self);
+    /// The merge has this shard. If that spins, the input allocates nothing from now on, and does not sweep.
+    fn move_to(&mut self, shard: &Arc<Shard>);
 
     /// Whether no source is left. Has to be read before the look that finds nothing.
     fn is_closed(&self) -> bool;
@@ -29,14 +44,20 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Everything up to `watermark` is handed out. The number of a last message is at least that.
     fn peek(&mut self, watermark: u64) -> Option<u64>;
 
+    /// [Peeks](Self::peek) at an input that had nothing. With `keeps_rings`, a silent one renews its rings.
+    fn check(&mut self, watermark: u64, keeps_rings: bool) -> Checked;
+
     /// Whether the next message, which has this sequence number, may be returned.
     fn allows(&mut self, seq: u64) -> bool;
 
     /// Whether a pass can find something for the receiver.
     fn needs_pass(&self) -> bool;
 
-    /// See [`Reader::is_quiet`].
-    fn is_quiet(&mut self) -> bool;
+    /// Whether the receiver's current run has a message left.
+    fn has_more(&self) -> bool;
+
+    /// Has the new messages of one source numbered, and finds whether there is anything to [peek](Self::peek) at.
+    fn look(&mut self) -> Look;
 
     /// Takes the message that [`peek`](Self::peek) has found.
     fn take(&mut self) -> Option<(Seq, M)>;
@@ -61,6 +82,9 @@ pub(super) trait MergeInput<M>: Send + Sync {
 
     /// Sets the wake-up flags of the receiver's lanes, before the merge parks. True if a heavy barrier has to follow.
     fn request_wakeups(&mut self) -> bool;
+
+    /// Has the senders ring, if all of them can. True if a heavy barrier has to follow.
+    fn request_rings(&mut self) -> bool;
 }
 
 /// Makes the message that tells of a receiver's end.
@@ -89,6 +113,19 @@ impl<T: Send + 'static> Receiver<T> {
 }
 
 impl<T: Send + 'static, M, F> MappedReceiver<T, M, F> {
+    /// Peeks at an input that has a last message.
+    #[inline(never)]
+    fn peek_with_last(&mut self, watermark: u64) -> Option<u64> {
+        // First the flag, then the look: see `event_reader.rs`.
+        let is_closed = self.receiver.is_closed();
+        self.receiver.events.peek().or_else(|| {
+            // No pass wakes the merge for this message, so the next watermark has to cover it.
+            let Receiver { shard, events, .. } = &self.receiver;
+            let end = || shard.keep_handed_out().max(watermark).max(events.last_seq().get());
+            if is_closed { Some(*self.end.get_or_insert_with(end)) } else { None }
+        })
+    }
+
     /// Takes the last message if it comes next.
     fn take_last(&mut self) -> Option<(Seq, M)> {
         Some((Seq::new(self.end?), self.last.take()?()))
@@ -100,12 +137,13 @@ where
     T: Send + 'static,
     F: FnMut(T) -> M + Send + Sync,
 {
-    fn inbox(&self) -> &Arc<Inbox> {
-        &self.receiver.endpoint.inbox
+    fn endpoint(&self) -> &Endpoint {
+        &self.receiver.endpoint
     }
 
-    fn reserve_lanes(&mut self) {
-        self.receiver.events.runs.reserve_lanes();
+    fn move_to(&mut self, shard: &Arc<Shard>) {
+        self.receiver.events.shard = shard.clone();
+        self.receiver.events.runs.move_to(shard);
     }
 
     fn is_closed(&self) -> bool {
@@ -120,19 +158,32 @@ where
         self.receiver.events.is_behind()
     }
 
+    #[inline(always)]
     fn peek(&mut self, watermark: u64) -> Option<u64> {
         self.receiver.events.runs.note_handed_out(watermark);
         if self.last.is_none() {
             return self.receiver.events.peek();
         }
-        // First the flag, then the look: see `event_reader.rs`.
-        let is_closed = self.receiver.is_closed();
-        self.receiver.events.peek().or_else(|| {
-            // No pass wakes the merge for this message, so the next watermark has to cover it.
-            let Receiver { shard, events, .. } = &self.receiver;
-            let end = || shard.keep_handed_out().max(watermark).max(events.last_seq().get());
-            if is_closed { Some(*self.end.get_or_insert_with(end)) } else { None }
-        })
+        self.peek_with_last(watermark)
+    }
+
+    fn check(&mut self, watermark: u64, keeps_rings: bool) -> Checked {
+        if let Some(seq) = self.peek(watermark) {
+            return Checked::Next(seq);
+        }
+        if self.is_closed() {
+            // The flag was read after the look that found nothing. Only a second look proves that nothing is left.
+            return self.peek(watermark).map_or(Checked::Closed, Checked::Next);
+        }
+        let runs = &mut self.receiver.events.runs;
+        let is_silent = runs.is_silent();
+        let Some(joined_at) = runs.inbox().joined_at().filter(|_| is_silent) else {
+            return Checked::Empty;
+        };
+        if keeps_rings {
+            runs.renew_fences();
+        }
+        Checked::Silent { joined_at }
     }
 
     fn allows(&mut self, seq: u64) -> bool {
@@ -143,8 +194,12 @@ where
         self.receiver.events.needs_pass()
     }
 
-    fn is_quiet(&mut self) -> bool {
-        self.receiver.events.is_quiet()
+    fn has_more(&self) -> bool {
+        self.receiver.events.runs.has_more()
+    }
+
+    fn look(&mut self) -> Look {
+        self.receiver.events.runs.look()
     }
 
     // In `take_ready`, the code for clones and dependencies would slow down each plain message.
@@ -191,6 +246,10 @@ where
     }
 
     fn request_wakeups(&mut self) -> bool {
-        self.receiver.events.runs.request_due_wakeups()
+        self.receiver.events.runs.request_wakeups()
+    }
+
+    fn request_rings(&mut self) -> bool {
+        self.receiver.events.runs.request_rings()
     }
 }

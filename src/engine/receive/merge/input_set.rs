@@ -4,15 +4,16 @@
 //!   current     the input with the next message, as long as its sequence numbers are at most `until`
 //!   heads       inputs with something to read, by the sequence number of their next message (a heap)
 //!   idle        inputs that had nothing to read after the clock was read as `watermark`
+//!   silent      idle inputs that need no check until they ring: see `silent.rs`
 //! ```
 //!
 //! An input that is closed and consumed is dropped.
 //!
 //! *Safety.* A message is next if its sequence number is the lowest of all that are there, and at most `watermark`. The
-//! clock is read first (Acquire), then every idle input is checked. All inputs have one shard, whose floor caps
-//! that clock, so an input that has nothing then gets nothing up to `watermark`. An input whose run is consumed is
-//! checked again before another input is selected; that check, too, comes after the clock was read. Reading the clock
-//! after the checks would skip messages that came between.
+//! clock is read first (Acquire), then the doorbell, and then every idle input is checked. All inputs have one shard,
+//! whose floor caps that clock, so an input that has nothing then gets nothing up to `watermark`. An input whose run is
+//! consumed is checked again before another input is selected; that check, too, comes after the clock was read. Reading
+//! the clock after the checks would skip messages that came between.
 //!
 //! *Cost.* Within a run, no other input is checked. Selecting another input costs one step in the heap. When everything
 //! up to the watermark was returned, the clock is read again and the idle inputs are checked: once a round, not once a
@@ -20,17 +21,19 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-
-use slab::Slab;
 use std::task::Waker;
 
-use super::input::MergeInput;
+use slab::Slab;
+
+use super::input::{Checked, MergeInput};
+use super::silent::SilentInputs;
 use crate::engine::clock::Seq;
-use crate::engine::driver::Shard;
+use crate::engine::driver::{Shard, reach_publishers};
 use crate::engine::lane::Notice;
 use crate::engine::receive::progress::Dependencies;
+use crate::engine::receive::reader::Look;
 use crate::engine::wait::Parker;
-use crate::sync::Arc;
+use crate::sync::{Arc, Mechanism, POLLED_INPUTS_MAX};
 
 /// See the module's documentation.
 pub(super) struct InputSet<M> {
@@ -39,14 +42,24 @@ pub(super) struct InputSet<M> {
     until: u64,
     heads: BinaryHeap<Reverse<(u64, usize)>>,
     idle: Vec<usize>,
+    silent: SilentInputs,
+    /// The inputs that the current check has found closed and consumed.
+    closed: Vec<usize>,
     watermark: u64,
-    /// The clock when the engine took in the last of the inputs that were dropped since.
-    dropped_joined_at: u64,
+    /// The clock when the engine took in the last of the inputs that have been dropped or silent since.
+    last_joined_at: u64,
+    /// The inputs that are behind other receivers. They are never silent.
+    dependent: Vec<usize>,
+    /// The inputs that were added since the last call of [`connect`](Self::connect).
+    unconnected: Vec<usize>,
 }
 
 struct InputState<M> {
     input: Box<dyn MergeInput<M>>,
     has_dependencies: bool,
+    /// The input's key in the doorbell of the merge. Without one, it is never silent.
+    key: Option<u32>,
+    is_silent: bool,
     /// Wakes the merge. It waits at the input's parker while the merge is parked. None before the merge's first park.
     waker: Option<Waker>,
 }
@@ -54,7 +67,16 @@ struct InputState<M> {
 impl<M> InputState<M> {
     /// The clock when the engine took the receiver in. Above each clock if it has not.
     fn joined_at(&self) -> u64 {
-        self.input.inbox().joined_at().unwrap_or(u64::MAX)
+        self.input.endpoint().inbox.joined_at().unwrap_or(u64::MAX)
+    }
+
+    /// Has the input's senders wake the merge. True if a heavy barrier has to follow.
+    fn request_wakeups(&mut self, silent: &SilentInputs) -> bool {
+        let is_heavy = self.input.request_wakeups();
+        let is_new = self.waker.is_none();
+        let waker = self.waker.get_or_insert_with(|| silent.waker(self.key));
+        Shard::forward_wake_ups(self.input.endpoint().inbox.parker(), waker, is_new);
+        is_heavy
     }
 }
 
@@ -79,14 +101,29 @@ impl<M: 'static> InputSet<M> {
             until: 0,
             heads: BinaryHeap::new(),
             idle: Vec::new(),
+            silent: SilentInputs::default(),
+            closed: Vec::new(),
             watermark: 0,
-            dropped_joined_at: 0,
+            last_joined_at: 0,
+            dependent: Vec::new(),
+            unconnected: Vec::new(),
         }
+    }
+
+    /// Returns where the merge waits.
+    pub(super) fn parker(&self) -> &Arc<Parker> {
+        &self.silent.parker
     }
 
     pub(super) fn add(&mut self, mut input: Box<dyn MergeInput<M>>) {
         let has_dependencies = input.dependencies().is_some();
-        self.idle.push(self.inputs.insert(InputState { input, has_dependencies, waker: None }));
+        let is_behind = input.is_behind();
+        let state =
+            InputState { input, has_dependencies, key: None, is_silent: false, waker: None };
+        let index = self.inputs.insert(state);
+        self.idle.push(index);
+        self.unconnected.push(index);
+        self.dependent.extend(is_behind.then_some(index));
         // Capacity for all inputs, so that nothing is allocated later.
         self.heads.reserve(self.inputs.len() - self.heads.len());
         self.idle.reserve(self.inputs.len() - self.idle.len());
@@ -97,26 +134,52 @@ impl<M: 'static> InputSet<M> {
         // A new input can have a message below the watermark. So all are checked again before one is selected.
         self.idle.extend(self.current.take());
         self.idle.extend(self.heads.drain().map(|Reverse((_, index))| index));
-        self.dropped_joined_at = self.dropped_joined_at.max(other.dropped_joined_at);
+        self.last_joined_at = self.last_joined_at.max(other.last_joined_at);
         other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
     }
 
-    pub(super) fn reserve_lanes(&mut self) {
-        self.states_mut().for_each(|state| state.input.reserve_lanes());
+    /// Has all inputs use the shard of the merge, which has begun to spin.
+    pub(super) fn spin_in(&mut self, shard: &Arc<Shard>) {
+        for (index, state) in &mut self.inputs {
+            self.idle.extend(std::mem::take(&mut state.is_silent).then_some(index));
+            state.input.move_to(shard);
+            // The doorbell's keys of many inputs take memory.
+            state.key = None;
+        }
+    }
+
+    /// Has the inputs that were added use the shard of the merge, and ring its doorbell.
+    pub(super) fn connect(&mut self, shard: &Arc<Shard>) {
+        let rings = shard.allows_fast_path() && !shard.spins() && Mechanism::SilentInputs.is_on();
+        for index in std::mem::take(&mut self.unconnected) {
+            let Some(state) = self.inputs.get_mut(index) else { continue };
+            state.input.move_to(shard);
+            // An earlier waker does not ring.
+            state.waker = None;
+            state.key =
+                (rings && !state.input.is_behind()).then(|| self.silent.reserve(index)).flatten();
+            state.key.inspect(|&key| state.input.endpoint().relay_to(&self.silent.parker, key));
+        }
+        if rings {
+            // Each later pass knows the relays. The fence of this one pairs with that of a sender which rings.
+            shard.pass_for_try(|| true);
+        }
     }
 
     fn states(&self) -> impl Iterator<Item = &InputState<M>> {
         self.inputs.iter().map(|(_, state)| state)
     }
 
-    fn states_mut(&mut self) -> impl Iterator<Item = &mut InputState<M>> {
-        self.inputs.iter_mut().map(|(_, state)| state)
+    /// The inputs that are not silent.
+    fn active(&self) -> impl Iterator<Item = &InputState<M>> {
+        active(self.current, &self.heads, &self.idle).map(|index| &self.inputs[index])
     }
 
-    /// The dependencies of the inputs that have any.
-    pub(super) fn dependencies(&mut self) -> impl Iterator<Item = &mut Dependencies> {
-        let dependent = self.states_mut().filter(|state| state.has_dependencies);
-        dependent.filter_map(|state| state.input.dependencies())
+    /// Calls `each` for the dependencies of each input that is behind other receivers.
+    pub(super) fn for_dependencies(&mut self, mut each: impl FnMut(&mut Dependencies)) {
+        for &index in &self.dependent {
+            self.inputs[index].input.dependencies().into_iter().for_each(&mut each);
+        }
     }
 
     /// Whether no input has a source left.
@@ -144,66 +207,133 @@ impl<M: 'static> InputSet<M> {
                 }
                 self.current = None;
             }
-            if self.select_lowest() {
-                continue;
-            }
-            self.check_idle(shard);
-            if !self.select_lowest() {
+            let lowest = self.select_lowest().or_else(|| {
+                self.check_idle(shard);
+                self.select_lowest()
+            });
+            let Some(index) = lowest else {
                 return if self.inputs.is_empty() { Selection::Closed } else { Selection::Empty };
+            };
+            // Only dependencies can hold back a message of the current run.
+            if !self.inputs[index].has_dependencies && self.inputs[index].input.has_more() {
+                return Selection::Ready;
             }
         }
     }
 
-    /// Makes the input with the lowest sequence number the current one, if that is safe.
-    fn select_lowest(&mut self) -> bool {
-        let Some(head) = self.heads.peek_mut() else { return false };
+    /// Makes the input with the lowest sequence number the current one, if that is safe. Returns its index.
+    #[inline(always)]
+    fn select_lowest(&mut self) -> Option<usize> {
+        let head = self.heads.peek_mut()?;
         let Reverse((seq, index)) = *head;
         if seq > self.watermark {
-            return false;
+            return None;
         }
         std::collections::binary_heap::PeekMut::pop(head);
         self.current = Some(index);
         let next = self.heads.peek().map_or(u64::MAX, |Reverse((seq, _))| *seq);
         // Two inputs have the same sequence number only if both got a broadcast. Then the next look selects the other.
         self.until = self.watermark.min(next.saturating_sub(1)).max(seq);
-        true
+        Some(index)
     }
 
     /// Reads the clock, then checks all idle inputs.
+    #[inline(always)]
     fn check_idle(&mut self, shard: &Shard) {
         let now = self.watermark.max(shard.handed_out());
-        let Self { inputs, heads, idle, .. } = self;
-        let mut finished = Vec::new();
-        idle.retain(|&index| {
-            let state = &mut inputs[index];
-            // The `closed` flag, too, before the look: then the look finds everything that was sent.
-            let closed = state.input.is_closed();
-            if let Some(seq) = state.input.peek(now) {
-                heads.push(Reverse((seq, index)));
-                return false;
+        self.take_rung();
+        // With few inputs, a busy sender is not kept ringing.
+        let keeps_rings = self.inputs.len() > POLLED_INPUTS_MAX + 1;
+        let mut polled = 0;
+        for at in 0..self.idle.len() {
+            let index = self.idle[at];
+            let state = &mut self.inputs[index];
+            match (state.input.check(now, keeps_rings), state.key) {
+                (Checked::Next(seq), _) => self.heads.push(Reverse((seq, index))),
+                (Checked::Closed, _) => self.closed.push(index),
+                (Checked::Silent { joined_at }, Some(key)) => {
+                    state.is_silent = true;
+                    self.silent.add(key);
+                    self.last_joined_at = self.last_joined_at.max(joined_at);
+                }
+                (Checked::Silent { .. } | Checked::Empty, _) => {
+                    self.idle[polled] = index;
+                    polled += 1;
+                }
             }
-            if closed {
-                finished.push(inputs.remove(index));
-            }
-            !closed
-        });
+        }
+        self.idle.truncate(polled);
         self.watermark = now;
-        let joined = finished.iter().map(InputState::joined_at);
-        self.dropped_joined_at = joined.fold(self.dropped_joined_at, u64::max);
+
+        if self.silent.count_vain(polled) {
+            self.request_rings();
+        }
+        if !self.closed.is_empty() {
+            self.drop_closed();
+        }
+    }
+
+    /// Makes the silent inputs idle that have rung.
+    #[inline]
+    fn take_rung(&mut self) {
+        let Self { inputs, idle, silent, .. } = self;
+        silent.take_rung(|index| {
+            if inputs.get_mut(index).is_some_and(|it| std::mem::take(&mut it.is_silent)) {
+                idle.push(index);
+            }
+        });
+    }
+
+    /// Has the senders of the idle inputs ring, so that these can become silent.
+    #[cold]
+    fn request_rings(&mut self) {
+        let mut is_heavy = false;
+        for &index in &self.idle {
+            let state = &mut self.inputs[index];
+            is_heavy |= state.key.is_some() && state.input.request_rings();
+        }
+        if is_heavy {
+            reach_publishers();
+        }
+    }
+
+    #[cold]
+    fn drop_closed(&mut self) {
+        let closed = std::mem::take(&mut self.closed);
+        let states: Vec<_> = closed.into_iter().map(|index| self.inputs.remove(index)).collect();
+        self.dependent.retain(|&index| self.inputs.contains(index));
+        self.last_joined_at =
+            states.iter().map(InputState::joined_at).fold(self.last_joined_at, u64::max);
         // Last, because it runs user code.
-        drop(finished);
+        drop(states);
+    }
+
+    /// Finds whether a message may be taken. Has the new messages of one input numbered, unless one has something.
+    pub(super) fn look(&mut self, shard: &Shard) -> Look {
+        if self.heads.is_empty() && !self.current.is_some_and(|it| self.inputs[it].input.has_more())
+        {
+            self.take_rung();
+            // The input that was read last comes last, so that a busy one hides no other.
+            let Self { inputs, idle, current, .. } = self;
+            let mut looks = idle.iter().chain(&*current).map(|&index| inputs[index].input.look());
+            if looks.all(|look| look == Look::Nothing) {
+                // The doorbell last, since a pass rings it before it lifts the floor.
+                return Look::without_find(shard.is_at_rest() && !self.silent.has_rung());
+            }
+        }
+        match self.select(shard) {
+            Selection::Ready => Look::Found,
+            Selection::Blocked => Look::without_find(shard.is_at_rest()),
+            Selection::Empty | Selection::Notice | Selection::Closed => Look::NeedsPass,
+        }
     }
 
     /// Whether a pass can find something for one of the inputs, or moves the clock to the next message.
     pub(super) fn need_pass(&self) -> bool {
         let is_ahead = |Reverse((seq, _)): &Reverse<(u64, usize)>| *seq > self.watermark;
         self.heads.peek().is_some_and(is_ahead)
-            || self.states().any(|state| state.input.needs_pass())
-    }
-
-    /// Whether it is certain that no input has anything, and that no pass can find anything for one.
-    pub(super) fn are_quiet(&mut self) -> bool {
-        self.heads.is_empty() && self.states_mut().all(|state| state.input.is_quiet())
+            || self.silent.has_rung()
+            || self.active().any(|state| state.input.needs_pass())
     }
 
     /// Takes the next message, after [`select`](Self::select) has returned `Ready`.
@@ -251,13 +381,14 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// How much of a clock the dependencies of the inputs allow.
-    pub(super) fn cap_clock(&mut self, clock: u64) -> u64 {
-        self.dependencies().fold(clock, |clock, dependencies| dependencies.cap_clock(clock))
+    pub(super) fn cap_clock(&mut self, mut clock: u64) -> u64 {
+        self.for_dependencies(|dependencies| clock = dependencies.cap_clock(clock));
+        clock
     }
 
     /// Whether a receiver of the merge is behind others.
     pub(super) fn is_behind(&self) -> bool {
-        self.states().any(|state| state.has_dependencies && state.input.is_behind())
+        !self.dependent.is_empty()
     }
 
     /// How many inputs there are.
@@ -267,8 +398,7 @@ impl<M: 'static> InputSet<M> {
 
     /// Whether the engine had taken in all receivers before the clock reached `clock`.
     pub(super) fn has_joined_before(&self, clock: Seq) -> bool {
-        self.states().map(InputState::joined_at).fold(self.dropped_joined_at, u64::max)
-            < clock.get()
+        self.active().map(InputState::joined_at).fold(self.last_joined_at, u64::max) < clock.get()
     }
 
     /// Up to where everything that was meant for one of the inputs was received. Does not count as asking for more.
@@ -276,19 +406,41 @@ impl<M: 'static> InputSet<M> {
     pub(super) fn received_up_to(&mut self, shard: &Shard, handed_out: u64) -> u64 {
         // The clock first: see the module's documentation.
         let clock = self.watermark.max(handed_out).max(shard.handed_out());
-        self.states_mut().map(|state| state.input.received_up_to(clock)).min().unwrap_or(clock)
+        self.take_rung();
+        let Self { inputs, current, heads, idle, .. } = self;
+        // A silent input has everything up to the clock.
+        let has_silent = active(*current, heads, idle).count() < inputs.len();
+        let received = |index: usize| inputs[index].input.received_up_to(clock);
+        active(*current, heads, idle)
+            .map(received)
+            .chain(has_silent.then_some(clock))
+            .min()
+            .unwrap_or(clock)
     }
 
-    /// Makes sure that every input wakes `parker`, before the merge parks there. True if a heavy barrier has to follow.
-    pub(super) fn request_wakeups(&mut self, shard: &Shard, parker: &Arc<Parker>) -> bool {
-        shard.notify_drain();
+    /// Makes sure that every input wakes the merge, before that parks. True if a heavy barrier has to follow.
+    pub(super) fn request_wakeups(&mut self) -> bool {
+        // An input that has rung may have lost its waker.
+        self.take_rung();
+        let Self { inputs, current, heads, idle, silent, .. } = self;
         let mut is_heavy = false;
-        for state in self.states_mut() {
-            is_heavy |= state.input.request_wakeups();
-            let is_new = state.waker.is_none();
-            let waker = state.waker.get_or_insert_with(|| parker.waker());
-            Shard::forward_wake_ups(state.input.inbox().parker(), waker, is_new);
+        for index in active(*current, heads, idle) {
+            is_heavy |= inputs[index].request_wakeups(silent);
+        }
+        while let Some(index) = silent.pop_without_waker() {
+            let state = inputs.get_mut(index).filter(|state| state.is_silent);
+            is_heavy |= state.is_some_and(|state| state.request_wakeups(silent));
         }
         is_heavy
     }
+}
+
+/// Returns the indices of the inputs that are not silent.
+fn active(
+    current: Option<usize>,
+    heads: &BinaryHeap<Reverse<(u64, usize)>>,
+    idle: &[usize],
+) -> impl Iterator<Item = usize> {
+    let heads = heads.iter().map(|Reverse((_, index))| *index);
+    current.into_iter().chain(heads).chain(idle.iter().copied())
 }

@@ -5,7 +5,8 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::{Caller, Pace, Shard, WaitFor};
 use crate::engine::lane::Notice;
 use crate::engine::receive::forms::{Next, Reader};
-use crate::engine::wait::Parker;
+use crate::engine::receive::progress::Dependencies;
+use crate::engine::receive::reader::Look;
 use crate::sync::Arc;
 
 /// The inputs of a merge, and what it has returned of them.
@@ -39,12 +40,13 @@ impl<M: 'static> MergeReader<M> {
             drop(own.unite(other));
         }
         // The merge spins if one of its inputs does.
-        let shards = [other.shard, self.shard.take()];
-        self.shard = shards.into_iter().flatten().max_by_key(|shard| shard.spins());
-        self.inputs.append(other.inputs);
-        if self.shard.as_ref().is_some_and(|shard| shard.spins()) {
-            self.inputs.reserve_lanes();
+        if let Some(shard) = other.shard
+            && self.shard.as_ref().is_none_or(|own| shard.spins() && !own.spins())
+        {
+            self.inputs.spin_in(&shard);
+            self.shard = Some(shard);
         }
+        self.inputs.append(other.inputs);
         self.last_seq = self.last_seq.max(other.last_seq);
         self.caught_up = self.caught_up.max(other.caught_up);
         self.last_clock_returned &= other.last_clock_returned;
@@ -104,8 +106,12 @@ impl<M: 'static> MergeReader<M> {
 impl<M: 'static> Reader for MergeReader<M> {
     type Message = M;
 
+    fn look(&mut self) -> Look {
+        self.shard.as_ref().map_or(Look::Nothing, |shard| self.inputs.look(shard))
+    }
+
     #[inline]
-    fn find_ready(&mut self) -> bool {
+    fn find_at_hand(&mut self) -> bool {
         self.find_message() == Some(Next::Message)
     }
 
@@ -159,10 +165,6 @@ impl<M: 'static> Reader for MergeReader<M> {
         self.inputs.need_pass()
     }
 
-    fn is_quiet(&mut self) -> bool {
-        self.inputs.are_quiet()
-    }
-
     fn is_behind(&self) -> bool {
         self.inputs.is_behind()
     }
@@ -171,18 +173,11 @@ impl<M: 'static> Reader for MergeReader<M> {
         WaitFor::Message { pace: Pace::AtOnce, is_single: false, lingers: true }
     }
 
-    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        let Some(shard) = &self.shard else { return false };
-        let is_heavy = self.inputs.request_wakeups(shard, parker);
-        self.inputs.dependencies().for_each(|it| it.announce(parker));
-        is_heavy
+    fn request_wakeups(&mut self) -> bool {
+        self.inputs.request_wakeups()
     }
 
-    fn after_empty_look(&mut self, parker: &Parker) {
-        self.inputs.dependencies().for_each(|it| it.after_empty_look(parker));
-    }
-
-    fn withdraw(&mut self) {
-        self.inputs.dependencies().for_each(|it| it.withdraw());
+    fn for_dependencies(&mut self, each: impl FnMut(&mut Dependencies)) {
+        self.inputs.for_dependencies(each);
     }
 }

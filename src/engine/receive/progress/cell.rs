@@ -188,6 +188,7 @@ impl ProgressCell {
     }
 
     /// How far the receiver has come. The clock was read first, then `given`.
+    #[inline]
     pub(crate) fn current(&self, clock: u64, given: u64) -> u64 {
         let handled = self.handled();
         let is_at_clock = handled >= given && self.early_end().is_none();

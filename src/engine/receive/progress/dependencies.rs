@@ -8,14 +8,16 @@
 //! A [stage](super::stage) publishes less: once it has returned a message, its progress stays where it is until the
 //! stage has declared that message handled.
 //!
-//! *Parking.* A receiver that is *blocked* by the limit waits for the others' progress and for the clock, too. It knows
-//! that only after a look. So if the last look before parking is the first one that finds it blocked, the receiver
-//! wakes itself, goes round once more, and registers with the others. A receiver that is not blocked needs to hear only
-//! of the clock and of the end of a stage, which wakes all waiters of the clock.
+//! *Parking.* An idle receiver waits for its own messages. It is in the list of the clock only for the end of a stage.
+//! A receiver that is *blocked* by the limit also waits for the others' progress. If one of them has a message to
+//! handle first, that is enough. Otherwise only a floor holds the receiver back, and it waits for the clock, too. It
+//! knows all that only after a look. So if the last look before parking finds that the receiver has not registered for
+//! what it needs, the receiver wakes itself, and goes round once more.
 
 use crossbeam_utils::CachePadded;
 
 use super::activity::Activity;
+use super::stage_end::notice_of_end;
 use super::{Progress, ProgressCell, ProgressWaiters};
 use crate::engine::board::OnceFlags;
 use crate::engine::clock::Seq;
@@ -76,9 +78,11 @@ pub(crate) struct Dependencies {
     limit: u64,
     /// Up to here, a message needs no look at all: the limit, or 0 if each message needs more than a publication.
     limit_at_once: u64,
-    /// The limit holds back something that is there.
-    blocked: bool,
-    /// The entries of a blocked receiver in the waiter lists of the others, and of the clock.
+    /// The number of what is there, and is held back by the limit; 0 if there is none.
+    blocked_at: u64,
+    /// A stage in front has ended early, beyond the floor of this receiver's shard.
+    pub(crate) awaits_own_floor: bool,
+    /// The entries of a blocked receiver in the waiter lists of the others.
     waits: Option<ProgressWaiters>,
     /// The receiver declares its progress as a stage does, but its end frees the receivers behind it.
     never_ends_early: bool,
@@ -158,7 +162,7 @@ impl Dependencies {
     /// asks for more.
     #[inline(always)]
     pub(crate) fn publish_handled(&mut self, last_seq: Seq, consumed: u64, lost: &mut Option<Seq>) {
-        self.blocked = false;
+        self.blocked_at = 0;
         if self.is_stage() {
             self.last_message = self.message_before(last_seq.get());
             self.note_loss(lost);
@@ -212,6 +216,7 @@ impl Dependencies {
         }
     }
 
+    #[inline]
     pub(crate) fn is_stage(&self) -> bool {
         self.declared.is_some()
     }
@@ -234,6 +239,7 @@ impl Dependencies {
     }
 
     /// The clock when a group removed this stage.
+    #[inline]
     pub(crate) fn removed_at(&self) -> Option<u64> {
         self.progress.as_ref().filter(|_| self.is_stage())?.removed_at()
     }
@@ -264,7 +270,7 @@ impl Dependencies {
         let (Some(cell), Some(shard)) = (&self.progress, &self.shard) else { return };
         if cell.early_end().is_none() {
             cell.end_early(clock, self.name.as_deref());
-            // All receivers behind it wait for the clock. A receiver that adds itself to the list later finds the end.
+            // All receivers behind it are in the clock's list. One that adds itself later finds the end.
             shard.global.once_flags.note_ended_stage();
             shard.global.clock_waiters.wake(u64::MAX);
         }
@@ -276,54 +282,69 @@ impl Dependencies {
         self.ahead.is_some() && self.once_flags.has_ended_stage()
     }
 
-    /// Whether a stage in front has ended early, and everything up to `next` is beyond it. Returns its last progress,
-    /// and the notice of it.
-    pub(crate) fn find_ended_stage(&self, next: Option<u64>) -> Option<(u64, Notice)> {
-        let ahead = self.ahead.as_ref()?;
+    /// Whether a stage in front has ended early, all others have come as far, and `next` is beyond that. Returns the
+    /// stage's last progress, and the notice of its end.
+    pub(crate) fn find_ended_stage(&mut self, next: Option<u64>) -> Option<(u64, Notice)> {
         if next.is_some_and(|next| next <= self.limit) {
             return None;
         }
-        ahead.ended_stage()
+        let ahead = self.ahead.clone()?;
+        let (handled, name) = ahead.ended_stage()?;
+        // Until the others have come as far, they hold the notice back.
+        (self.cap_clock(handled) == handled).then(|| (handled, notice_of_end(name, handled)))
     }
 
     /// Whether the next message, which is at hand and has this sequence number, may be returned without another look.
     /// Then everything before it is handled.
     #[inline(always)]
     pub(crate) fn allows_at_once(&mut self, seq: u64) -> bool {
-        let allowed = seq <= self.limit_at_once;
-        if allowed {
-            self.blocked = false;
-            self.publish(seq - 1);
+        if seq > self.limit_at_once {
+            // At 0, the caller has more to do than to read the limit.
+            return self.limit_at_once > 0 && self.allows_after_all(seq);
         }
-        allowed
+        self.blocked_at = 0;
+        self.publish(seq - 1);
+        true
+    }
+
+    /// Whether a look that finds nothing has more to do than to publish the progress.
+    #[inline(always)]
+    pub(crate) fn checks_each_look(&self) -> bool {
+        self.limit_at_once == 0 || self.activity.is_some()
+    }
+
+    /// Reads the limit again.
+    #[inline(never)]
+    fn allows_after_all(&mut self, seq: u64) -> bool {
+        self.blocked_at = 0;
+        self.allows(seq)
     }
 
     /// Whether the next message, which has this sequence number, may be returned. Everything before it is handled.
+    #[inline(always)]
     pub(crate) fn allows(&mut self, seq: u64) -> bool {
         self.publish(seq - 1);
-        let allowed = self.cap(seq) == seq;
-        self.blocked |= !allowed;
+        let allowed = self.cap_clock(seq) == seq;
         let checks_each = self.is_stage() | self.reports_next;
         self.limit_at_once = if checks_each { 0 } else { self.limit() };
         allowed
     }
 
     /// How much of the clock may be returned.
+    #[inline]
     pub(crate) fn cap_clock(&mut self, clock: u64) -> u64 {
-        let capped = self.cap(clock);
-        self.blocked |= capped < clock;
-        capped
-    }
-
-    fn cap(&mut self, seq: u64) -> u64 {
-        let Some(ahead) = &self.ahead else { return seq };
-        if seq > self.limit {
+        let Some(ahead) = &self.ahead else { return clock };
+        if clock > self.limit {
             self.limit = ahead.now().get();
         }
-        seq.min(self.limit)
+        if clock > self.limit {
+            self.blocked_at = self.blocked_at.max(clock);
+        }
+        clock.min(self.limit)
     }
 
     /// Everything up to here may be returned, as of the last look at the others.
+    #[inline]
     pub(crate) fn limit(&self) -> u64 {
         if self.ahead.is_some() { self.limit } else { u64::MAX }
     }
@@ -332,15 +353,22 @@ impl Dependencies {
     pub(crate) fn announce(&mut self, parker: &Arc<Parker>) {
         // After a wake-up by something else, the old entries are still there.
         self.withdraw();
-        self.waits =
-            self.ahead.as_ref().filter(|_| self.blocked).map(|it| it.register_waiter(parker));
+        self.waits = self
+            .ahead
+            .as_ref()
+            .filter(|_| self.blocked_at > 0)
+            .map(|it| it.register_waiter(parker));
     }
 
-    /// Keeps the receiver from sleeping if the look has found it blocked, and it is not registered with the others.
-    pub(crate) fn after_empty_look(&self, parker: &Parker) {
-        if self.blocked && self.waits.is_none() {
-            parker.wake();
-        }
+    /// Whether only a floor held the receiver back at its last look. No receiver ahead need publish anything then.
+    pub(crate) fn needs_clock(&self) -> bool {
+        let is_by_floor = |ahead: &Progress| !ahead.has_work_before(self.blocked_at);
+        self.awaits_own_floor || self.blocked_at > 0 && self.ahead.as_ref().is_some_and(is_by_floor)
+    }
+
+    /// Whether the receiver has registered for all that its last look has found it to need.
+    pub(crate) fn may_sleep(&self, is_on_clock: bool) -> bool {
+        (self.blocked_at == 0 || self.waits.is_some()) && (is_on_clock || !self.needs_clock())
     }
 
     /// Removes the receiver from the waiter lists of the others.
@@ -449,8 +477,6 @@ impl<T: Send + 'static> Receiver<T> {
         if !others.is_empty() {
             dependencies.add(others);
             dependencies.once_flags = shard.global.once_flags.clone();
-            // The fast path must not assign sequence numbers while dependencies hold a message back.
-            events.fast_path_uses = None;
             self.waiter.restart();
         }
         Ok(())

@@ -33,6 +33,13 @@ impl<T: Send + 'static> RunReader<T> {
         true
     }
 
+    /// Whether a skipping member has not lost the next message of the current lane, and nothing before it.
+    #[inline]
+    pub(super) fn is_next_kept(&self) -> bool {
+        let (Some(current), Some(gap)) = (&self.current, &self.gap) else { return false };
+        gap.lost.count == 0 && current.lane.lost_ahead().unwrap_or(0) == 0
+    }
+
     /// Begins a run of a skipping member, unless some of it is lost or a gap comes first. The rest is the next run
     /// then.
     #[cold]

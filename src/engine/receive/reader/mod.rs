@@ -1,15 +1,20 @@
 //! The messages that were handed out to a receiver: of the current run, then of the inbox, then of its overflow queue.
 //!
-//! A [`RunReader`] keeps the read ends of the lanes that have had a run. It fetches a lane from the [`Endpoint`]'s
-//! table at the lane's first run, and drops it after the last.
+//! In reading order:
 //!
-//! [`next_run`] finds the run or notice that comes next. [`run_seqs`] has the numbers within a run. [`news`] finds
-//! a lane with new messages without a pass, and [`own_runs`] numbers them. [`wake_ups`] prepares the lanes for a park.
-//! [`gaps`] passes over what a skipping member has lost. [`pacing`] pauses after a burst from a shared lane.
-//! [`key_set`] is a set of lanes.
+//! | file | content |
+//! |---|---|
+//! | this one | [`RunReader`], and how it reads the current run |
+//! | [`look`] | the one function by which each form of receiving finds its next run |
+//! | [`news`], [`own_runs`] | finding a lane with new messages; numbering those of a sender |
+//! | [`next_run`], [`gaps`] | the run or notice that comes next; what a skipping member has lost |
+//! | [`lanes`], [`run_seqs`] | the read ends of the lanes; the numbers within a run |
+//! | [`pacing`] | letting the messages of a burst gather |
+//! | [`wake_ups`] | preparing the lanes for a park |
 
 mod gaps;
-mod key_set;
+mod lanes;
+mod look;
 mod news;
 mod next_run;
 mod own_runs;
@@ -17,51 +22,39 @@ mod pacing;
 mod run_seqs;
 mod wake_ups;
 
-use super::endpoint::{Endpoint, IncomingLane, Watch};
+pub(super) use look::Look;
+
+use super::endpoint::{Endpoint, Watch};
+use super::key_set::KeySet;
 use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, Lane, LaneState, MessageRef, Notice, PendingNotice, Queued, Run,
-    SenderFences, TakenRuns,
+    Consumer, Inbox, InboxReader, LaneState, MessageRef, Notice, Peeked, PendingNotice, Queued,
+    Run, SenderFences, TakenRuns,
 };
 use crate::engine::wait::{Parker, RungKeys};
-use crate::sync::{Arc, Local, Mechanism, is_sparse, shrink_list};
+use crate::sync::{Arc, Local};
 use gaps::Gap;
-use key_set::KeySet;
+use pacing::Pacer;
 use run_seqs::RunSeqs;
-
-/// A run up to this length says that messages come one by one, so the receiver spins for the next.
-const ONE_BY_ONE_MAX: u64 = 8;
-
-/// When messages come in bursts, all from one lane, the fast path is worthwhile for half as many messages as in the
-/// last run, and always for this many. For fewer it is not, if they come as fast as they are read: each look at the
-/// lane takes the cache line of its sender. But a receiver that waits for more messages than come stays behind by that
-/// many.
-const BURST_THRESHOLD_MAX: u64 = 32;
-
-/// A receiver that prefaults has the memory for so many lanes from the beginning.
-const LANES_RESERVED: usize = 63;
-
-/// In `fast_path_tail`: the fast path is never worthwhile.
-const NEVER: u64 = u64::MAX;
 
 /// See the module's documentation. What the fast path needs for each message comes first.
 #[repr(C)]
 pub(super) struct RunReader<T> {
     /// The lane of the last run. The run may be consumed.
     current: Option<CurrentLane<T>>,
-    /// The fast path is worthwhile when the tail of the current lane has reached this.
-    fast_path_tail: u64,
-    /// Messages come one by one.
-    is_one_by_one: bool,
-    /// The receiver has parked since it last took a single message of [another lane](Self::take_from_rung_lane).
+    pacer: Pacer,
+    /// How many steps the receiver has run; none if it must not run any.
+    steps: Option<u32>,
+    /// The batch that is under way has looked at all lanes itself, or has waited. So it need not look again.
+    pub(super) has_looked: bool,
+    /// The receiver has parked since it last took a single message of [another lane](Self::take_from_other_lane).
     was_parked: bool,
+    /// A lane with a bell has had a run.
+    has_had_bell: bool,
     /// Set before the first use of `notice` or `taken`. Most receivers never read the cache lines of those two.
     may_hold_back: bool,
-    /// A blocking call [pauses](pacing) before it looks for the next run.
-    is_pause_due: bool,
-    pub(super) pace: Pace,
     shard: Arc<Shard>,
     /// Two parts of `shard`, one load closer.
     board: Arc<Board>,
@@ -81,11 +74,8 @@ pub(super) struct RunReader<T> {
     other_lane_count: usize,
     /// Everything up to this sequence number was taken or skipped, as of the last run.
     consumed_up_to: u64,
-    /// The lanes without a bell that have had a run since the receiver last parked. A pass may have cleared their
-    /// wake-up flags.
-    lanes_to_rearm: KeySet,
-    /// The lanes with a bell whose senders do not ring. The receiver reads their tails.
-    streaming: KeySet,
+    /// The lanes whose senders may neither ring nor request a pass: see [`news`]. The receiver reads their tails.
+    polled: KeySet,
     /// How many tails of streaming lanes were read in vain, beyond the first few of each look.
     vain_reads: usize,
     pub(super) endpoint: Arc<Endpoint>,
@@ -119,27 +109,27 @@ impl<T: Send + 'static> RunReader<T> {
             taken: TakenRuns::default(),
             gap: endpoint.inbox.skips().then(Gap::new),
             may_hold_back: endpoint.inbox.skips(),
+            // The first message takes a pass, which counts as a step.
+            steps: shard.allows_fast_path().then_some(1),
+            has_looked: false,
             board: shard.board().clone(),
             global: shard.global.clone(),
             shard,
             endpoint,
             inbox,
             current: None,
-            fast_path_tail: NEVER,
-            is_one_by_one: false,
-            is_pause_due: false,
-            pace: Pace::AtOnce,
+            pacer: Pacer::NEW,
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
             first_lost: None,
             handed_out: 0,
             notice: None,
-            lanes_to_rearm: KeySet::default(),
-            streaming: KeySet::default(),
+            polled: KeySet::default(),
             vain_reads: 0,
             rung: RungKeys::default(),
             was_parked: false,
+            has_had_bell: false,
             parker,
             watch: Watch::default(),
         };
@@ -149,13 +139,12 @@ impl<T: Send + 'static> RunReader<T> {
         reader
     }
 
-    /// Allocates what the first messages of the first lanes would, and the first backlog.
-    pub(super) fn reserve_lanes(&mut self) {
-        self.other_lanes.resize_with(self.other_lanes.len().max(LANES_RESERVED), || None);
-        self.streaming.reserve(LANES_RESERVED as u32 - 1);
-        self.lanes_to_rearm.reserve(LANES_RESERVED as u32 - 1);
-        self.watch.reserve(LANES_RESERVED);
-        self.taken.preallocate();
+    /// Takes the handle of a merge, whose shard was united with this one.
+    pub(super) fn move_to(&mut self, shard: &Arc<Shard>) {
+        (self.shard, self.board) = (shard.clone(), shard.board().clone());
+        if shard.spins() {
+            self.reserve_lanes();
+        }
     }
 
     pub(super) fn inbox(&self) -> &Arc<Inbox> {
@@ -257,160 +246,104 @@ impl<T: Send + 'static> RunReader<T> {
         self.current.as_ref().is_some_and(|current| current.lane.has_more())
     }
 
+    /// Whether the current run has exactly one message left.
+    #[inline]
+    pub(super) fn has_one_left(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.lane.left() == 1)
+    }
+
     /// Goes on to the next run if the current one is consumed. False if there is no message.
     #[inline(always)]
     pub(super) fn find_run(&mut self) -> bool {
         self.has_more() || self.find_next_run()
     }
 
+    /// Whether there is a message or a notice.
+    #[inline(always)]
+    pub(super) fn find_next(&mut self) -> bool {
+        self.find_run() || self.has_notice()
+    }
+
+    #[inline(always)]
+    fn has_notice(&self) -> bool {
+        self.may_hold_back && self.notice.is_some()
+    }
+
+    /// The current run is consumed.
+    #[inline(always)]
     fn find_next_run(&mut self) -> bool {
+        // The entry first: a notice before its run is there then.
+        let next = self.inbox.peek();
+        if self.holds_back() || self.is_run_unfinished() || self.inbox.has_more_than_ring() {
+            return self.begin_any_run();
+        }
+        match next {
+            Peeked::Nothing => false,
+            Peeked::Single { key, seq } => self.begin_single_run(key, seq),
+            Peeked::Other => self.begin_any_run(),
+        }
+    }
+
+    #[inline(never)]
+    fn begin_any_run(&mut self) -> bool {
         loop {
-            if let Some(current) = &mut self.current {
-                if current.lane.has_more() {
-                    return true;
-                }
-                if let Some(rest) = current.finish_run(&self.endpoint, &mut self.first_lost) {
-                    self.taken.put_back(Queued::Run(rest));
-                }
-                self.consumed_up_to = self.consumed_up_to.max(current.seqs.passed);
-                if current.last {
-                    self.finish_lane();
-                }
+            if self.is_run_unfinished() {
+                self.finish_run();
             }
             if !self.next_run() {
                 return false;
             }
+            if self.has_more() {
+                return true;
+            }
         }
     }
 
-    /// Whether there is a message or a notice.
-    pub(super) fn find_next(&mut self) -> bool {
-        self.find_run() || self.notice.is_some()
+    /// Whether the consumed run leaves something to do for [`finish_run`](Self::finish_run).
+    #[inline(always)]
+    fn is_run_unfinished(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.last | current.lane.is_unsettled())
     }
 
-    /// Drops the current lane, whose last run is consumed.
     #[cold]
-    fn finish_lane(&mut self) {
-        let Some(current) = self.current.take() else { return };
-        current.lane.finish();
-        self.rung.watch(None);
-        self.fast_path_tail = NEVER;
-        self.is_one_by_one = false;
-        // First the lane, then its key, which another lane can get.
-        let key = current.key;
-        drop(current);
-        self.endpoint.remove_lane(key);
-
-        if is_sparse(self.other_lane_count, self.other_lanes.capacity()) {
-            let len = self.other_lanes.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
-            self.other_lanes.truncate(len.max(LANES_RESERVED));
-            shrink_list(&mut self.other_lanes, 0);
+    fn finish_run(&mut self) {
+        let Some(current) = &mut self.current else { return };
+        if let Some(rest) = current.settle(&self.endpoint, &mut self.first_lost) {
+            self.taken.put_back(Queued::Run(rest));
+        }
+        if current.last {
+            self.finish_lane();
         }
     }
 
     /// Begins a run, which may be its lane's first.
-    #[inline]
-    fn begin_run(&mut self, Run { key, len, first_seq, mask, last, .. }: Run) {
-        if self.current.as_ref().is_none_or(|current| current.key != key) {
-            self.switch_lane(key);
-        }
-        self.set_run(u64::from(len), last, first_seq, mask);
+    fn begin_run(&mut self, run: Run) {
+        // A run without messages has no number of its own.
+        self.consumed_up_to = self.consumed_up_to();
+        self.select_lane(run.key);
+        self.set_run(run);
     }
 
     /// Begins a run of the current lane.
-    #[inline]
-    fn set_run(&mut self, len: u64, last: bool, first_seq: u64, mask: u64) {
-        let Some(current) = &mut self.current else { return };
-        current.lane.grant(len);
+    #[inline(always)]
+    fn set_run(&mut self, run: Run) {
+        let Some(CurrentLane { key, last, lane, seqs }) = &mut self.current else { return };
+        lane.grant(run.len.into());
+        (*last, *seqs) = (run.last, RunSeqs::new(run.first_seq, run.mask));
+
         // A task that is still parked relies on the rings: a `try_` call can come between two polls of a `Stream`.
-        if current.lane.fences.are_unused(current.lane.granted()) && !self.parker.has_waiter() {
-            current.lane.with_fences(SenderFences::end);
-        }
-        current.last = last;
-        current.seqs = RunSeqs::new(first_seq, mask);
-        // Sequence numbers between those of the run belong to other targets of the same outbox.
-        let is_bursty = len.max(u64::from(u64::BITS - mask.leading_zeros())) > ONE_BY_ONE_MAX
-            && Mechanism::Coalescing.is_on();
-        self.pace = match (is_bursty, mask) {
-            (false, _) => Pace::AtOnce,
-            (true, 0) => Pace::AfterPause,
-            (true, _) => Pace::AfterYield,
-        };
-        let is_plain = !last && current.lane.fences.has_bell;
-        self.is_one_by_one = is_plain && !is_bursty;
-        self.fast_path_tail = match is_plain {
-            true if self.is_one_by_one => current.lane.granted() + 1,
-            true if self.other_lane_count == 0 => {
-                current.lane.granted() + BURST_THRESHOLD_MAX.min(len / 2)
-            }
-            _ => NEVER,
-        };
-        if !current.lane.fences.has_bell {
-            self.lanes_to_rearm.insert(current.key);
-        } else if !current.lane.fences.are_on() {
-            self.streaming.insert(current.key);
-        }
-        self.is_pause_due = is_bursty && is_plain && self.needs_pause_after(len);
-    }
-
-    /// Makes a lane the current one.
-    #[inline]
-    fn switch_lane(&mut self, key: u32) {
-        let known = self.other_lanes.get_mut(key as usize).and_then(Option::take);
-        self.other_lane_count -= usize::from(known.is_some());
-        let lane = known.unwrap_or_else(|| self.fetch_lane(key));
-        self.rung.watch(Some(key));
-        let next = CurrentLane { key, last: false, lane, seqs: RunSeqs::default() };
-        if let Some(current) = self.current.replace(next) {
-            self.other_lanes[current.key as usize] = Some(current.lane);
-            self.other_lane_count += 1;
-        }
-    }
-
-    /// Makes the read end of a lane, at its first run.
-    #[cold]
-    fn fetch_lane(&mut self, key: u32) -> Consumer<T> {
-        // Most receivers have one lane, and need no table. The second lane also makes a place for the first.
-        let is_only = self.current.is_none() && self.other_lane_count == 0;
-        if !is_only {
-            let highest = self.current.as_ref().map_or(key, |current| current.key.max(key));
-            self.other_lanes.resize_with(self.other_lanes.len().max(highest as usize + 1), || None);
-        }
-        let IncomingLane { lane, cursor } = self.endpoint.lane(key);
-        let mut lane = Consumer::new(Lane::of(lane), cursor);
-        let set = if lane.fences.has_bell { &mut self.streaming } else { &mut self.lanes_to_rearm };
-        set.reserve(key);
-
-        // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
-        if is_only && lane.fences.has_bell && self.inbox.park_count() == 0 {
+        if lane.fences.are_unused(lane.granted()) && !self.parker.has_waiter() {
             lane.with_fences(SenderFences::end);
         }
-        lane
-    }
+        if lane.fences.is_polled() {
+            self.polled.insert(*key);
+        }
 
-    /// Whether the current lane has so many messages without a sequence number that the fast path is worthwhile.
-    #[inline]
-    pub(super) fn is_fast_path_worthwhile(&self) -> bool {
-        // The mark of a lane's end makes its word higher than each position. The claim leaves such a lane to a pass.
-        let lane = self.current.as_ref().filter(|_| self.fast_path_tail != NEVER);
-        lane.is_some_and(|current| current.lane.state().tail_word() >= self.fast_path_tail)
-    }
-
-    /// Whether the receiver may assign the current lane's sequence numbers itself.
-    #[inline]
-    pub(super) fn supports_fast_path(&self) -> bool {
-        self.fast_path_tail != NEVER
-    }
-
-    /// Whether the sender of a lane finds a flag after each message that only a pass clears.
-    pub(super) fn needs_pass(&self, key: u32) -> bool {
-        self.known_lane(key).is_some_and(|lane| lane.state().needs_pass())
-    }
-
-    /// Whether messages come one by one, so the next is worth spinning for in the same lane.
-    #[inline]
-    pub(super) fn is_one_by_one(&self) -> bool {
-        self.is_one_by_one
+        let end = (lane.fences.has_bell && !run.last).then(|| lane.granted());
+        self.pacer = Pacer::after(run, end, self.has_one_lane());
+        if self.pace() == Pace::AfterPause {
+            self.plan_pause(run.len.into());
+        }
     }
 
     /// Whether something was handed out beyond the current run. Certain only if the caller holds the shard, or has
@@ -422,6 +355,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Everything up to this sequence number was taken, or skipped: because the receiver was removed from the group, or
     /// because the message's `clone` panicked.
+    #[inline]
     pub(super) fn consumed_up_to(&self) -> u64 {
         let at_hand = self.current.as_ref().map_or(0, |current| current.seqs.passed);
         self.consumed_up_to.max(at_hand)
@@ -434,6 +368,7 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// The sequence number of the next message or notice that is there.
+    #[inline(always)]
     pub(super) fn next_seq(&mut self) -> Option<u64> {
         if !self.find_run() {
             return self.notice_seq();
@@ -443,9 +378,9 @@ impl<T: Send + 'static> RunReader<T> {
 }
 
 impl<T: Send + 'static> CurrentLane<T> {
-    /// Ends the run: frees the slot of a message that was lent and forgotten, and counts the messages that a removal
-    /// has taken away. Returns the rest of the run if a skipping member has lost its next message.
-    fn finish_run(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) -> Option<Run> {
+    /// Frees the slot of a message that was lent and forgotten, and counts the messages that a removal has taken away.
+    /// Returns the rest of the run if a skipping member has lost its next message.
+    fn settle(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) -> Option<Run> {
         self.lane.release_slots();
         let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
         let first_seq = self.seqs.peek();

@@ -3,9 +3,22 @@
 use super::{NextNotice, RunReader};
 use crate::engine::board::AnyReceiver;
 use crate::engine::clock::Seq;
-use crate::engine::lane::{Notice, NoticeKeys, Queued};
+use crate::engine::lane::{Notice, NoticeKeys, Queued, Run};
 
 impl<T: Send + 'static> RunReader<T> {
+    /// Begins the next run of the ring, which has one message. That takes half the instructions of any other run.
+    #[inline(never)]
+    pub(super) fn begin_single_run(&mut self, key: u32, seq: u64) -> bool {
+        self.select_lane(key);
+        if self.gap.is_some() && !self.is_next_kept() {
+            return self.begin_any_run();
+        }
+        self.inbox.advance();
+        self.count_runs(1);
+        self.set_run(Run { key, len: 1, first_seq: seq, ..Run::default() });
+        true
+    }
+
     /// Begins the next run, or finds the notice that comes before it. False if there is neither.
     pub(super) fn next_run(&mut self) -> bool {
         if self.notice.is_some() {
@@ -52,7 +65,7 @@ impl<T: Send + 'static> RunReader<T> {
 
     /// Notes that so many runs have not needed the overflow queue.
     #[inline(always)]
-    pub(in crate::engine::receive) fn count_runs(&mut self, runs: usize) {
+    pub(super) fn count_runs(&mut self, runs: usize) {
         self.taken.count_other_runs(runs, self.inbox.inbox());
     }
 

@@ -1,4 +1,4 @@
-//! The runs that a receiver makes for itself on the [fast path](crate::engine::receive::fast_path).
+//! The runs that a receiver makes for itself in the step of a sender's lane.
 //!
 //! Each method first *claims* the numbers of one lane's new messages, and then begins a run of them. If there is just
 //! one message, and no other thread has to learn of the claim, the methods that return a message need no run.
@@ -12,49 +12,66 @@ use crate::sync::{prefetch, prefetch_ends};
 impl<T: Send + 'static> RunReader<T> {
     /// Assigns the sequence numbers of a lane. The current run is consumed. False if that needs a pass.
     #[inline(always)]
-    pub(in crate::engine::receive) fn assign_lane(&mut self, key: u32) -> bool {
+    pub(super) fn assign_lane(&mut self, key: u32) -> bool {
         let Some(lane) = self.lane_with_bell(key) else { return false };
-        self.begin_own_run(key, self.claim(lane))
+        let claim = self.claim(lane);
+        // One more message of the same lane changes nothing but the run's end, unless lanes that have rung take turns.
+        if self.is_one_by_one()
+            && self.rung.is_empty()
+            && self.needs_no_run(lane, claim)
+            && let Some(current) = self.current.as_mut().filter(|current| current.key == key)
+        {
+            current.lane.release_slots();
+            current.lane.grant(1);
+            current.seqs.passed = claim.first_seq - 1;
+            self.pacer.add_single();
+            return true;
+        }
+        self.begin_own_run(key, claim)
     }
 
     /// Takes the next message of the current lane, whose run is consumed. None if that needs a pass.
     #[inline(always)]
     pub(in crate::engine::receive) fn take_from_current_lane(&mut self) -> Option<(Seq, T)> {
+        if !self.count_plain_step() {
+            return None;
+        }
         let current = self.current.as_ref()?;
         self.prefetch_for_claim();
         let (key, claim) = (current.key, self.claim(&current.lane));
-        if self.is_one_by_one
+        if self.is_one_by_one()
             && self.needs_no_run(&current.lane, claim)
             && let Some(current) = &mut self.current
         {
             current.seqs.passed = claim.first_seq;
-            self.fast_path_tail += 1;
+            self.pacer.add_single();
             return current.lane.grant_and_pop(Seq::new(claim.first_seq));
         }
         self.begin_own_run_and_take(key, claim)
     }
 
-    /// Takes the next message of the lane whose turn it is among those that have rung. None if that needs a pass.
+    /// Takes the next message of a lane that has rung, or of another one that streams. None if that needs the look.
     ///
     /// For a single message, the current lane stays: to change it would take longer than all the rest.
-    #[inline(always)]
-    pub(in crate::engine::receive) fn take_from_rung_lane(&mut self) -> Option<(Seq, T)> {
-        let (key, claim, needs_no_run) = loop {
-            let key = self.next_rung()?;
-            let lane = self.lane_with_bell(key)?;
-            if lane.has_news() {
-                let claim = self.claim(lane);
-                break (key, claim, self.needs_no_run(lane, claim));
-            }
-            self.rung.remove_first();
-        };
+    #[inline(never)]
+    pub(in crate::engine::receive) fn take_from_other_lane(&mut self) -> Option<(Seq, T)> {
+        let rung = self.find_rung();
+        let key =
+            rung.or_else(|| if self.is_current_due() { None } else { self.find_streaming() })?;
+        if !self.count_plain_step() {
+            return None;
+        }
+        let lane = self.lane_with_bell(key)?;
+        let claim = self.claim(lane);
 
-        // A current lane that does not ring would never have its turn.
-        if needs_no_run
-            && self.are_all_flags_set()
+        // Beside lanes that ring, a current lane that does not would never have its turn.
+        if self.needs_no_run(lane, claim)
+            && (rung.is_none() || self.are_all_flags_set())
             && let Some(Some(lane)) = self.other_lanes.get_mut(key as usize)
         {
-            self.rung.remove_first();
+            if rung.is_some() {
+                self.rung.remove_first();
+            }
             if std::mem::take(&mut self.was_parked) {
                 lane.with_fences(SenderFences::renew);
             }
@@ -127,7 +144,6 @@ impl<T: Send + 'static> RunReader<T> {
                 self.rung.remove_first();
             }
             self.release_slots();
-            self.consumed_up_to = self.consumed_up_to();
 
             // Both reads follow the fence of the claim. A notice may have got a lower number just now.
             let run = Run { key, len: len as u32, first_seq, ..Run::default() };
@@ -135,7 +151,8 @@ impl<T: Send + 'static> RunReader<T> {
                 self.may_hold_back = true;
                 self.taken.put_back(Queued::Run(run));
             } else {
-                self.begin_run(run);
+                self.select_lane(key);
+                self.set_run(run);
             }
             let waiting = self.known_lane(key).filter(|lane| lane.state().has_seq_waiter());
             waiting.inspect(|lane| lane.state().parker().wake_rarely());

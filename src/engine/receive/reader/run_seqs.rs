@@ -12,7 +12,7 @@ pub(super) struct RunSeqs {
 impl RunSeqs {
     #[inline]
     pub(super) fn new(first_seq: u64, mask: u64) -> Self {
-        let span = u64::MAX.unbounded_shr(mask.leading_zeros());
+        let span = if mask == 0 { 0 } else { u64::MAX >> mask.leading_zeros() };
         // Saturating: in a follower, a run without messages can begin at 0.
         Self { passed: first_seq.saturating_sub(1), gaps: span & !mask }
     }

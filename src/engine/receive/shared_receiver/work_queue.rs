@@ -33,7 +33,8 @@ use super::state::{CallKind, Outcome, QueueState, RecvCall, WaitingCall};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::engine::error::TryRecvError;
-use crate::engine::receive::forms::Reader;
+use crate::engine::receive::forms::{Next, Reader};
+use crate::engine::receive::reader::Look;
 use crate::engine::receive::{Address, Receiver};
 use crate::sync::{self, Arc, Guard, Mutex, OFFER_TIME, drop_catching};
 
@@ -254,10 +255,13 @@ impl<T: Send + 'static> Receiver<T> {
     fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
         loop {
             let Self { shard, events, .. } = self;
-            let next = events.find_message().or_else(|| {
+            let look = events.look();
+            let mut next = (look == Look::Found).then_some(Next::Message);
+            next = next.or_else(|| events.find_message());
+            if next.is_none() && look == Look::NeedsPass {
                 shard.pass_for(Caller::Task, || events.needs_pass());
-                events.find_message()
-            });
+                next = events.find_message();
+            }
             next.ok_or(TryRecvError::Empty)?.expect_message()?;
             if let Some(message) = events.take_from_run() {
                 return Ok(message);
@@ -332,8 +336,10 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
                 finish_first(state, Ok(message));
                 continue;
             }
-            let tries = state.calls.iter().filter(|waiting| waiting.kind == CallKind::Try);
-            let tries: Vec<_> = tries.map(|waiting| waiting.call.clone()).collect();
+            let mut tries = Vec::new();
+            for waiting in state.calls.iter().filter(|waiting| waiting.kind == CallKind::Try) {
+                tries.push(waiting.call.clone());
+            }
             drop(state);
             let look = || if tries.is_empty() { self.park() } else { self.look(true) };
             match catch_unwind(AssertUnwindSafe(look)) {

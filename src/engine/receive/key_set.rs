@@ -1,6 +1,6 @@
-//! A set of the keys of lanes.
+//! A set of small keys: of the lanes of a receiver, or the inputs of a merge.
 
-/// A set of keys. A key can stay in it after its lane has ended, and then means the next lane with that key.
+/// A set of keys. A key can stay in it after its owner has gone, and then means the next owner.
 #[derive(Default)]
 pub(super) struct KeySet {
     keys: Vec<u32>,

@@ -1,0 +1,142 @@
+//! A step: a receiver numbers the messages of a broadcaster or an outbox without a pass, also for other receivers.
+
+use loom::thread;
+use mainspring::{Broadcaster, Engine, Event, Group, Notice, Receiver, Seq};
+
+use crate::harness::{models, must_reach, reach};
+use crate::promises::engine;
+
+models! {
+    a_step_wakes_a_parked_member, 2, 300;
+    a_step_wakes_a_stamping_broadcaster, 2, 300;
+    a_step_wakes_a_broadcaster_that_waits_to_skip, 2, 1000;
+    a_step_ends_a_wait_for_the_clock, 2, 200;
+    o5_beside_a_step, 2, 100;
+    a_step_does_not_pass_a_join, 2, 1000;
+    a_step_does_not_pass_a_mark, 2, 500;
+    a_step_keeps_the_order_of_an_outbox, 2, 1000;
+}
+
+/// A group whose members have had the broadcast 1. So the broadcaster requests no pass for the next.
+fn scene<const N: usize>() -> (Engine, Group<u64>, Broadcaster<u64>, [Receiver<u64>; N]) {
+    must_reach(&["a step"]);
+    let engine = engine(2, 2);
+    let group = engine.group();
+    let mut members = [(); N].map(|()| group.subscribe());
+    let mut all = group.broadcaster();
+    all.send(1).unwrap();
+    members.iter_mut().for_each(|member| assert_eq!(member.try_recv(), Ok(message(1))));
+    (engine, group, all, members)
+}
+
+fn message(number: u64) -> (Seq, u64) {
+    (Seq::new(number), number)
+}
+
+fn note_steps(engine: &Engine) {
+    if engine.stats().short_ways > 0 {
+        reach("a step");
+    }
+}
+
+fn a_step_wakes_a_parked_member() {
+    let (engine, _group, mut all, [mut first, mut second]) = scene();
+    let parking = thread::spawn(move || (second.recv(), second));
+    all.send(2).unwrap();
+    assert_eq!(first.try_recv(), Ok(message(2)));
+    assert_eq!(parking.join().unwrap().0, Ok(message(2)));
+    note_steps(&engine);
+}
+
+fn a_step_wakes_a_stamping_broadcaster() {
+    let (engine, _group, mut all, [mut member]) = scene();
+    let stamping = thread::spawn(move || (all.send_stamped(2), all));
+    assert!(member.try_recv().into_iter().all(|it| it == message(2)));
+    assert_eq!(stamping.join().unwrap().0, Ok(Seq::new(2)));
+    note_steps(&engine);
+}
+
+/// The slots are free when their messages have numbers, and no member reports that.
+fn a_step_wakes_a_broadcaster_that_waits_to_skip() {
+    must_reach(&["a step"]);
+    let engine = engine(1, 2);
+    let group = engine.group::<u64>();
+    let (mut member, mut all) = (group.subscribe_skipping(), group.broadcaster());
+    all.send(1).unwrap();
+    member.try_recv().unwrap();
+    all.send(2).unwrap();
+    let sending = thread::spawn(move || (all.send(3), all));
+    member.try_recv_event().unwrap();
+    assert_eq!(sending.join().unwrap().0, Ok(()));
+    note_steps(&engine);
+}
+
+fn a_step_ends_a_wait_for_the_clock() {
+    let (engine, _group, mut all, [mut member]) = scene();
+    all.send(2).unwrap();
+    let clock = engine.clock();
+    let waiting = thread::spawn(move || clock.wait_for(Seq::new(2)));
+    assert_eq!(member.try_recv(), Ok(message(2)));
+    assert!(waiting.join().unwrap().is_ok());
+    note_steps(&engine);
+}
+
+fn o5_beside_a_step() {
+    let (engine, _group, mut all, [mut first, mut second]) = scene();
+    all.send(2).unwrap();
+    let stepping = thread::spawn(move || (first.try_recv(), first));
+    assert_eq!(second.caught_up_to(), Seq::new(1));
+    assert_eq!(second.try_recv_event(), Ok(Event::Message(Seq::new(2), 2)));
+    assert_eq!(stepping.join().unwrap().0, Ok(message(2)));
+    note_steps(&engine);
+}
+
+/// The first member looks twice: so it can hold the shard during the join, which then only requests its pass.
+fn a_step_does_not_pass_a_join() {
+    let (engine, group, mut all, [mut first]) = scene();
+    let joining = thread::spawn(move || {
+        all.send(2).unwrap();
+        let new = group.subscribe();
+        all.send(3).unwrap();
+        (new, all)
+    });
+    (0..2).for_each(|_| _ = first.try_recv());
+    let (mut new, _all) = joining.join().unwrap();
+    assert_eq!(new.try_recv(), Ok(message(3)));
+    note_steps(&engine);
+}
+
+fn a_step_does_not_pass_a_mark() {
+    let (engine, _group, mut all, [mut member]) = scene();
+    let (marker, address) = (engine.marker(), member.address());
+    let notifying = thread::spawn(move || {
+        drop(marker.notify(&address, Notice::new(())).unwrap());
+        all.send(3).unwrap();
+        all
+    });
+    let early = member.try_recv_event();
+    let _all = notifying.join().unwrap();
+    let first = early.or_else(|_| member.try_recv_event());
+    assert!(matches!(first, Ok(Event::Notice(seq, _)) if seq == Seq::new(2)), "{first:?}");
+    assert_eq!(member.try_recv(), Ok(message(3)));
+    note_steps(&engine);
+}
+
+fn a_step_keeps_the_order_of_an_outbox() {
+    must_reach(&["a step"]);
+    let engine = engine(2, 2);
+    let [mut first, mut second] = [(); 2].map(|()| engine.receiver::<u64>());
+    let mut out = engine.outbox();
+    let targets = [&first, &second].map(|rx| out.add(&rx.address()).unwrap());
+    for (number, (target, rx)) in (1..).zip(targets.into_iter().zip([&mut first, &mut second])) {
+        out.send(target, number).unwrap();
+        assert_eq!(rx.try_recv(), Ok(message(number)));
+    }
+
+    let receiving = thread::spawn(move || (second.recv(), second));
+    out.send(targets[1], 3).unwrap();
+    out.send(targets[0], 4).unwrap();
+    assert_eq!(first.try_recv(), Ok(message(4)));
+    assert_eq!(receiving.join().unwrap().0, Ok(message(3)));
+    note_steps(&engine);
+}

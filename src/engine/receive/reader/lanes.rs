@@ -1,0 +1,121 @@
+//! The read ends of a receiver's lanes. The reader fetches a lane from the endpoint's table at the lane's first run,
+//! and drops it after the last.
+
+use super::{CurrentLane, RunReader, RunSeqs};
+use crate::engine::lane::{Consumer, Lane, SenderFences};
+use crate::engine::receive::endpoint::IncomingLane;
+use crate::sync::{is_sparse, shrink_list};
+
+/// A receiver that prefaults has the memory for so many lanes from the beginning.
+const LANES_RESERVED: usize = 63;
+
+impl<T: Send + 'static> RunReader<T> {
+    /// Allocates what the first messages of the first lanes would, and the first backlog.
+    pub(super) fn reserve_lanes(&mut self) {
+        self.other_lanes.resize_with(self.other_lanes.len().max(LANES_RESERVED), || None);
+        self.polled.reserve(LANES_RESERVED as u32 - 1);
+        self.watch.reserve(LANES_RESERVED);
+        self.taken.preallocate();
+    }
+
+    /// The key of the current lane, or one that no lane has.
+    #[inline]
+    pub(super) fn current_key(&self) -> u32 {
+        self.current.as_ref().map_or(u32::MAX, |current| current.key)
+    }
+
+    /// Whether the receiver knows no lane beside the current one.
+    #[inline]
+    pub(in crate::engine::receive) fn has_one_lane(&self) -> bool {
+        self.other_lane_count == 0
+    }
+
+    /// The lane with this key, if it has had a run.
+    #[inline]
+    pub(super) fn known_lane(&self, key: u32) -> Option<&Consumer<T>> {
+        match &self.current {
+            Some(current) if current.key == key => Some(&current.lane),
+            _ => self.other_lanes.get(key as usize)?.as_ref(),
+        }
+    }
+
+    pub(super) fn known_lane_mut(&mut self, key: u32) -> Option<&mut Consumer<T>> {
+        match &mut self.current {
+            Some(current) if current.key == key => Some(&mut current.lane),
+            _ => self.other_lanes.get_mut(key as usize)?.as_mut(),
+        }
+    }
+
+    /// Makes a lane the current one. The current run is consumed.
+    #[inline(always)]
+    pub(super) fn select_lane(&mut self, key: u32) {
+        if self.current.as_ref().is_none_or(|current| current.key != key) {
+            self.switch_lane(key);
+        }
+    }
+
+    #[inline(never)]
+    fn switch_lane(&mut self, key: u32) {
+        self.consumed_up_to = self.consumed_up_to();
+        self.rung.watch(Some(key));
+        let Some(current) = &mut self.current else { return self.add_current_lane(key) };
+        let places = self.other_lanes.get_disjoint_mut([key as usize, current.key as usize]);
+        let Ok([next @ Some(_), previous @ None]) = places else {
+            return self.add_current_lane(key);
+        };
+        *previous = next.take().map(|next| std::mem::replace(&mut current.lane, next));
+        (current.key, current.seqs) = (key, RunSeqs::default());
+    }
+
+    /// Makes a lane the current one, if that is its first run, or if the last current lane has ended.
+    #[cold]
+    fn add_current_lane(&mut self, key: u32) {
+        let known = self.other_lanes.get_mut(key as usize).and_then(Option::take);
+        self.other_lane_count -= usize::from(known.is_some());
+        let lane = known.unwrap_or_else(|| self.fetch_lane(key));
+        let next = CurrentLane { key, last: false, lane, seqs: RunSeqs::default() };
+        if let Some(current) = self.current.replace(next) {
+            self.other_lanes[current.key as usize] = Some(current.lane);
+            self.other_lane_count += 1;
+        }
+    }
+
+    /// Makes the read end of a lane, at its first run.
+    fn fetch_lane(&mut self, key: u32) -> Consumer<T> {
+        // Most receivers have one lane, and need no table. The second lane also makes a place for the first.
+        let is_only = self.current.is_none() && self.has_one_lane();
+        if !is_only {
+            let highest = self.current.as_ref().map_or(key, |current| current.key.max(key));
+            self.other_lanes.resize_with(self.other_lanes.len().max(highest as usize + 1), || None);
+        }
+        let IncomingLane { lane, cursor } = self.endpoint.lane(key);
+        let mut lane = Consumer::new(Lane::of(lane), cursor);
+        self.polled.reserve(key);
+        self.has_had_bell |= lane.fences.has_bell;
+
+        // The receiver reads the tail of its only lane anyway. Rings are then of use only for parks.
+        if is_only && lane.fences.has_bell && self.inbox.park_count() == 0 {
+            lane.with_fences(SenderFences::end);
+        }
+        lane
+    }
+
+    /// Drops the current lane, whose last run is consumed.
+    pub(super) fn finish_lane(&mut self) {
+        self.consumed_up_to = self.consumed_up_to();
+        let Some(current) = self.current.take() else { return };
+        current.lane.finish();
+        self.rung.watch(None);
+        self.pacer.end_lane();
+        // First the lane, then its key, which another lane can get.
+        let key = current.key;
+        drop(current);
+        self.endpoint.remove_lane(key);
+
+        if is_sparse(self.other_lane_count, self.other_lanes.capacity()) {
+            let len = self.other_lanes.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+            self.other_lanes.truncate(len.max(LANES_RESERVED));
+            shrink_list(&mut self.other_lanes, 0);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The short cut of the plain calls: `recv`, `try_recv` and `recv_async` of a receiver without dependencies.
+//!
+//! It stands in front of the [look](super::reader::Look), and knows the two most frequent cases. A single message of a
+//! sender needs no run: the receiver claims its number, and takes it. And a few loads can tell that there is nothing.
+//!
+//! Three cache lines move to the receiver: first the tail, then the message and the clock's line at the same time.
+
+use std::task::Context;
+
+use super::event_reader::EventReader;
+use super::forms::Waiter;
+use crate::engine::clock::Seq;
+use crate::engine::driver::spin_while;
+use crate::sync::Mechanism;
+
+impl<T: Send + 'static> EventReader<T> {
+    /// Whether the next message is one of the current lane, and needs its number. The current run is consumed.
+    #[inline(always)]
+    pub(super) fn has_single(&self) -> bool {
+        self.runs.is_current_due() && !self.runs.has_other_rung()
+    }
+
+    /// Takes that message. None if the call needs the look.
+    #[inline(always)]
+    pub(super) fn take_single(&mut self) -> Option<(Seq, T)> {
+        let Self { runs, dependencies: None, .. } = self else { return None };
+        runs.take_from_current_lane().inspect(|message| self.last_seq = message.0)
+    }
+
+    /// Takes the next message if it is a single one of another lane. None if the call needs the look.
+    #[inline(always)]
+    pub(super) fn take_other_single(&mut self) -> Option<(Seq, T)> {
+        let Self { runs, dependencies: None, .. } = self else { return None };
+        if !runs.is_one_by_one() || runs.has_one_lane() || runs.has_more() {
+            return None;
+        }
+        runs.take_from_other_lane().inspect(|message| self.last_seq = message.0)
+    }
+
+    /// Whether it is certain, without the look, that a `try_` call finds nothing. No other lane has rung.
+    #[inline(always)]
+    pub(super) fn is_plainly_empty(&self) -> bool {
+        self.runs.runs_steps()
+            && self.dependencies.is_none()
+            && self.runs.is_plainly_quiet()
+            && !self.runs.inbox().is_closed()
+            && self.shard.is_settled()
+            && !self.runs.has_pending()
+    }
+
+    /// If the receiver spins: waits as a loop over `try_recv` does, which is the shortest way to a single message. True
+    /// if it [has one](Self::has_single) then.
+    #[inline(always)]
+    pub(super) fn spin_for_single(&self) -> bool {
+        if !self.shard.spins() {
+            return false;
+        }
+        spin_while(|| !self.runs.has_other_rung() && self.is_plainly_empty());
+        self.has_single()
+    }
+
+    /// Whether the receiver waits for single messages, and reads the tails of their lanes itself.
+    #[inline]
+    pub(super) fn waits_for_single_messages(&self) -> bool {
+        self.runs.is_one_by_one() & self.runs.runs_steps() & self.dependencies.is_none()
+    }
+
+    /// Has a task yield or park, if it waits for single messages and each of its senders wakes it. False if there may
+    /// be something to find, or the wait needs the runner.
+    #[inline(always)]
+    pub(super) fn park_for_single(&mut self, waiter: &mut Waiter, cx: &Context<'_>) -> bool {
+        let Waiter { parker, task_wait, .. } = waiter;
+        if !(self.waits_for_single_messages() && self.runs.are_all_flags_set()) {
+            return false;
+        }
+        if task_wait.is_still_parked(cx)
+            || self.shard.yield_task_once(task_wait, cx, || self.may_have_any())
+        {
+            return true;
+        }
+        if !(Mechanism::DirectWake.is_on() && self.runs.rely_on_flags()) {
+            return false;
+        }
+        self.shard.park_without_pass(task_wait, parker, cx);
+        let may_have_any = self.may_have_any();
+        if may_have_any {
+            task_wait.unpark();
+        }
+        !may_have_any
+    }
+
+    /// The last check before a task parks.
+    ///
+    /// By `|`, here and in the functions called: nearly always all of them have to look, and a branch costs more.
+    #[inline(always)]
+    fn may_have_any(&self) -> bool {
+        let Self { runs, .. } = self;
+        runs.is_current_due() | runs.has_other_rung() | runs.has_pending() | self.is_closed()
+    }
+}

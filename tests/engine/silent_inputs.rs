@@ -1,0 +1,96 @@
+//! The silent inputs of a merge cost it nothing, and it hears of all that happens to them.
+
+use mainspring::error::TryRecvError;
+use mainspring::{Engine, Event, Merge, Notice, Sender, parts};
+
+use crate::support::executors::{counter, poll_once, poll_until_asleep};
+
+/// A merge whose inputs have all had a message, and are silent.
+fn silent_merge(engine: &Engine, inputs: usize) -> (Vec<Sender<usize>>, Merge<usize>) {
+    let (mut senders, receivers): (Vec<_>, Vec<_>) = (0..inputs).map(|_| engine.channel()).unzip();
+    let mut merge = Merge::new(receivers).unwrap();
+    take_turns(&mut senders, &mut merge, 1000);
+    assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
+    (senders, merge)
+}
+
+fn take_turns(senders: &mut [Sender<usize>], merge: &mut Merge<usize>, count: usize) {
+    for value in 0..count {
+        senders[value % senders.len()].send(value).unwrap();
+        assert_eq!(merge.recv().unwrap().1, value);
+    }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn a_message_costs_no_more_reads_beside_many_inputs() {
+    let [few, many] = [10, 300].map(|inputs| {
+        let (mut senders, mut merge) = silent_merge(&Engine::new(), inputs);
+        let before = parts::lane_reads();
+        take_turns(&mut senders[..5], &mut merge, 1000);
+        parts::lane_reads() - before
+    });
+    assert!(many < 2 * few, "{few} reads beside 10 inputs, {many} beside 300");
+}
+
+#[test]
+fn merges_that_become_one_still_hear_each_input() {
+    let engine = Engine::new();
+    let (mut senders, mut all) = silent_merge(&engine, 6);
+    for inputs in [5, 100, 7] {
+        let (more, other) = silent_merge(&engine, inputs);
+        senders.extend(more);
+        all = all.merge(other).unwrap();
+        take_turns(&mut senders, &mut all, 500);
+
+        for (value, tx) in senders.iter_mut().enumerate() {
+            let ((waker, wakes), mut receiving) = (counter(), all.recv_async());
+            poll_until_asleep(&mut receiving, &waker);
+            let before = wakes.count();
+            tx.send(value).unwrap();
+            assert_eq!(wakes.count(), before + 1);
+            assert!(poll_once(&mut receiving, &waker).is_ready());
+        }
+    }
+}
+
+#[test]
+fn a_poll_finds_a_notice_and_a_new_source_of_a_silent_input() {
+    let engine = Engine::new();
+    let (senders, mut merge) = silent_merge(&engine, 8);
+    drop(engine.marker().notify(&senders[3].address(), Notice::new(())).unwrap());
+    assert!(matches!(merge.try_recv_event(), Ok(Event::Notice(..))));
+
+    let mut out = engine.outbox();
+    let to = out.add(&senders[5].address()).unwrap();
+    for value in 0..3 {
+        assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
+        out.send(to, value).unwrap();
+        assert_eq!(merge.try_recv().unwrap().1, value);
+    }
+}
+
+#[test]
+fn a_poll_finds_the_end_of_silent_inputs() {
+    let ends: [fn(&Engine, &mut Vec<Sender<usize>>); 3] = [
+        |_, senders| senders.clear(),
+        |engine, _| _ = engine.close(std::time::Duration::ZERO),
+        |engine, _| parts::poison(engine),
+    ];
+    for end in ends {
+        let engine = Engine::new();
+        let (mut senders, mut merge) = silent_merge(&engine, 8);
+        end(&engine, &mut senders);
+        assert_eq!(merge.try_recv(), Err(TryRecvError::Closed));
+    }
+}
+
+#[test]
+fn the_clock_of_a_merge_covers_no_message_of_a_silent_input() {
+    let engine = Engine::new();
+    let (mut senders, mut merge) = silent_merge(&engine, 8);
+    let number = senders[2].send_stamped(0).unwrap();
+    assert_eq!(merge.caught_up_to().get(), number.get() - 1);
+    assert_eq!(merge.try_recv_event(), Ok(Event::Message(number, 0)));
+    assert_eq!(merge.caught_up_to(), number);
+}

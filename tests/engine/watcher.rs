@@ -1,0 +1,239 @@
+//! A waiter pays for its own wait: no sender of another channel runs a pass for it.
+
+use std::pin::pin;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use mainspring::{Engine, Receiver, Sender, Seq, parts};
+
+use crate::support::executors::{block_on, counter, poll_once, poll_until_asleep};
+use crate::support::{seq, to_the_end, until, until_kicked_since};
+
+const FAR: Seq = Seq::new(u64::MAX / 2);
+
+/// A channel that has nothing to do with the waiter.
+struct Traffic<'a> {
+    engine: &'a Engine,
+    tx: Sender<u64>,
+    rx: Receiver<u64>,
+}
+
+impl<'a> Traffic<'a> {
+    fn new(engine: &'a Engine) -> Self {
+        let (tx, rx) = engine.channel();
+        Self { engine, tx, rx }
+    }
+
+    /// Sends and receives some bursts. Returns how many passes its shard has run in the sends.
+    fn run(&mut self) -> u64 {
+        let passes = |rx: &Receiver<u64>| parts::shard_passes(&rx.address());
+        let mut in_sends = 0;
+        for _ in 0..10 {
+            let before = passes(&self.rx);
+            (0..20).for_each(|value| self.tx.send(value).unwrap());
+            in_sends += passes(&self.rx) - before;
+            (0..20).for_each(|value| assert_eq!(self.rx.recv().unwrap().1, value));
+        }
+        in_sends
+    }
+
+    fn run_until_watched(&mut self) {
+        until(|| self.run() == 0 && parts::has_watcher(self.engine));
+    }
+}
+
+/// Waits for a number, and returns whether it has come.
+type Wait = fn(&Engine, Seq) -> Box<dyn FnOnce() -> bool + Send>;
+
+const WAITS: [Wait; 6] = [
+    |engine, seq| {
+        let clock = engine.clock();
+        Box::new(move || clock.wait_for(seq).is_ok())
+    },
+    |engine, seq| {
+        let reached = engine.clock().reached(seq);
+        Box::new(|| block_on(reached).is_ok())
+    },
+    |engine, seq| {
+        let mut rx = engine.receiver::<u64>();
+        Box::new(move || rx.progress().wait_for(seq).is_ok())
+    },
+    |engine, seq| {
+        let mut rx = engine.receiver::<u64>();
+        Box::new(move || block_on(rx.progress().reached(seq)).is_ok())
+    },
+    |engine, seq| {
+        let mut rx = engine.receiver::<u64>();
+        Box::new(move || rx.catch_up(seq, |_, _| ()).is_ok())
+    },
+    |engine, seq| {
+        let (mut ahead, mut rx) = (engine.receiver::<u64>(), engine.receiver::<u64>());
+        rx.behind(&[ahead.progress()]).unwrap();
+        Box::new(move || rx.catch_up(seq, |_, _| _ = &ahead).is_ok())
+    },
+];
+
+#[test]
+fn beside_traffic_no_sender_runs_a_pass_for_a_waiter() {
+    for wait in WAITS {
+        to_the_end(move || {
+            let engine = Engine::new();
+            let waiter = thread::spawn(wait(&engine, FAR));
+            Traffic::new(&engine).run_until_watched();
+            parts::poison(&engine);
+            assert!(!waiter.join().unwrap());
+        });
+    }
+}
+
+#[test]
+fn a_watch_ends_in_a_quiet_engine_and_the_flags_take_over() {
+    for wait in WAITS {
+        to_the_end(move || {
+            let engine = Engine::new();
+            let waiter = thread::spawn(wait(&engine, FAR));
+            let mut traffic = Traffic::new(&engine);
+            traffic.run_until_watched();
+
+            until(|| !parts::has_watcher(&engine) && parts::is_armed(&traffic.tx));
+            let before = engine.clock().now();
+            traffic.tx.send(0).unwrap();
+            until(|| engine.clock().now() > before);
+            parts::poison(&engine);
+            assert!(!waiter.join().unwrap());
+        });
+    }
+}
+
+/// The traffic goes on, and its thread never sweeps: its ends spin.
+#[test]
+fn the_watcher_numbers_unread_messages() {
+    for wait in WAITS {
+        to_the_end(move || {
+            let engine = Engine::new();
+            let (mut unread, rx) = engine.channel();
+            let waiter = thread::spawn(wait(&engine, FAR));
+            let (tx, spinning) = engine.options().spin().channel().unwrap();
+            let mut traffic = Traffic { engine: &engine, tx, rx: spinning };
+            traffic.run_until_watched();
+
+            // The pass of the first message clears the lane's flag.
+            unread.send_stamped(0).unwrap();
+            unread.send(1).unwrap();
+            let assigned = || {
+                let stats = engine.stats();
+                stats.receivers.iter().find(|it| it.id == rx.address().id()).unwrap().lag
+            };
+            until(|| traffic.run() < u64::MAX && assigned() == 2);
+            parts::poison(&engine);
+            assert!(!waiter.join().unwrap());
+        });
+    }
+}
+
+#[test]
+fn a_watcher_that_leaves_gives_the_others_their_flags() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let (mut tx, _rx) = engine.channel();
+        let ((waker, wakes), mut reached) = (counter(), pin!(engine.clock().reached(seq(2))));
+        parts::while_watching(&engine, || {
+            tx.send_stamped(0).unwrap();
+            poll_until_asleep(&mut reached, &waker);
+            assert!(!parts::is_armed(&tx));
+        });
+        let before = wakes.count();
+        tx.send(0).unwrap();
+        assert_eq!(wakes.count(), before + 1);
+    });
+}
+
+/// The task that has begun the watch is never polled again. The other one has to sweep in its place.
+#[test]
+fn a_forgotten_task_does_not_end_the_sweeps() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let ((waker, _), mut first) = (counter(), pin!(engine.clock().reached(seq(FAR.get() - 1))));
+        poll_until_asleep(&mut first, &waker);
+        let before = parts::pass_requests(&engine);
+        let second = thread::spawn(WAITS[1](&engine, FAR));
+        until_kicked_since(&engine, before);
+
+        let mut traffic = Traffic::new(&engine);
+        until(|| {
+            assert!(poll_once(&mut first, &waker).is_pending());
+            traffic.run() == 0 && parts::has_watcher(&engine)
+        });
+        let before = engine.clock().now();
+        traffic.tx.send(0).unwrap();
+        until(|| engine.clock().now() > before && parts::is_armed(&traffic.tx));
+        parts::poison(&engine);
+        assert!(!second.join().unwrap());
+    });
+}
+
+#[test]
+fn a_waiting_stage_is_not_woken_by_other_channels() {
+    for is_blocked in [false, true] {
+        let engine = Engine::new();
+        let group = engine.group();
+        let (mut first, mut second, mut all) =
+            (group.subscribe(), group.subscribe(), group.broadcaster());
+        second.behind(&[first.progress()]).unwrap();
+        if is_blocked {
+            all.send_stamped(7).unwrap();
+        }
+        let ((waker, wakes), mut receiving) = (counter(), second.recv_async());
+        poll_until_asleep(&mut receiving, &waker);
+
+        let (before, mut traffic) = (wakes.count(), Traffic::new(&engine));
+        assert_eq!((traffic.run(), wakes.count()), (0, before), "blocked: {is_blocked}");
+
+        if !is_blocked {
+            all.send(7).unwrap();
+        }
+        assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+        assert!(wakes.count() > before);
+        assert_eq!(block_on(receiving).unwrap().1, 7);
+    }
+}
+
+/// The receiver ahead does not read, and a sweep has reserved the number of its message.
+#[test]
+fn a_stage_behind_a_reserved_message_is_not_woken_by_other_channels() {
+    let engine = Engine::new();
+    let ((mut to_first, mut first), (mut tx, mut second)) = (engine.channel(), engine.channel());
+    second.behind(&[first.progress()]).unwrap();
+    to_first.send(0).unwrap();
+    assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+    to_first.send(1).unwrap();
+    parts::sweep(&engine);
+    tx.send_stamped(7).unwrap();
+    let ((waker, wakes), mut receiving) = (counter(), second.recv_async());
+    poll_until_asleep(&mut receiving, &waker);
+
+    let before = wakes.count();
+    assert_eq!((Traffic::new(&engine).run(), wakes.count()), (0, before));
+    assert_eq!(first.recv_batch(1, |_, _| ()), Ok(1));
+    assert!(wakes.count() > before);
+    assert_eq!(block_on(receiving).unwrap().1, 7);
+}
+
+/// One by one, the timer would need 50 s for them.
+#[test]
+fn many_tasks_that_are_not_polled_delay_another_waiter_little() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let (clock, (waker, wakes)) = (engine.clock(), counter());
+        let mut stale: Vec<_> = (0..50_000).map(|_| clock.reached(FAR)).collect();
+        stale.iter_mut().for_each(|reached| poll_until_asleep(reached, &waker));
+        let before = wakes.count();
+        let mut traffic = Traffic::new(&engine);
+        traffic.run();
+        assert!(poll_once(&mut stale[0], &waker).is_pending());
+
+        let began = Instant::now();
+        until(|| wakes.count() >= before + stale.len());
+        assert!(began.elapsed() < Duration::from_secs(25));
+    });
+}
