@@ -5,17 +5,18 @@
 //! time, and a user's build has none. So only these children are built with them.
 
 use std::env;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use gauge::{Figure, Interval, Probe, digits};
+use gauge::{Better, Figure, Interval, Measure, Probe, Tally, digits};
 use mainspring::parts::HAS_SWITCHES;
 
 use crate::child::{Job, WITHOUT};
 use crate::contenders::ContenderId;
 use crate::failure::{Failure, Result};
 use crate::results::{Ablation, Document, Samples};
-use crate::scenario::AT_RATE;
+use crate::scenario::{AT_RATE, BESIDE_WAITER};
 use crate::suite::Interrupt;
 use crate::trial::{Case, Effort, case};
 use crate::{format, progress};
@@ -26,7 +27,7 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("membarrier",    &[case("one-to-one"), case("same-thread"), case("ping-pong").per("trip p50"),
                         #[cfg(target_os = "linux")] case("bystander").per("lost")]),
     ("lingering",     &[case("latency-under-load").setting(AT_RATE[0]).per("latency p50")]),
-    ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50")]),
+    ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50"), case("polled-broadcast")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4"), case("by-turn")]),
     ("pacing",        &[case("one-to-one"), case("polled-stream"), case("four-shared-to-one")]),
     ("prefetch",      &[case("ping-pong").per("trip p50"), case("channels").setting("10000")]),
@@ -34,6 +35,8 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
                         case("thousand-lanes").setting("beside 9992 own")]),
+    ("silent-inputs", &[case("merge-32")]),
+    ("watcher",       &[case("beside-clock").setting(BESIDE_WAITER)]),
     ("stock",         &[case("channels").setting("10000")]),
 ];
 
@@ -56,10 +59,7 @@ pub(crate) fn run(
 ) -> Result<()> {
     let is_wanted = |mechanism| names.is_empty() || names.iter().any(|name| name == mechanism);
     for &(mechanism, cases) in MECHANISMS.iter().filter(|(mechanism, _)| is_wanted(mechanism)) {
-        let (program, switch) = match mechanism {
-            "membarrier" => (env::current_exe()?, (BARRIER, "fence")),
-            _ => (with_switches()?, (WITHOUT, mechanism)),
-        };
+        let (program, switch) = program_and_switch(mechanism)?;
         for &case in cases {
             progress::print_line(format_args!("{mechanism}: {}", case.label()));
             let [with, without] = measure(&program, switch, case, effort, interrupt)?;
@@ -68,6 +68,85 @@ pub(crate) fn run(
         }
     }
     Ok(())
+}
+
+/// Measures all mechanisms for the manual, in rounds that each pass over all cases.
+pub(crate) fn run_for_manual(effort: Effort, out: &mut impl Write) -> Result<()> {
+    let method = "Nanoseconds for a message of 8 bytes, or the median of a latency. The peer is mainspring without one \
+                  mechanism. Each run is a process of its own.";
+    let mut trials = Vec::new();
+    for &(mechanism, cases) in MECHANISMS {
+        let (program, switch) = program_and_switch(mechanism)?;
+        trials.extend(cases.iter().map(|&case| (mechanism, program.clone(), switch, case)));
+    }
+    let mut tally = Tally::new("ablation", method.into())?;
+    if effort.quick {
+        tally.mark_quick();
+    }
+
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(trials[0].3.trial(effort).rounds as usize) {
+        for (mechanism, program, switch, case) in &trials {
+            let measure =
+                Measure { what: &format!("`{mechanism}`: {}", case.label()), better: Better::Less };
+            let mut sides = [("mainspring", None), ("without", Some(*switch))];
+            sides.rotate_left(round % 2);
+            for (contender, switch) in sides {
+                let messages = case.trial(effort).load.messages;
+                let mut samples = Samples::default();
+                Side { program, switch, case: *case }.run(
+                    effort,
+                    messages,
+                    &mut probe,
+                    &mut samples,
+                )?;
+                tally.add(measure, contender, samples.samples()[0]);
+            }
+        }
+    }
+    Ok(tally.finish(out)?)
+}
+
+/// A variable of the environment, and its value.
+type Switch = (&'static str, &'static str);
+
+/// Returns the program that can do without a mechanism, and what switches that off.
+fn program_and_switch(mechanism: &'static str) -> Result<(PathBuf, Switch)> {
+    Ok(match mechanism {
+        "membarrier" => (env::current_exe()?, (BARRIER, "fence")),
+        _ => (with_switches()?, (WITHOUT, mechanism)),
+    })
+}
+
+/// A case, with all mechanisms or without one.
+struct Side<'a> {
+    program: &'a Path,
+    switch: Option<Switch>,
+    case: Case,
+}
+
+impl Side<'_> {
+    /// Runs the case once, in a child process.
+    fn run(
+        &self,
+        effort: Effort,
+        messages: u64,
+        probe: &mut Probe,
+        samples: &mut Samples,
+    ) -> Result<()> {
+        let Self { program, switch, case } = *self;
+        let job = Job::new(
+            &case.trial(effort),
+            ContenderId::Mainspring,
+            vec![messages.div_ceil(10), messages],
+        );
+        let mut command = Command::new(program);
+        command.env_remove(BARRIER).env_remove(WITHOUT).envs(switch);
+        let (answer, line_ns) = probe.around(|| job.spawn(command));
+        let missing = || Failure::Child(format!("{} has no {}", case.scenario, case.per));
+        samples.push(*answer?.figures.get(case.per).ok_or_else(missing)?, line_ns);
+        Ok(())
+    }
 }
 
 /// Returns this program as built with the engine's switches. Cargo builds it, unless this build has them.
@@ -94,7 +173,7 @@ fn with_switches() -> Result<PathBuf> {
 /// Returns the samples with the mechanism, and those with `switch` in the environment.
 fn measure(
     program: &Path,
-    switch: (&str, &str),
+    switch: Switch,
     case: Case,
     effort: Effort,
     interrupt: &Interrupt,
@@ -105,19 +184,16 @@ fn measure(
         // The time of a wake-up drifts within a second. Many short runs keep the two sides close together.
         (messages, rounds) = (messages / 3, rounds * 17);
     }
-    let job = Job::new(&trial, ContenderId::Mainspring, vec![messages.div_ceil(10), messages]);
     let (mut with, mut without) = (Samples::default(), Samples::default());
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
     let mut probe = Probe::default();
     for _ in 0..rounds {
         for (samples, switch) in &mut sides {
-            let mut command = Command::new(program);
-            command.env_remove(BARRIER).env_remove(WITHOUT).envs(*switch);
-            let (answer, line_ns) = probe.around(|| job.spawn(command));
+            let result =
+                Side { program, switch: *switch, case }.run(effort, messages, &mut probe, samples);
             // Ctrl-C also ends the child, which is no failure of its own.
             interrupt.check()?;
-            let missing = || Failure::Child(format!("{} has no {}", case.scenario, case.per));
-            samples.push(*answer?.figures.get(case.per).ok_or_else(missing)?, line_ns);
+            result?;
         }
         sides.reverse();
     }

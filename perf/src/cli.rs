@@ -13,7 +13,7 @@ use crate::message::Payload;
 use crate::report::{self, Folder};
 use crate::results::Document;
 use crate::trial::{Effort, Trial};
-use crate::{ablation, scenario, targets};
+use crate::{ablation, count, scenario, targets};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,11 +31,12 @@ Examples:
   cargo perf all --report out                   out/RESULTS.md: all scenarios, the fastest peers
   cargo perf all --full --report out            all scenarios, peers and payloads, which takes long
   cargo perf report out/results.json --report out    writes the report again from saved results
+  cargo perf count forms                        instructions for each form of receiving, and its limit
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
-perf/figures measures what docs/performance.md shows. For engine, node, feed, sp, objects, c,
-supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no round
-after N seconds.
+perf/figures measures what docs/performance.md shows. For engine, ordered, node, feed, sp, objects,
+c, supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no
+round after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -64,7 +65,7 @@ pub(crate) enum Command {
     /// Runs only the trials and peers of the targets, and tells which targets are reached.
     Targets {
         /// The scenarios to run [default: all that have a target].
-        #[arg(value_parser = target_scenarios())]
+        #[arg(value_parser = PossibleValuesParser::new(target_scenarios()))]
         scenario: Vec<String>,
         #[command(flatten)]
         run: RunArgs,
@@ -77,10 +78,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         run: RunArgs,
     },
-    /// Counts the instructions for one message in each target. Needs valgrind installed.
+    /// Counts the instructions for one message in each target, and in each form of receiving. Needs valgrind
+    /// installed.
     Count {
-        /// The scenarios to count [default: all that have a target].
-        #[arg(value_parser = target_scenarios())]
+        /// The scenarios to count, or `forms` [default: all that have a target, and the forms].
+        #[arg(value_parser = PossibleValuesParser::new(target_scenarios().into_iter().chain([count::FORMS])))]
         scenario: Vec<String>,
         /// More peers to count where they support the scenario, separated by commas.
         #[arg(long, value_name = "PEER", value_delimiter = ',', value_parser = peers())]
@@ -90,12 +92,19 @@ pub(crate) enum Command {
     /// Runs one contender for `ablation` or `count`.
     #[command(hide = true)]
     Child { job: String },
+    /// Runs one form of receiving for `count`.
+    #[command(hide = true)]
+    Form { name: String, messages: u64 },
     /// Runs all scenarios and the ablation, and writes a report: tables, data and pictures.
     All(AllArgs),
     /// Writes the report again from saved results.
     Report(ReportArgs),
     /// Measures the engine's figures of the manual, in rounds that each pass over all scenarios.
     Engine(Effort),
+    /// Measures the manual's figures of single messages through merges, groups and stages.
+    Ordered(Effort),
+    /// Measures the manual's figures of the ablation.
+    Mechanisms(Effort),
     /// Measures the latencies at equal offered rates that the manual plots.
     Latency(Effort),
     /// Compares frames with a ring of bytes and with vectors, and ends that spin with a plain ring.
@@ -365,10 +374,10 @@ fn peers() -> impl TypedValueParser<Value = Peer> {
     PossibleValuesParser::new(names).map(|name| ContenderId::named(&name))
 }
 
-fn target_scenarios() -> PossibleValuesParser {
+fn target_scenarios() -> Vec<&'static str> {
     let mut names: Vec<_> = targets::ALL.iter().map(|(case, _)| case.scenario).collect();
     names.dedup();
-    names.into()
+    names
 }
 
 #[cfg(test)]

@@ -14,10 +14,12 @@
 //! | `sequencers`, `clocked_dispatch` | total orders |
 //! | `work_queues` | several receivers that share the messages of one channel |
 //! | `states` | cells that hold the newest value |
-//! | `tasks` | channels between tasks |
+//! | `singles` | a progress, merges, groups and stages, for single messages |
+//! | `tasks`, `actors` | channels between tasks; merges, shared receivers and broadcasts between tasks |
 //!
 //! To add a peer, implement its capabilities, and name it in `id.rs` and `scenario/table.rs`.
 
+pub(crate) mod actors;
 mod broadcasts;
 mod channels;
 mod clocked_dispatch;
@@ -28,6 +30,7 @@ mod mainspring;
 mod rtrb;
 mod select;
 mod sequencers;
+pub(crate) mod singles;
 pub(crate) mod states;
 pub(crate) mod tasks;
 mod waiting;

@@ -1,7 +1,9 @@
-//! `cargo perf count`: the instructions for one message in each target, counted by callgrind.
+//! `cargo perf count`: the instructions for one message in each target and each of the [`forms`], by callgrind.
 //!
 //! Each contender runs twice, the second time with twice the messages. The difference contains
 //! neither the start of the process nor the set-up of the channels.
+
+pub(crate) mod forms;
 
 use std::env;
 use std::io::Write;
@@ -14,19 +16,39 @@ use crate::failure::{Failure, Result};
 use crate::trial::{Case, Effort, case};
 use crate::{progress, scenario, targets};
 
+/// The argument that selects the [`forms`], in place of a scenario.
+pub(crate) const FORMS: &str = "forms";
+
 const LEGEND: &str = "\
 Instructions of all threads for one message, round trip or visit, without those of the kernel. Valgrind
 runs one thread at a time, so a thread that waits spends all of its polls: in ping-pong and idle-wakeup,
 these are most of the count. latency-under-load, ping-pong-parked and the visits of a shared sender have
 no count, because theirs would depend on the time and the scheduler.";
 
-/// Counts the targets of these scenarios: for mainspring, for their peers, and for `more` peers.
-pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {
+const FORMS_LEGEND: &str = "\
+Instructions for one send and one receive of a single message on one thread, with those of the loop around them.
+The row of three members has three receives.";
+
+/// Counts what the names select, or everything if there are none. A name is that of a scenario, or [`FORMS`].
+pub(crate) fn run(names: &[String], more: &[ContenderId], out: &mut impl Write) -> Result<()> {
     if let Err(error) = Command::new("valgrind").arg("--version").output() {
         return Err(Failure::Child(format!(
             "this needs valgrind (on Debian: apt install valgrind): {error}"
         )));
     }
+
+    let mut tables = Vec::new();
+    if targets::of(names).next().is_some() {
+        tables.push(format!("{}\n\n{LEGEND}", table_of_targets(names, more)?));
+    }
+    if names.is_empty() || names.iter().any(|name| name == FORMS) {
+        tables.push(format!("{}\n\n{FORMS_LEGEND}", table_of_forms()?));
+    }
+    Ok(writeln!(out, "{}", tables.join("\n\n"))?)
+}
+
+/// Counts the targets of these scenarios: for mainspring, for their peers, and for `more` peers.
+fn table_of_targets(scenarios: &[String], more: &[ContenderId]) -> Result<String> {
     let (mut rows, rivals) = (Vec::new(), targets::RIVALS.map(|forms| forms[0]));
     for (target, peers) in targets::of(scenarios) {
         let counted = match target.scenario {
@@ -46,8 +68,28 @@ pub(crate) fn run(scenarios: &[String], more: &[ContenderId], out: &mut impl Wri
             rows.push([target.label(), peer.name().into(), ours, theirs, ratio]);
         }
     }
-    let table = gauge::markdown(["target", "peer", "ours", "the peer's", "ratio"], rows);
-    Ok(writeln!(out, "{table}\n\n{LEGEND}")?)
+    Ok(gauge::markdown(["target", "peer", "ours", "the peer's", "ratio"], rows))
+}
+
+/// Counts each form, and compares it with its limit.
+fn table_of_forms() -> Result<String> {
+    /// The messages of the shorter run. What only the first messages cost is over by then.
+    const SHORT: u64 = 2_048;
+
+    let mut rows = Vec::new();
+    for form in forms::ALL {
+        progress::print_line(form.name);
+        let total = |messages| instructions_of_form(form.name, messages);
+        let ours = ((total(2 * SHORT)? - total(SHORT)?) / SHORT as f64).round();
+        let verdict = if ours <= form.instructions_max.into() { "reached" } else { "missed" };
+        rows.push([
+            form.name.into(),
+            ours.to_string(),
+            form.instructions_max.to_string(),
+            verdict.into(),
+        ]);
+    }
+    Ok(gauge::markdown(["form", "ours", "at most", "verdict"], rows))
 }
 
 /// The instructions for one message.
@@ -64,11 +106,32 @@ fn count(case: Case, id: ContenderId) -> Result<f64> {
 }
 
 fn instructions(job: &Job) -> Result<f64> {
+    total(&job.spawn(callgrind()?)?.stderr)
+}
+
+fn instructions_of_form(name: &str, messages: u64) -> Result<f64> {
+    let output = callgrind()?.args(["form", name, &messages.to_string()]).output()?;
+    let log = String::from_utf8_lossy(&output.stderr);
+    if !output.status.success() {
+        return Err(Failure::Child(format!(
+            "{name}: the child ended with {}\n{log}",
+            output.status
+        )));
+    }
+    total(&log)
+}
+
+/// This program, run by callgrind.
+fn callgrind() -> Result<Command> {
     let mut command = Command::new("valgrind");
     // Without fair scheduling, a thread that yields can keep running.
     command.args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--fair-sched=yes"]);
     command.arg(env::current_exe()?);
-    let log = job.spawn(command)?.stderr;
+    Ok(command)
+}
+
+/// The instructions that a log of callgrind reports.
+fn total(log: &str) -> Result<f64> {
     let total = log.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse().ok());
     total.ok_or_else(|| Failure::Child(format!("callgrind has reported no total:\n{log}")))
 }

@@ -1,4 +1,4 @@
-//! `cargo perf engine`: the figures of the engine that the manual shows.
+//! `cargo perf engine` and `cargo perf ordered`: the figures of the engine that the manual shows.
 //!
 //! The cores keep a placement for longer than a trial lasts. So each round passes over all cases,
 //! and each case meets every placement of the whole measurement.
@@ -10,14 +10,20 @@ use gauge::{Better, Measure, Probe, Tally};
 use crate::contenders::ContenderId::{self, *};
 use crate::failure::Result;
 use crate::load::CAPACITY;
-use crate::scenario::ALONE;
+use crate::scenario::{ALONE, BESIDE_WAITER};
 use crate::trial::{Case, Effort, Trial, case};
 
 const TRIP: &str = "trip p50";
 
-/// Each case, with a description unless the row before it has one, and its peers.
+/// The peer of a case that is compared with mainspring without the case's disturbance.
+const UNDISTURBED: &str = "mainspring, alone";
+
+/// Each case, with a description unless the row before it has one, and its peers. Without peers, it has
+/// [`UNDISTURBED`].
+type Cases = &'static [(Case, &'static str, &'static [ContenderId])];
+
 #[rustfmt::skip]
-const CASES: &[(Case, &str, &[ContenderId])] = &[
+const ENGINE: Cases = &[
     (case("one-to-one"), "one sender, one receiver", &[Crossbeam, Rtrb, Disruptor, Crossfire, Rapidfire]),
     (case("one-to-one").batched(), "", &[Crossbeam, Rtrb, Disruptor]),
     (case("many-to-one-4"), "four senders, one receiver", &[Crossbeam, Rapidfire, Fanring]),
@@ -61,34 +67,65 @@ const CASES: &[(Case, &str, &[ContenderId])] = &[
     (case("mesh-shared").setting("1 token"), "the same with a `SharedSender`", &[TokioMpsc]),
 ];
 
+#[rustfmt::skip]
+const ORDERED: Cases = &[
+    (case("two-senders"), "two senders take turns", &[Crossbeam]),
+    (case("progress"), "the receiver publishes its progress; the peer stores it in an atomic", &[Crossbeam]),
+    (case("events"), "`try_recv_event`; the peer has no clock", &[Crossbeam]),
+    (case("merge-2"), "a merge of two channels", &[Select]),
+    (case("merge-32"), "a merge of 32 channels", &[Select]),
+    (case("merge-tasks"), "a request to an actor that reads two channels, and its answer", &[TokioMpsc]),
+    (case("polled-broadcast"), "a broadcast to three members", &[TokioBroadcast]),
+    (case("chat"), "a line to a room of eight tasks", &[TokioBroadcast]),
+    (case("group-visit"), "a member joins 100 others for one message", &[TokioBroadcast]),
+    (case("polled-stages"), "three stages; the peer chains three channels", &[Crossbeam]),
+    (case("stage-trip").per(TRIP), "a round trip through a stage on another thread", &[Crossbeam]),
+    (case("workers"), "a job for four tasks that share a receiver, and its answer", &[AsyncChannel]),
+    (case("beside-clock").setting(BESIDE_WAITER), "a stream, while a thread waits for the clock", &[]),
+];
+
 pub(crate) fn run(effort: Effort, out: &mut impl Write) -> Result<()> {
+    measure("engine", ENGINE, effort, out)
+}
+
+pub(crate) fn run_ordered(effort: Effort, out: &mut impl Write) -> Result<()> {
+    measure("ordered", ORDERED, effort, out)
+}
+
+fn measure(part: &str, cases: Cases, effort: Effort, out: &mut impl Write) -> Result<()> {
     let method = format!(
         "Nanoseconds for a message of 8 bytes, or the median of a latency, over channels of {CAPACITY} messages. A run \
          lasts from when all threads are ready until the receivers have everything, and a sum shows that nothing was \
          lost."
     );
-    let mut tally = Tally::new("engine", method)?;
+    let mut tally = Tally::new(part, method)?;
     if effort.quick {
         tally.mark_quick();
     }
-    let trial = |&(case, _, peers): &(Case, _, &[_])| Trial {
-        contenders: [&[Mainspring], peers].concat(),
-        ..case.trial(effort)
+    let trial = |&(case, _, peers): &(Case, _, &[_])| {
+        let mut trial = Trial { contenders: [&[Mainspring], peers].concat(), ..case.trial(effort) };
+        if peers.is_empty() {
+            // The first setting has no disturbance.
+            trial.settings.push(0);
+        }
+        trial
     };
-    let trials: Vec<_> = CASES.iter().map(trial).collect();
+    let trials: Vec<_> = cases.iter().map(trial).collect();
     for id in trials.iter().flat_map(|trial| &trial.contenders).filter(|id| !id.is_mainspring()) {
         tally.version(id.package(), Some(id.version()));
     }
 
     let mut probe = Probe::default();
     while let Some(round) = tally.next_round(trials[0].rounds as usize) {
-        for (trial, &(case, about, _)) in trials.iter().zip(CASES) {
+        for (trial, &(case, about, _)) in trials.iter().zip(cases) {
             let mut rows = Vec::new();
             let result = trial.round(round as u64, &mut probe, &mut rows, || Ok(()));
             result.map_err(|failure| failure.of(trial.to_string()))?;
             let measure = Measure { what: &what(case, about), better: Better::Less };
             for row in rows.iter().filter(|row| row.per == case.per) {
-                tally.add(measure, &row.contender, row.samples.samples()[0]);
+                let contender =
+                    if row.setting == case.setting { &row.contender } else { UNDISTURBED };
+                tally.add(measure, contender, row.samples.samples()[0]);
             }
         }
     }

@@ -97,12 +97,15 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             count::run(&scenario, &against.into_iter().flatten().collect::<Vec<_>>(), out)?;
         }
         Command::Child { job } => child::serve(&job)?,
+        Command::Form { name, messages } => count::forms::run(&name, messages)?,
         Command::All(all) => run_all(&all, out)?,
         Command::Report(args) => {
             let document = args.document();
             writeln!(out, "{}", args.output.open().write(&document)?.display())?;
         }
         Command::Engine(effort) => engine::run(effort, out)?,
+        Command::Ordered(effort) => engine::run_ordered(effort, out)?,
+        Command::Mechanisms(effort) => ablation::run_for_manual(effort, out)?,
         Command::Latency(effort) => latency::run(effort, out)?,
         Command::Bytes { rounds } => hot::run(rounds as usize, out)?,
         Command::Route(args) => route::run(&args, out)?,

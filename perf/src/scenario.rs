@@ -13,9 +13,11 @@
 //! | `polling` | loops over the calls that do not block |
 //! | `tasks` | throughput and round trips between tasks |
 //! | `mesh` | single messages between many tasks |
+//! | `singles`, `actors` | single messages through merges, groups and stages: in threads, and in tasks |
 //!
 //! To add a scenario, write its function and add it to the table.
 
+mod actors;
 mod background;
 #[cfg(target_os = "linux")]
 mod bystander;
@@ -25,6 +27,7 @@ mod groups;
 mod mesh;
 mod orders;
 mod polling;
+mod singles;
 mod streams;
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "a signal whose handler sleeps")]
@@ -53,6 +56,8 @@ const BATCH_RECEIVED: usize = 64;
 pub(crate) const ALONE: &str = "alone";
 /// The settings of `latency-under-load`: [`gauge::RATES`], in million messages a second.
 pub(crate) const AT_RATE: [&str; 4] = ["at 0.1 M/s", "at 1 M/s", "at 5 M/s", "at 20 M/s"];
+/// The second setting of `beside-clock`.
+pub(crate) const BESIDE_WAITER: &str = "beside a waiter";
 /// The measure of a throughput: the time for one message.
 pub(crate) const MESSAGE: &str = "message";
 

@@ -4,7 +4,8 @@
 //! channels of the usual capacity, and two cores.
 
 use crate::contenders::ContenderId::{
-    self, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire, Rtrb, TokioMpsc,
+    self, AsyncChannel, Crossbeam, Crossfire, CrossfireSpin, Disruptor, Mainspring, Rapidfire,
+    Rtrb, Select, TokioBroadcast, TokioMpsc,
 };
 use crate::format;
 use crate::load::CAPACITY;
@@ -57,6 +58,18 @@ pub(crate) const ALL: &[(Case, &[Wanted])] = &[
     (case("funnels-shared").setting("16 slots"),     &[(&[TokioMpsc], 1.2)]),
     (case("mesh").setting("1 token"),                &[(&[TokioMpsc], 0.6)]),
     (case("mesh-shared").setting("1 token"),         &[(&[TokioMpsc], 0.7)]),
+    (case("two-senders"),                             &[(&[Crossbeam], 0.4)]),
+    (case("progress"),                                &[(&[Crossbeam], 0.55)]),
+    (case("events"),                                  &[(&[Crossbeam], 0.65)]),
+    (case("merge-2"),                                 &[(&[Select], 0.5)]),
+    (case("merge-32"),                                &[(&[Select], 2.0)]),
+    (case("merge-tasks"),                             &[(&[TokioMpsc], 0.7)]),
+    (case("polled-broadcast"),                        &[(&[TokioBroadcast], 0.45)]),
+    (case("chat"),                                    &[(&[TokioBroadcast], 0.7)]),
+    (case("group-visit"),                             &[(&[TokioBroadcast], 0.2)]),
+    (case("polled-stages"),                           &[(&[Crossbeam], 0.4)]),
+    (case("stage-trip").per("trip p50"),              &[(&[Crossbeam], 0.5)]),
+    (case("workers"),                                 &[(&[AsyncChannel], 0.8)]),
     // Only the rivals count here.
     (case("ping-pong-parked").per("way p50"),        &[]),
     (case("async-one-to-one"),                       &[]),
@@ -139,7 +152,7 @@ pub(crate) fn table(document: &Document) -> Option<String> {
             let placed = fastest(document, case, forms);
             unmeasured += usize::from(placed.is_empty());
             for found in placed {
-                judge(&found, format!("{wanted:.1}"), found.ratio.median >= wanted);
+                judge(&found, format!("{wanted:?}"), found.ratio.median >= wanted);
             }
         }
         let rivals = RIVALS.iter().filter(|forms| !names(peers, forms[0]));

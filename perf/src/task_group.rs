@@ -95,8 +95,8 @@ pub(crate) struct TaskGroup<R> {
 }
 
 impl<R: Send + 'static> TaskGroup<R> {
-    /// Prepares for `size` tasks. They start once all of them were spawned, after yielding for
-    /// `spin_up`.
+    /// Prepares for `size` tasks that wait at the barrier. They start once all of them were spawned, after yielding
+    /// for `spin_up`.
     pub(crate) fn new(size: usize, spin_up: Duration, runtime_kind: RuntimeKind) -> Result<Self> {
         let runtime = match runtime_kind {
             RuntimeKind::TwoWorkers => {
@@ -110,7 +110,7 @@ impl<R: Send + 'static> TaskGroup<R> {
         Ok(Self { runtime, start: Arc::new(start), tasks: Vec::new() })
     }
 
-    /// Spawns a task. `work` warms up, then has to wait at the given barrier.
+    /// Spawns a task. `work` warms up, then has to wait at the given barrier if it is measured.
     pub(crate) fn spawn<F>(&mut self, work: impl FnOnce(Arc<TaskBarrier>) -> F)
     where
         F: Future<Output = TimedResult<R>> + Send + 'static,

@@ -36,6 +36,11 @@ impl<R> Timed<R> {
     pub(crate) fn start_only(began: Instant, result: R) -> Self {
         Self { span: Some((began, began)), result }
     }
+
+    /// For a thread whose start and end do not count.
+    pub(crate) fn unmeasured(result: R) -> Self {
+        Self { span: None, result }
+    }
 }
 
 /// Lets all threads start at the same time.

@@ -51,6 +51,9 @@ fn rows(scenario: &str) -> usize {
         "channels" => 3 * 3,
         "funnels" | "funnels-shared" | "smol-funnels-shared" => 4 * 4,
         "mesh" | "mesh-shared" | "smol-mesh" => 2 * 4,
+        "two-senders" | "progress" | "events" | "merge-2" | "merge-32" | "merge-tasks" => 2,
+        "polled-broadcast" | "chat" | "group-visit" | "polled-stages" | "workers" => 2,
+        "stage-trip" | "beside-clock" => 2 * 2,
         other => panic!("{other} is new"),
     }
 }
@@ -67,7 +70,7 @@ fn each_scenario_has_its_rows() {
     let scenarios = list.lines().take_while(|line| !line.is_empty());
     let scenarios = scenarios.filter(|line| !line.starts_with(' '));
     let names: Vec<_> = scenarios.filter_map(|line| line.split_whitespace().next()).collect();
-    assert_eq!(names.len(), 51 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
+    assert_eq!(names.len(), 64 + 2 * usize::from(cfg!(target_os = "linux")), "{list}");
     for name in names {
         let start = format!("| {name} ");
         let found = tables.lines().filter(|line| line.starts_with(&start)).count();
@@ -222,7 +225,19 @@ fn the_feed_passes_each_stopped_subscriber_and_has_a_delay_for_each_case() {
 fn the_record_of_the_engine_has_every_highlight_and_says_that_it_is_quick() {
     let record = stored(&["engine", "--quick"]);
     assert_eq!(record[0]["is_quick"], true);
-    for highlight in gauge::HIGHLIGHTS.iter().chain(gauge::HANDLES) {
+    assert_has_each(&record, gauge::HIGHLIGHTS);
+    assert_has_each(&record, gauge::HANDLES);
+}
+
+#[test]
+fn the_record_of_single_messages_has_its_highlights_and_the_stream_without_a_waiter() {
+    let record = stored(&["ordered", "--quick"]);
+    assert_has_each(&record, gauge::SINGLES);
+    assert_eq!(record.iter().filter(|it| it["peer"] == "mainspring, alone").count(), 1);
+}
+
+fn assert_has_each(record: &[serde_json::Value], highlights: &[gauge::Highlight]) {
+    for highlight in highlights {
         let is_it = |it: &&serde_json::Value| {
             let name = it["what"].as_str().and_then(|what| what.split(':').next());
             name == Some(highlight.name) && it["peer"] == highlight.peer
@@ -252,6 +267,9 @@ fn the_trials_of_the_targets_measure_every_target_and_no_other_peer() {
 fn every_case_of_every_mechanism_can_be_measured() {
     let output = perf(&["ablation", "--quick", "--runs", "1"]);
     assert!(output.status.success() && stdout(&output).contains("| membarrier "), "{output:?}");
+
+    let record = stored(&["mechanisms", "--quick", "--runs", "1"]);
+    assert!(record.len() > 20 && record[1..].iter().all(|it| it["peer"] == "without"));
 }
 
 #[test]

@@ -36,6 +36,14 @@ pub const HIGHLIGHTS: &[Highlight] = &[
     row("`mesh`, 1 token",            "tokio-mpsc",        "tasks: a mesh of actors"),
 ];
 
+/// The figures of the part `ordered` in the README's table.
+#[rustfmt::skip]
+pub const SINGLES: &[Highlight] = &[
+    row("`merge-2`",          "crossbeam-select",  "single messages: a merge of two"),
+    row("`polled-stages`",    "crossbeam-channel", "single messages: three stages"),
+    row("`polled-broadcast`", "tokio",             "single messages: a broadcast to three"),
+];
+
 /// The README's table also has these. They would dwarf the other bars of the plot.
 #[rustfmt::skip]
 pub(crate) const EXTREMES: &[Highlight] = &[

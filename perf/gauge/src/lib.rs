@@ -27,7 +27,7 @@ mod tally;
 mod text;
 
 pub use figure::{Better, Figure, ROUNDS_MIN, Sample, Verdict};
-pub use headline::{HANDLES, HIGHLIGHTS, Highlight};
+pub use headline::{HANDLES, HIGHLIGHTS, Highlight, SINGLES};
 pub use latency::{RATES, latency_measure};
 pub use machine::{Facts, Probe, facts, load, locked_version, package_version};
 pub use manual::{Page, stale_pages};

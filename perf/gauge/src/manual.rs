@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::headline::{EXTREMES, HANDLES, HIGHLIGHTS};
+use crate::headline::{EXTREMES, HANDLES, HIGHLIGHTS, SINGLES};
 use crate::record::{Record, at};
 use crate::{headline, latency, plot, table};
 
@@ -17,8 +17,10 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 17] = [
     "engine",
+    "ordered",
+    "ablation",
     "bytes",
     "node",
     "brokers",
@@ -66,15 +68,15 @@ pub fn stale_pages(root: &Path) -> io::Result<Vec<Page>> {
     let latency_plot = Page { path: LATENCY_PLOT, text: latency::svg(latencies.as_ref()) };
 
     let engine = record("engine")?;
-    let bytes =
-        record("bytes")?.zip(engine.as_ref()).map(|(bytes, engine)| bytes.fitted_to(&engine.head));
-    let records: Vec<_> = engine.iter().chain(&bytes).collect();
+    let fitted = |other: Record| Some(other.fitted_to(&engine.as_ref()?.head));
+    let others = [record("ordered")?, record("bytes")?].map(|other| other.and_then(fitted));
+    let records: Vec<_> = engine.iter().chain(others.iter().flatten()).collect();
     let highlights = |lists: &[&'static [_]]| match engine {
         Some(_) => headline::block(lists.iter().copied().flatten(), &records),
         None => unmeasured("engine"),
     };
     let mut readme = Page { path: README, text: read(README)? };
-    readme.fill("headline", &highlights(&[HIGHLIGHTS, EXTREMES]))?;
+    readme.fill("headline", &highlights(&[HIGHLIGHTS, SINGLES, EXTREMES]))?;
     let mut channels = Page { path: CHANNELS, text: read(CHANNELS)? };
     channels.fill("handles", &highlights(&[HANDLES]))?;
     let plot = Page { path: PLOT, text: plot::svg(engine.as_ref()) };

@@ -19,6 +19,8 @@ impl Repository {
         };
         let parts = [
             "engine",
+            "ordered",
+            "ablation",
             "latency",
             "bytes",
             "node",
@@ -170,6 +172,22 @@ fn the_readme_takes_bytes_only_from_the_processor_and_the_distance_of_its_table(
     assert!(is_in_readme(FAR, None));
     assert!(!is_in_readme(NEAR, None));
     assert!(!is_in_readme(FAR, Some("another processor")));
+}
+
+#[test]
+fn the_readme_shows_single_messages_once_they_are_measured() {
+    let repository = Repository::new();
+    repository.store(&engine(&[(9, FAR, 2.0)]));
+    repository.write().unwrap();
+    assert!(!repository.read("README.md").contains("single messages"));
+
+    let mut ordered = engine(&[(9, FAR, 7.31)]);
+    ordered.head.part = "ordered".into();
+    ordered.comparisons[0].what = "`polled-stages`: three stages".into();
+    repository.store(&ordered);
+    repository.write().unwrap();
+    let readme = repository.read("README.md");
+    assert!(readme.contains("three stages|crossbeam-channel|7.31 × faster|"), "{readme}");
 }
 
 #[test]

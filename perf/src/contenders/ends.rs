@@ -90,6 +90,12 @@ pub(crate) trait Receiver<T>: Send + 'static {
     fn recv_event(&mut self) -> Result<T, Closed> {
         self.recv()
     }
+
+    /// Receives a message without blocking, with the operation that also reports other events, if there is one.
+    #[inline]
+    fn try_recv_event(&mut self) -> Option<T> {
+        self.try_recv()
+    }
 }
 
 /// Receives messages in the order of their sequence numbers. Blocks while there are none.

@@ -38,7 +38,7 @@ contenders! {
     Crossbeam: channels::Crossbeam = "crossbeam-channel" in "crossbeam-channel",
         "crossbeam_channel::bounded, one channel for each receiver";
     Select: select::Select = "crossbeam-select" in "crossbeam-channel",
-        "four channels of crossbeam_channel, received with select!";
+        "several channels of crossbeam_channel, received with select! or a Select";
     Rtrb: rtrb::Rtrb = "rtrb" in "rtrb",
         "a plain ring with one sender and one receiver; waiting threads spin, then yield";
     Disruptor: disruptor::Disruptor = "disruptor" in "disruptor",
@@ -46,7 +46,7 @@ contenders! {
     Bus: broadcasts::Bus = "bus" in "bus",
         "a broadcast ring with one sender";
     TokioBroadcast: broadcasts::TokioBroadcast = "tokio" in "tokio",
-        "tokio::sync::broadcast, used from threads";
+        "tokio::sync::broadcast, used from threads or from tasks";
     TokioMpsc: channels::TokioMpsc = "tokio-mpsc" in "tokio",
         "tokio::sync::mpsc::channel (bounded), used from tasks, or from threads (blocking_recv)";
     TokioMpscSpin: channels::TokioMpsc = "tokio-mpsc-spin" in "tokio",

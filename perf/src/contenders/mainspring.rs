@@ -331,6 +331,15 @@ impl<T: Message> Receiver<T> for mainspring::Receiver<T> {
             }
         }
     }
+
+    #[inline]
+    fn try_recv_event(&mut self) -> Option<T> {
+        loop {
+            if let Event::Message(_, value) = Self::try_recv_event(self).ok()? {
+                return Some(value);
+            }
+        }
+    }
 }
 
 impl<T: Message> OrderedReceiver<T> for mainspring::Receiver<T> {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::background::BackgroundThreads;
 use super::{Figure, Figures, Load, flow, per};
+use crate::contenders::singles::LongWait;
 use crate::contenders::{FanIn, Pair, Receiver, Router, Sender};
 use crate::failure::{Failure, Result, check};
 use crate::message::{Expected, Message, values};
@@ -45,6 +46,26 @@ pub(super) fn parked_neighbours<C: FanIn, T: Message>(load: &Load, asleep: [usiz
     check("number of idle messages", 0, all_heard.try_iter().count() as u64)?;
     drop(idle);
     sleepers.join(load.timeout())?;
+    Ok(figures)
+}
+
+/// A pair beside a thread that waits for a sequence number far ahead.
+pub(super) fn beside_clock<C: Pair + LongWait, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (sender, receiver) = contender.pair::<T>(load)?;
+    let (wait, end_wait) = contender.long_wait();
+    let mut waiter = BackgroundThreads::new();
+    if load.setting == 1 {
+        waiter.spawn("waiter", wait)?;
+    }
+    waiter.wait_until_blocked();
+
+    let figures = flow::stream(vec![sender], receiver, load)?;
+    if !waiter.all_running() {
+        return Err(Failure::Closed);
+    }
+    end_wait();
+    waiter.join(load.timeout())?;
     Ok(figures)
 }
 

@@ -3,14 +3,21 @@
 //! Only the combinations in this table are compiled. The arguments of a scenario are values, so two
 //! rows with one function share their machine code.
 
+use super::actors::{chat, merge_tasks, workers};
 #[cfg(target_os = "linux")]
 use super::bystander::bystander;
-use super::disturbed::{churn, parked_neighbours, slow_receiver, thousand_lanes, visits};
+use super::disturbed::{
+    beside_clock, churn, parked_neighbours, slow_receiver, thousand_lanes, visits,
+};
 use super::groups::Access::{ByRef, ByValue};
 use super::groups::{broadcast, chosen, staged, work_queue};
 use super::mesh::mesh;
 use super::orders::{log_pipeline, marks, publishes, total_order};
 use super::polling::{channels, empty_poll, polled_stream, polled_trip};
+use super::singles::{
+    events, group_visit, merge_of, polled_broadcast, polled_stages, progress, stage_trip,
+    two_senders,
+};
 use super::streams::{many_to_one, merged, pairs, random, same_thread, shared_to_one};
 #[cfg(target_os = "linux")]
 use super::suspended::suspended_neighbour;
@@ -19,7 +26,7 @@ use super::tasks::{ask, funnels, request_reply, task_stream};
 use super::trips::{ping_pong, ping_pong_events};
 use super::under_load::under_load;
 use super::wakeups::{busy_receiver, idle_wakeup, ping_pong_parked};
-use super::{ALONE, AT_RATE, BATCH, Runs, Scenario};
+use super::{ALONE, AT_RATE, BATCH, BESIDE_WAITER, Runs, Scenario};
 use crate::contenders::Choice::{ByKey, ByTurn};
 use crate::contenders::Shape::{Diamond, Pipeline};
 use crate::contenders::{ContenderId, types};
@@ -115,6 +122,24 @@ pub(crate) static ALL: &[Scenario] = &[
     single("channels", 600_000, "one thread passes a message through each of its channels of 16 slots, in turn",
         runs!(channels([10, 1_000, 10_000]), word: Crossbeam Kanal))
         .with_settings(&["10", "1000", "10000"]),
+    single("two-senders", 200_000, "one thread sends by two senders in turn, and receives each message (recv)",
+        runs!(two_senders(), word: Crossbeam)),
+    single("progress", 400_000, "one thread sends and polls; the receiver publishes its progress (Progress)",
+        runs!(progress(), word: Crossbeam)),
+    single("events", 400_000, "one thread sends and polls; mainspring also asks for the clock (try_recv_event)",
+        runs!(events(), word: Crossbeam)),
+    single("merge-2", 200_000, "one thread sends to two channels in turn, and receives from both (Merge)",
+        runs!(merge_of(2), word: Select)),
+    single("merge-32", 100_000, "merge-2 with 32 channels",
+        runs!(merge_of(32), word: Select)),
+    single("polled-broadcast", 200_000, "one thread broadcasts a message, and polls three members",
+        runs!(polled_broadcast(3), word: TokioBroadcast)),
+    single("group-visit", 2_000, "one thread: a member joins 100 others, all poll for one message, and it leaves",
+        runs!(group_visit(100), word: TokioBroadcast)),
+    single("polled-stages", 100_000, "one thread sends a message, and polls three stages; the peer chains channels",
+        runs!(polled_stages(3), word: Crossbeam)),
+    single("stage-trip", 30_000, "a round trip through a stage on another thread to the stage behind it; both poll",
+        runs!(stage_trip(), word: Crossbeam)),
     batched("total-order", 1_000_000,
         "four senders, one receiver; the messages have consecutive sequence numbers",
         runs!(total_order(1), any: Thread Yield ReceiverSequencer ORDERS)),
@@ -145,6 +170,10 @@ pub(crate) static ALL: &[Scenario] = &[
     batched("parked-neighbours", 4_000_000, "one to one, beside sleeping receivers",
         runs!(parked_neighbours([0, 1, 256]), word: Crossbeam))
         .with_settings(&[ALONE, "beside 1", "beside 256"]),
+    single("beside-clock", 2_000_000,
+        "one to one, beside a thread that waits for the clock; the peer's waits on another channel",
+        runs!(beside_clock(), word: Crossbeam))
+        .with_settings(&[ALONE, BESIDE_WAITER]),
     batched("slow-receiver", 4_000_000, "one to one, beside a receiver that never receives",
         runs!(slow_receiver(), word: Crossbeam))
         .with_settings(&[ALONE, "beside stuck"]),
@@ -201,6 +230,12 @@ pub(crate) static ALL: &[Scenario] = &[
         runs!(mesh(TOKENS, Shared, TwoWorkers), word: CROWDS)).with_settings(WITH_TOKENS),
     tasks("smol-mesh", 300_000, "mesh on smol's executor with two threads",
         runs!(mesh(TOKENS, Lanes, Smol), word: CROWDS)).with_settings(WITH_TOKENS),
+    tasks("merge-tasks", 100_000, "20 tasks each ask an actor that reads two channels (Merge; the peer: select!)",
+        runs!(merge_tasks(TwoWorkers), word: TokioMpsc)),
+    tasks("chat", 40_000, "in each of 20 rooms, eight tasks read all lines, and broadcast the next one in turn",
+        runs!(chat(TwoWorkers), word: TokioBroadcast)),
+    tasks("workers", 100_000, "20 tasks each give one job at a time to four tasks that share a receiver",
+        runs!(workers(TwoWorkers), word: AsyncChannel)),
 ];
 
 const SLOTS: [usize; 4] = [1, 16, 1024, 10_000];

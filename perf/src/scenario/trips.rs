@@ -49,7 +49,16 @@ pub(super) fn trips<T: Message>(
     pairs: [(impl Sender<T>, impl Receiver<T>); 2],
     load: &Load,
 ) -> Figures {
-    let [(mut ping, mut at_there), (mut pong, mut at_here)] = pairs;
+    let [there, back] = pairs;
+    there_and_back(there, back, load)
+}
+
+/// Measures round trips over two channels, which can differ in their types.
+pub(super) fn there_and_back<T: Message>(
+    (mut ping, mut at_there): (impl Sender<T>, impl Receiver<T>),
+    (mut pong, mut at_here): (impl Sender<T>, impl Receiver<T>),
+    load: &Load,
+) -> Figures {
     let batch = load.batch;
     let trips = (load.messages / batch as u64).max(1);
     let warm_up = warm_up(trips);

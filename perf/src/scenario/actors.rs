@@ -1,0 +1,136 @@
+//! Single messages between tasks, through merges, shared receivers and broadcasts.
+//!
+//! ```text
+//!  merge_tasks             workers                  chat
+//!   C ─┬▶ r ─┬▶ A ─▶ C      C ─▶ r ─┬▶ W ─┬▶ C       M ◀─┬─▶ M
+//!      └▶ r ─┘                      └▶ W ─┘          M ◀─┴─▶ M
+//! ```
+//!
+//! Each scenario has [`COPIES`] of its drawing. One message at a time is on its way in each, so most tasks are parked.
+
+use std::ops::Range;
+
+use super::{Figures, Load, MESSAGE, flow, per};
+use crate::contenders::actors::{TaskBroadcast, TaskMerge, TaskQueue};
+use crate::contenders::tasks::{TaskReceiver, TaskSender};
+use crate::message::{Expected, Message, values};
+use crate::task_group::{RuntimeKind, TaskGroup};
+use crate::thread_group::Timed;
+
+/// The number of clients, or of chat rooms.
+const COPIES: usize = 20;
+const WORKERS: usize = 4;
+const ROOM_SIZE: usize = 8;
+
+/// An actor reads two channels. Its client asks on each in turn, and waits for the answer.
+pub(super) fn merge_tasks<C: TaskMerge, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+    let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
+    let mut tasks = TaskGroup::new(COPIES, load.spin_up, on)?;
+    for client in 0..COPIES {
+        let (requests, at_actor) = contender.merge::<T>(load.capacity)?;
+        let (answers, at_client) = contender.mpsc::<T>(load.capacity);
+        spawn_server(&mut tasks, at_actor, answers);
+        spawn_client(&mut tasks, requests, at_client, values(client, each));
+    }
+    join(tasks, each, load)
+}
+
+/// Workers share a receiver of jobs, and a sender of answers. Their client waits for one job after the other.
+pub(super) fn workers<C: TaskQueue, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+    let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
+    let mut tasks = TaskGroup::new(COPIES, load.spin_up, on)?;
+    for client in 0..COPIES {
+        let (jobs, at_workers) = contender.queue::<T>(load.capacity);
+        let (answers, at_client) = contender.shared::<T>(load.capacity);
+        for _ in 0..WORKERS {
+            spawn_server(&mut tasks, at_workers.clone(), answers.clone());
+        }
+        spawn_client(&mut tasks, [jobs], at_client, values(client, each));
+    }
+    join(tasks, each, load)
+}
+
+/// Spawns a task that sends each request back, until its client has gone. It does not wait for the start.
+fn spawn_server<T: Message>(
+    tasks: &mut TaskGroup<()>,
+    mut requests: impl TaskReceiver<T>,
+    mut answers: impl TaskSender<T>,
+) {
+    tasks.spawn(async move |_| {
+        while let Ok(request) = requests.recv().await {
+            answers.send(request).await?;
+        }
+        Ok(Timed::unmeasured(()))
+    });
+}
+
+/// Spawns a task that sends these values by its senders in turn, and waits for the answer to each.
+fn spawn_client<T: Message, const SENDERS: usize>(
+    tasks: &mut TaskGroup<()>,
+    mut requests: [impl TaskSender<T>; SENDERS],
+    mut answers: impl TaskReceiver<T>,
+    values: Range<u64>,
+) {
+    let expected = Expected::of::<T>([values.clone()]);
+    tasks.spawn(async move |start| {
+        for sender in &mut requests {
+            sender.send(T::of(flow::WARM_UP)).await?;
+            answers.recv().await?;
+        }
+        let began = start.wait().await;
+
+        let mut sum = 0_u64;
+        for (turn, value) in values.enumerate() {
+            requests[turn % SENDERS].send(T::of(value)).await?;
+            sum = sum.wrapping_add(answers.recv().await?.checksum());
+        }
+        expected.check(sum)?;
+        Ok(Timed::until_now(began, ()))
+    });
+}
+
+/// Each member of a room reads all lines, and writes the next one when it is its turn. A line counts as one message.
+pub(super) fn chat<C: TaskBroadcast, T: Message>(load: &Load, on: RuntimeKind) -> Figures {
+    let (contender, each) = (C::open(load)?, load.messages_each(COPIES));
+    let mut tasks = TaskGroup::new(COPIES * ROOM_SIZE, load.spin_up, on)?;
+    for room in 0..COPIES {
+        let members = contender.members::<T>(load.capacity, ROOM_SIZE);
+        for (index, (sender, receiver)) in members.into_iter().enumerate() {
+            spawn_member(&mut tasks, index, sender, receiver, values(room, each));
+        }
+    }
+    join(tasks, each, load)
+}
+
+fn spawn_member<T: Message>(
+    tasks: &mut TaskGroup<()>,
+    index: usize,
+    mut sender: impl TaskSender<T>,
+    mut receiver: impl TaskReceiver<T>,
+    lines: Range<u64>,
+) {
+    let expected = Expected::of::<T>([lines.clone()]);
+    tasks.spawn(async move |start| {
+        sender.send(T::of(flow::WARM_UP)).await?;
+        for _ in 0..ROOM_SIZE {
+            receiver.recv().await?;
+        }
+        let began = start.wait().await;
+
+        let mut sum = 0_u64;
+        for (turn, line) in lines.enumerate() {
+            if turn % ROOM_SIZE == index {
+                sender.send(T::of(line)).await?;
+            }
+            sum = sum.wrapping_add(receiver.recv().await?.checksum());
+        }
+        expected.check(sum)?;
+        Ok(Timed::until_now(began, ()))
+    });
+}
+
+/// Waits for the tasks, and returns the time for one message. Each copy has had `each` messages.
+fn join(tasks: TaskGroup<()>, each: u64, load: &Load) -> Figures {
+    let (took, _) = tasks.join(load.timeout())?;
+    Ok(vec![per(MESSAGE, took, each * COPIES as u64)])
+}

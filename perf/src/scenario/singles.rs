@@ -1,0 +1,195 @@
+//! Single messages through merges, groups and stages, and with a progress or events.
+//!
+//! Each message is received before the next one is sent. So it pays for the order alone, where the messages of a
+//! stream share that cost. All scenarios but [`stage_trip`] run on one thread.
+
+use std::time::Duration;
+
+use super::{Figures, Load, flow, trips};
+use crate::contenders::singles::{Chain, Inputs, Members, MergeMany, OpenGroup, Watched};
+use crate::contenders::{Closed, FanIn, Pair, Polled, Receiver, Sender};
+use crate::failure::{Failure, Result, check};
+use crate::message::{Expected, Message, values};
+use crate::thread_group::{StartBarrier, ThreadGroup, TimedResult};
+
+/// Messages before the start: enough for each sender of a scenario to send some.
+const WARM_UPS: u64 = 64;
+
+/// Two senders take turns, and the receiver uses the call that blocks.
+pub(super) fn two_senders<C: FanIn, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (address, mut receiver) = contender.receiver::<T>(load)?;
+    let mut senders = InTurn::new(vec![contender.sender(&address)?, contender.sender(&address)?]);
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            senders.send(message)?;
+            Ok(receiver.recv()?)
+        })
+    })
+}
+
+/// The receiver polls, and publishes its progress.
+pub(super) fn progress<C: Watched, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, mut receiver) = contender.watched::<T>(load);
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            sender.send(message)?;
+            receiver.try_recv().ok_or(Failure::Closed)
+        })
+    })
+}
+
+/// The receiver polls by the call that also reports the clock. A peer has no clock.
+pub(super) fn events<C: Pair, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, mut receiver) = contender.pair::<T>(load)?;
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            sender.send(message)?;
+            receiver.try_recv_event().ok_or(Failure::Closed)
+        })
+    })
+}
+
+/// The senders of several channels take turns, and the receiver waits for a message of any channel.
+pub(super) fn merge_of<C: MergeMany, T: Message>(load: &Load, channels: usize) -> Figures {
+    let contender = C::open(load)?;
+    let (senders, mut inputs) = contender.merge_many::<T>(load, channels)?;
+    let mut senders = InTurn::new(senders);
+    on_one_thread(load, move |run| {
+        let mut receive = inputs.reader();
+        run.measure(|message| {
+            senders.send(message)?;
+            Ok(receive()?)
+        })
+    })
+}
+
+/// Each member of a group polls for each message.
+pub(super) fn polled_broadcast<C: OpenGroup, T: Message>(load: &Load, members: usize) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, group) = contender.open_group::<T>(load);
+    let mut members: Vec<_> = (0..members).map(|_| group.join()).collect();
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            sender.send(message)?;
+            poll_each(&mut members, message)
+        })
+    })
+}
+
+/// For each message, a visitor joins a group, receives the message, and leaves. The other members receive it, too.
+pub(super) fn group_visit<C: OpenGroup, T: Message>(load: &Load, members: usize) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, group) = contender.open_group::<T>(load);
+    let mut members: Vec<_> = (0..members).map(|_| group.join_skipping()).collect();
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            let mut visitor = group.join_skipping();
+            sender.send(message)?;
+            poll_each(&mut members, message)?;
+            visitor.try_recv().ok_or(Failure::Closed)
+        })
+    })
+}
+
+/// The stages poll for each message, in their order.
+pub(super) fn polled_stages<C: Chain, T: Message>(load: &Load, stages: usize) -> Figures {
+    let contender = C::open(load)?;
+    let (mut sender, mut stages) = contender.chain::<T>(load, stages)?;
+    on_one_thread(load, move |run| {
+        run.measure(|message| {
+            sender.send(message)?;
+            poll_each(&mut stages, message)
+        })
+    })
+}
+
+/// A message passes a stage on another thread, and then a stage on the thread of its sender. Both stages poll.
+pub(super) fn stage_trip<C: Chain, T: Message>(load: &Load) -> Figures {
+    let contender = C::open(load)?;
+    let (sender, stages) = contender.chain::<T>(load, 2)?;
+    let stages = <[_; 2]>::try_from(stages).map_err(|_| Failure::set_up("a stage is missing"))?;
+    let [first, second] = stages.map(Polled);
+    trips::there_and_back((sender, first), (NoAnswer, second), load)
+}
+
+/// The sender of a stage's answer. It sends nothing, because the next stage gets the message anyway.
+struct NoAnswer;
+
+impl<T> Sender<T> for NoAnswer {
+    #[inline]
+    fn send(&mut self, _: T) -> Result<(), Closed> {
+        Ok(())
+    }
+}
+
+/// Senders that send one message each, in turn.
+struct InTurn<S> {
+    senders: Vec<S>,
+    /// The index of the sender of the next message.
+    next: usize,
+}
+
+impl<S> InTurn<S> {
+    fn new(senders: Vec<S>) -> Self {
+        Self { senders, next: 0 }
+    }
+}
+
+impl<T, S: Sender<T>> Sender<T> for InTurn<S> {
+    #[inline]
+    fn send(&mut self, value: T) -> Result<(), Closed> {
+        let at = self.next;
+        // A division would take as long as a peer's send.
+        self.next = if at + 1 == self.senders.len() { 0 } else { at + 1 };
+        self.senders[at].send(value)
+    }
+}
+
+/// Polls each receiver once, and checks that it has the message that was sent. Returns that message.
+#[inline]
+fn poll_each<T: Message>(receivers: &mut [impl Receiver<T>], sent: T) -> Result<T> {
+    for receiver in receivers {
+        let received = receiver.try_recv().ok_or(Failure::Closed)?;
+        check("sum", sent.checksum(), received.checksum())?;
+    }
+    Ok(sent)
+}
+
+/// Runs `work` on a thread of its own, so that a call that hangs fails the run at its timeout.
+fn on_one_thread(
+    load: &Load,
+    work: impl FnOnce(Run<'_>) -> TimedResult<()> + Send + 'static,
+) -> Figures {
+    let messages = load.messages_each(1);
+    let mut threads = ThreadGroup::new(1, Duration::ZERO);
+    threads.spawn("both", move |barrier| work(Run { barrier, messages }))?;
+    flow::join(threads, messages, load)
+}
+
+/// The messages of a run on one thread.
+struct Run<'a> {
+    barrier: &'a StartBarrier,
+    messages: u64,
+}
+
+impl Run<'_> {
+    /// Measures `pass`, which sends a message and returns it as it was received.
+    fn measure<T: Message>(self, mut pass: impl FnMut(T) -> Result<T>) -> TimedResult<()> {
+        for _ in 0..WARM_UPS {
+            pass(T::of(flow::WARM_UP))?;
+        }
+
+        let values = values(0, self.messages);
+        let expected = Expected::of::<T>([values.clone()]);
+        self.barrier.measure(|| {
+            let mut sum = 0_u64;
+            for value in values {
+                sum = sum.wrapping_add(pass(T::of(value))?.checksum());
+            }
+            expected.check(sum)
+        })
+    }
+}
