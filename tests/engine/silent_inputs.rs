@@ -72,7 +72,8 @@ fn a_poll_finds_a_notice_and_a_new_source_of_a_silent_input() {
 
 #[test]
 fn a_poll_finds_the_end_of_silent_inputs() {
-    let ends: [fn(&Engine, &mut Vec<Sender<usize>>); 3] = [
+    type End = fn(&Engine, &mut Vec<Sender<usize>>);
+    let ends: [End; 3] = [
         |_, senders| senders.clear(),
         |engine, _| _ = engine.close(std::time::Duration::ZERO),
         |engine, _| parts::poison(engine),
