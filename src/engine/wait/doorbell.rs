@@ -17,7 +17,6 @@
 
 use once_cell::race::OnceBox;
 
-use super::parker::Parker;
 use super::ready_set::ReadySet;
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{Arc, DOORBELL_KEYS, Ordering::Relaxed};
@@ -35,7 +34,7 @@ pub(crate) struct Doorbell {
 
 /// The merge of which a receiver is an input, and its key there.
 struct Relay {
-    merge: Arc<Parker>,
+    merge: Arc<dyn AsRef<Doorbell> + Send + Sync>,
     key: u32,
     /// Replaces this relay when the input has moved to another merge.
     next: OnceBox<Self>,
@@ -83,12 +82,12 @@ impl Doorbell {
     }
 
     /// Relays each ring to a merge from now on. The caller owns the receiver, and has to pass a fence next.
-    pub(crate) fn relay_to(&self, merge: &Arc<Parker>, key: u32) {
+    pub(crate) fn relay_to(&self, merge: Arc<dyn AsRef<Self> + Send + Sync>, key: u32) {
         let mut place = &self.relay;
         while let Some(relay) = place.get() {
             place = &relay.next;
         }
-        place.get_or_init(|| Box::new(Relay { merge: merge.clone(), key, next: OnceBox::new() }));
+        place.get_or_init(|| Box::new(Relay { merge, key, next: OnceBox::new() }));
     }
 
     /// Whether a bit is set here, or in `taken`. The bit of a [watched](RungKeys::watch) lane may be ignored.
@@ -124,7 +123,7 @@ impl Relay {
         while let Some(next) = last.next.get() {
             last = next;
         }
-        last.merge.doorbell.set_bit(last.key);
+        (*last.merge).as_ref().set_bit(last.key);
     }
 }
 

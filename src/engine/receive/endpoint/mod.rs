@@ -436,7 +436,7 @@ impl Endpoint {
     pub(super) fn relay_to(&self, merge: &Arc<Parker>, key: u32) {
         // A change of the table comes before this, or finds the relay.
         let _table = self.state.lock();
-        self.inbox.parker().doorbell.relay_to(merge, key);
+        self.inbox.parker().doorbell.relay_to(merge.clone(), key);
     }
 
     /// Whether a pass has to find out which messages of a group are for the receiver.
