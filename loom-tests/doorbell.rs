@@ -30,7 +30,8 @@ models! {
     a_single_message_passes_no_notice, 2, 20;
 }
 
-/// A receiver that knows all its lanes. The first one streams, the others ring. The last message was of the first.
+/// A receiver that knows all its lanes. The first one streams, the others ring. The last one is the current lane,
+/// whose tail the receiver reads without its bit.
 fn known_lanes<const N: usize>(engine: &Engine) -> ([Sender<u64>; N], Receiver<u64>) {
     let mut rx = engine.receiver();
     let mut senders = std::array::from_fn(|_| engine.sender(&rx.address()).unwrap());
@@ -52,13 +53,13 @@ fn polls_twice(mut tx: Sender<u64>, mut rx: Receiver<u64>) {
 }
 
 fn a_poll_finds_a_lane_that_has_rung() {
-    let ([_first, tx], rx) = known_lanes(&engine(2, 2));
+    let ([_first, tx, _current], rx) = known_lanes(&engine(2, 2));
     polls_twice(tx, rx);
 }
 
 /// In a model, only two lanes have their bits in the first word.
 fn a_poll_finds_a_lane_with_a_high_key() {
-    let ([_first, _second, tx], rx) = known_lanes(&engine(2, 2));
+    let ([_first, _second, tx, _current], rx) = known_lanes(&engine(2, 2));
     polls_twice(tx, rx);
 }
 
