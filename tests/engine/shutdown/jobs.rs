@@ -37,6 +37,7 @@ fn the_reply_of_a_worker_arrives_before_the_engine_closes() {
                         for (_, reply) in asked.messages() {
                             begun.send(()).unwrap();
                             until(|| ask.is_closed());
+                            // The sleep is the work of the job. No event shows that `close` keeps waiting for it.
                             thread::sleep(SHORT);
                             reply.send(7).unwrap();
                         }
