@@ -30,7 +30,7 @@ pub(crate) const MECHANISMS: &[(&str, &[Case])] = &[
     ("fast-path",     &[case("same-thread"), case("ping-pong").per("trip p50"), case("polled-broadcast")]),
     ("coalescing",    &[case("one-to-one"), case("many-to-one-4"), case("by-turn")]),
     ("pacing",        &[case("one-to-one"), case("polled-stream"), case("four-shared-to-one")]),
-    ("prefetch",      &[case("ping-pong").per("trip p50"), case("channels").setting("10000")]),
+    ("prefetch",      &[case("ping-pong").per("trip p50"), case("one-to-one")]),
     ("direct-wake",   &[case("async-request-reply").per("trip p50"), case("local-request-reply").per("trip p50")]),
     ("outbox-window", &[case("keyed"), case("many-to-many-random")]),
     ("idle-lanes",    &[case("thousand-lanes").setting("beside 9992"),
@@ -74,33 +74,30 @@ pub(crate) fn run(
 pub(crate) fn run_for_manual(effort: Effort, out: &mut impl Write) -> Result<()> {
     let method = "Nanoseconds for a message of 8 bytes, or the median of a latency. The peer is mainspring without one \
                   mechanism. Each run is a process of its own.";
-    let mut trials = Vec::new();
-    for &(mechanism, cases) in MECHANISMS {
-        let (program, switch) = program_and_switch(mechanism)?;
-        trials.extend(cases.iter().map(|&case| (mechanism, program.clone(), switch, case)));
-    }
+    let programs = MECHANISMS.iter().map(|&(mechanism, _)| program_and_switch(mechanism));
+    let programs = programs.collect::<Result<Vec<_>>>()?;
+    let rounds = case("one-to-one").trial(effort).rounds;
     let mut tally = Tally::new("ablation", method.into())?;
     if effort.quick {
         tally.mark_quick();
     }
 
     let mut probe = Probe::default();
-    while let Some(round) = tally.next_round(trials[0].3.trial(effort).rounds as usize) {
-        for (mechanism, program, switch, case) in &trials {
-            let measure =
-                Measure { what: &format!("`{mechanism}`: {}", case.label()), better: Better::Less };
-            let mut sides = [("mainspring", None), ("without", Some(*switch))];
-            sides.rotate_left(round % 2);
-            for (contender, switch) in sides {
-                let messages = case.trial(effort).load.messages;
-                let mut samples = Samples::default();
-                Side { program, switch, case: *case }.run(
-                    effort,
-                    messages,
-                    &mut probe,
-                    &mut samples,
-                )?;
-                tally.add(measure, contender, samples.samples()[0]);
+    while let Some(round) = tally.next_round(rounds as usize) {
+        for (&(mechanism, cases), (program, switch)) in MECHANISMS.iter().zip(&programs) {
+            for &case in cases {
+                let what = &format!("`{mechanism}`: {}", case.label());
+                let mut sides = [("mainspring", None), ("without", Some(*switch))];
+                sides.rotate_left(round % 2);
+                for (contender, switch) in sides {
+                    let mut samples = Samples::default();
+                    Side { program, switch, case }.run(effort, &mut probe, &mut samples)?;
+                    tally.add(
+                        Measure { what, better: Better::Less },
+                        contender,
+                        samples.samples()[0],
+                    );
+                }
             }
         }
     }
@@ -127,19 +124,11 @@ struct Side<'a> {
 
 impl Side<'_> {
     /// Runs the case once, in a child process.
-    fn run(
-        &self,
-        effort: Effort,
-        messages: u64,
-        probe: &mut Probe,
-        samples: &mut Samples,
-    ) -> Result<()> {
+    fn run(&self, effort: Effort, probe: &mut Probe, samples: &mut Samples) -> Result<()> {
         let Self { program, switch, case } = *self;
-        let job = Job::new(
-            &case.trial(effort),
-            ContenderId::Mainspring,
-            vec![messages.div_ceil(10), messages],
-        );
+        let trial = case.trial(effort);
+        let messages = trial.load.messages;
+        let job = Job::new(&trial, ContenderId::Mainspring, vec![messages.div_ceil(10), messages]);
         let mut command = Command::new(program);
         command.env_remove(BARRIER).env_remove(WITHOUT).envs(switch);
         let (answer, line_ns) = probe.around(|| job.spawn(command));
@@ -178,19 +167,12 @@ fn measure(
     effort: Effort,
     interrupt: &Interrupt,
 ) -> Result<[Samples; 2]> {
-    let trial = case.trial(effort);
-    let (mut messages, mut rounds) = (trial.load.messages, trial.rounds);
-    if case.scenario == "idle-wakeup" && !effort.quick {
-        // The time of a wake-up drifts within a second. Many short runs keep the two sides close together.
-        (messages, rounds) = (messages / 3, rounds * 17);
-    }
     let (mut with, mut without) = (Samples::default(), Samples::default());
     let mut sides = [(&mut with, None), (&mut without, Some(switch))];
     let mut probe = Probe::default();
-    for _ in 0..rounds {
+    for _ in 0..case.trial(effort).rounds {
         for (samples, switch) in &mut sides {
-            let result =
-                Side { program, switch: *switch, case }.run(effort, messages, &mut probe, samples);
+            let result = Side { program, switch: *switch, case }.run(effort, &mut probe, samples);
             // Ctrl-C also ends the child, which is no failure of its own.
             interrupt.check()?;
             result?;

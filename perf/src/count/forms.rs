@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use mainspring::{Broadcaster, Engine, Event, Group, Merge, Receiver, Sender, Seq};
+use mainspring::{Broadcaster, Engine, Event, Group, Merge, Outbox, Receiver, Sender, Seq, Target};
 
 use crate::failure::{Failure, Result, check};
 
@@ -57,6 +57,7 @@ pub(super) const ALL: &[Form] = &[
     form("skipping member, recv_async", 850,
         |on, n| pass(n, group(on, Group::subscribe_skipping), |rx| value(ready(rx.recv_async())))),
     form("behind another, try_recv", 850, behind_another),
+    form("outbox, try_recv",      1300, |on, n| pass(n, outbox(on)?, |rx| value(rx.try_recv()))),
     form("merge of 1, recv",       850, |on, n| pass(n, merge_of_one(on), |rx| value(rx.recv()))),
     form("merge of 1, recv_async", 850, |on, n| pass(n, merge_of_one(on), |rx| value(ready(rx.recv_async())))),
     form("merge of 2, recv",      1200, |on, n| pass(n, merge::<2>(on)?, |rx| value(rx.recv()))),
@@ -102,6 +103,13 @@ impl Source for Broadcaster<u64> {
     #[inline]
     fn send(&mut self, value: u64) -> bool {
         Self::send(self, value).is_ok()
+    }
+}
+
+impl Source for (Outbox, Target<u64>) {
+    #[inline]
+    fn send(&mut self, value: u64) -> bool {
+        self.0.send(self.1, value).is_ok()
     }
 }
 
@@ -188,6 +196,12 @@ fn shared(engine: &Engine) -> (Sender<u64>, mainspring::SharedReceiver<u64>) {
 fn group<R>(engine: &Engine, subscribe: fn(&Group<u64>) -> R) -> (Broadcaster<u64>, R) {
     let group = engine.group();
     (group.broadcaster(), subscribe(&group))
+}
+
+fn outbox(engine: &Engine) -> Result<(impl Source + use<>, Receiver<u64>)> {
+    let (mut outbox, receiver) = (engine.outbox(), engine.receiver());
+    let target = outbox.add(&receiver.address()).map_err(Failure::set_up)?;
+    Ok(((outbox, target), receiver))
 }
 
 fn merge_of_one(engine: &Engine) -> (Sender<u64>, Merge<u64>) {
