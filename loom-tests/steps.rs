@@ -19,18 +19,24 @@ models! {
 
 /// A group whose members have had the broadcast 1. So the broadcaster requests no pass for the next.
 fn scene<const N: usize>() -> (Engine, Group<u64>, Broadcaster<u64>, [Receiver<u64>; N]) {
-    must_reach(&["a step"]);
     let engine = engine(2, 2);
     let group = engine.group();
     let mut members = [(); N].map(|()| group.subscribe());
     let mut all = group.broadcaster();
     all.send(1).unwrap();
     members.iter_mut().for_each(|member| assert_eq!(member.try_recv(), Ok(message(1))));
+    expect_step(&engine);
     (engine, group, all, members)
 }
 
 fn message(number: u64) -> (Seq, u64) {
     (Seq::new(number), number)
+}
+
+/// The set-up has run no step, and some execution has to run one from here on.
+fn expect_step(engine: &Engine) {
+    assert_eq!(engine.stats().short_ways, 0);
+    must_reach(&["a step"]);
 }
 
 fn note_steps(engine: &Engine) {
@@ -58,13 +64,13 @@ fn a_step_wakes_a_stamping_broadcaster() {
 
 /// The slots are free when their messages have numbers, and no member reports that.
 fn a_step_wakes_a_broadcaster_that_waits_to_skip() {
-    must_reach(&["a step"]);
     let engine = engine(1, 2);
     let group = engine.group::<u64>();
     let (mut member, mut all) = (group.subscribe_skipping(), group.broadcaster());
     all.send(1).unwrap();
     member.try_recv().unwrap();
     all.send(2).unwrap();
+    expect_step(&engine);
     let sending = thread::spawn(move || (all.send(3), all));
     member.try_recv_event().unwrap();
     assert_eq!(sending.join().unwrap().0, Ok(()));
@@ -123,7 +129,6 @@ fn a_step_does_not_pass_a_mark() {
 }
 
 fn a_step_keeps_the_order_of_an_outbox() {
-    must_reach(&["a step"]);
     let engine = engine(2, 2);
     let [mut first, mut second] = [(); 2].map(|()| engine.receiver::<u64>());
     let mut out = engine.outbox();
@@ -132,6 +137,7 @@ fn a_step_keeps_the_order_of_an_outbox() {
         out.send(target, number).unwrap();
         assert_eq!(rx.try_recv(), Ok(message(number)));
     }
+    expect_step(&engine);
 
     let receiving = thread::spawn(move || (second.recv(), second));
     out.send(targets[1], 3).unwrap();

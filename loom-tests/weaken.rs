@@ -61,7 +61,7 @@ const SURVIVORS: &[(&str, &str)] = &[
     ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
         "close.receiver.light=AcqRel",
-        "a receiver has passed the light barrier of its last head, or a heavy one when it leaves",
+        "a receiver has passed the light barrier of its last head, or has locked its endpoint when it leaves",
     ),
     ("close.receiver.light=none", "as close.receiver.light=AcqRel"),
     (

@@ -181,3 +181,12 @@ fn a_wait_for_a_state_passes_none() {
         _ = park(latest.changed(), || _ = publisher.publish(0).unwrap()).unwrap();
     });
 }
+
+#[test]
+fn a_member_that_is_dropped_passes_none() {
+    let group = small_engine().group();
+    let mut tx = group.broadcaster();
+    let mut members = Vec::from_iter((0..700).map(|_| group.subscribe()));
+    tx.send(0).unwrap();
+    assert_no_heavy_barrier(|| drop(members.pop().unwrap()));
+}

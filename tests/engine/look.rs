@@ -1,6 +1,8 @@
 //! The look: each form of receiving has one source numbered without a pass, and no busy source hides another.
 
-use mainspring::{Engine, Event, Group, Merge, Notice, Receiver, parts};
+use std::time::Duration;
+
+use mainspring::{Engine, Event, Group, Merge, Notice, Receiver, Seq, parts};
 
 use crate::support::executors::block_on;
 
@@ -9,10 +11,13 @@ use crate::support::executors::block_on;
 fn single_messages_need_no_pass_in_any_form() {
     const COUNT: u64 = 640;
     type Form = fn(&mut Receiver<u64>) -> u64;
-    let forms: [Form; 7] = [
+    let forms: [Form; 10] = [
         |rx| rx.recv().unwrap().1,
         |rx| rx.try_recv().unwrap().1,
         |rx| block_on(rx.recv_async()).unwrap().1,
+        |rx| rx.recv_timeout(Duration::MAX).unwrap().1,
+        |rx| only_value(|take| rx.recv_batch(8, take).unwrap()),
+        |rx| only_value(|take| rx.try_recv_batch(8, take).unwrap()),
         |rx| *rx.try_recv_ref().unwrap(),
         |rx| message_of(rx.recv_event().unwrap()),
         |rx| message_of(rx.try_recv_event().unwrap()),
@@ -37,6 +42,13 @@ fn single_messages_need_no_pass_in_any_form() {
             assert!(passes < COUNT / 32, "{passes} passes for form {form} of a {kind}");
         }
     }
+}
+
+/// Returns the value of a batch that has one message.
+fn only_value(batch: impl FnOnce(&mut dyn FnMut(Seq, u64)) -> usize) -> u64 {
+    let mut last = 0;
+    assert_eq!(batch(&mut |_, value| last = value), 1);
+    last
 }
 
 fn message_of(event: Event<u64>) -> u64 {
@@ -67,36 +79,37 @@ fn source_of_kind(
     }
 }
 
+/// Checks that the message of a rare source is received before the third one that a busy source sends after it.
+fn check_turns(
+    mut rare: impl FnMut(u64),
+    mut busy: impl FnMut(u64),
+    mut recv: impl FnMut() -> u64,
+) {
+    for round in 0..100 {
+        rare(1);
+        let mut sum = 0;
+        for _ in 0..3 {
+            busy(0);
+            sum += recv();
+        }
+        assert_eq!((sum, recv()), (1, 0), "in round {round}");
+    }
+}
+
 #[test]
 fn a_busy_broadcaster_hides_no_other() {
     let group = Engine::new().group();
     let (mut rx, mut busy, mut rare) =
         (group.subscribe(), group.broadcaster(), group.broadcaster());
-    for round in 0..100 {
-        rare.send(1).unwrap();
-        let mut sum = 0;
-        for _ in 0..3 {
-            busy.send(0).unwrap();
-            sum += rx.recv().unwrap().1;
-        }
-        assert_eq!(sum + rx.recv().unwrap().1 * 2, 1, "in round {round}");
-    }
+    check_turns(|it| rare.send(it).unwrap(), |it| busy.send(it).unwrap(), || rx.recv().unwrap().1);
 }
 
 #[test]
 fn a_busy_input_of_a_merge_hides_no_other() {
     let engine = Engine::new();
     let ((mut busy, first), (mut rare, second)) = (engine.channel(), engine.channel());
-    let mut merge = Merge::new([first, second]).unwrap();
-    for round in 0..100 {
-        rare.send(1).unwrap();
-        let mut sum = 0;
-        for _ in 0..3 {
-            busy.send(0).unwrap();
-            sum += merge.recv().unwrap().1;
-        }
-        assert_eq!(sum + merge.recv().unwrap().1 * 2, 1, "in round {round}");
-    }
+    let mut all = Merge::new([first, second]).unwrap();
+    check_turns(|it| rare.send(it).unwrap(), |it| busy.send(it).unwrap(), || all.recv().unwrap().1);
 }
 
 /// The steps of the first member fill the inbox of the second, which so never has to look at its own lane.
@@ -126,16 +139,9 @@ fn a_busy_input_of_a_merge_hides_none_that_needs_a_pass() {
     let mut out = engine.outbox();
     let to = out.add(&second.address()).unwrap();
     let _notice = engine.marker().prepare_notice(&second.address(), Notice::new(())).unwrap();
-    let mut merge = Merge::new([first, second]).unwrap();
-    for round in 0..10 {
-        out.send(to, 1).unwrap();
-        let mut sum = 0;
-        for _ in 0..3 {
-            busy.send(0).unwrap();
-            sum += merge.recv().unwrap().1;
-        }
-        assert_eq!((sum, merge.recv().unwrap().1), (1, 0), "in round {round}");
-    }
+    let mut all = Merge::new([first, second]).unwrap();
+    let rare = |it| out.send(to, it).unwrap();
+    check_turns(rare, |it| busy.send(it).unwrap(), || all.recv().unwrap().1);
 }
 
 #[test]

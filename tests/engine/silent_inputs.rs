@@ -11,6 +11,8 @@ fn silent_merge(engine: &Engine, inputs: usize) -> (Vec<Sender<usize>>, Merge<us
     let mut merge = Merge::new(receivers).unwrap();
     take_turns(&mut senders, &mut merge, 1000);
     assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
+    let streaming = senders.iter().filter(|tx| !parts::passes_fences(tx)).count();
+    assert!(streaming <= 3, "{streaming} of {inputs} senders do not ring");
     (senders, merge)
 }
 

@@ -115,16 +115,24 @@ fn the_watcher_numbers_unread_messages() {
             let waiter = thread::spawn(wait(&engine, FAR));
             let (tx, spinning) = engine.options().spin().channel().unwrap();
             let mut traffic = Traffic { engine: &engine, tx, rx: spinning };
-            traffic.run_until_watched();
 
-            // The pass of the first message clears the lane's flag.
-            unread.send_stamped(0).unwrap();
-            unread.send(1).unwrap();
-            let assigned = || {
+            let lag = || {
                 let stats = engine.stats();
                 stats.receivers.iter().find(|it| it.id == rx.address().id()).unwrap().lag
             };
-            until(|| traffic.run() < u64::MAX && assigned() == 2);
+            // If this thread is suspended for long, the watch ends, and that numbers the message. It tries again then.
+            until(|| {
+                traffic.run_until_watched();
+                // The pass of this message clears the lane's flag.
+                unread.send_stamped(0).unwrap();
+                let (before, is_armed) = (lag(), parts::is_armed(&unread));
+                unread.send(1).unwrap();
+                until(|| {
+                    traffic.run();
+                    lag() > before
+                });
+                !is_armed && parts::has_watcher(&engine)
+            });
             parts::poison(&engine);
             assert!(!waiter.join().unwrap());
         });

@@ -109,8 +109,8 @@ pub(crate) struct LaneReport {
     pub(crate) counts: LaneCounts,
     /// The same for all receivers of the lane.
     pub(crate) id: usize,
-    /// Whether the receiver blocks the sender if it is a whole lane behind.
-    pub(crate) blocks: bool,
+    /// How many slots the sender cannot use until the receiver reads on.
+    pub(crate) kept_slots: u64,
     pub(crate) stalls: u64,
     pub(crate) capacity: usize,
     pub(crate) outbox: Option<usize>,
@@ -119,11 +119,11 @@ pub(crate) struct LaneReport {
 
 impl ReceiverStats {
     pub(crate) fn add_lane(&mut self, lane: LaneReport) {
-        let LaneReport { counts, id, blocks, stalls, capacity, outbox, passed } = lane;
+        let LaneReport { counts, id, kept_slots, stalls, capacity, outbox, passed } = lane;
         let LaneCounts { sent, assigned, received } = counts;
         // The senders go on meanwhile, so the counts can disagree.
         let depth = sent.saturating_sub(received).min(capacity as u64);
-        let held_up = (blocks && depth >= capacity as u64).then_some(HeldUp::LaneFull);
+        let held_up = (kept_slots >= capacity as u64).then_some(HeldUp::LaneFull);
         self.received += received;
         self.stalls += stalls;
         self.depth += depth;

@@ -44,7 +44,7 @@
 //! itself has that number. The head does not move for messages that a removed subscriber loses, and a skipping one has
 //! a count of its own. So the number never falls.
 
-use crossbeam_utils::CachePadded;
+use std::mem::offset_of;
 
 use super::state::{LaneCounts, LaneState};
 use crate::engine::trace::LabelCell;
@@ -71,36 +71,38 @@ pub(crate) struct RemovalFlag {
 const SKIPS: u8 = 1;
 const REMOVED: u8 = 2;
 
-/// See the module's documentation.
+/// See the module's documentation. The first cache line has all that the subscriber needs to read a message.
+#[repr(C, align(64))]
 pub(crate) struct SubscriberCursor {
-    line: CachePadded<CursorLine>,
+    /// Written by the subscriber, once it has joined.
+    head: AtomicU64,
     removal: Arc<RemovalFlag>,
     /// The position of the subscriber's first message. Written once, by the dispatcher, before it hands out a run.
     start: AtomicU64,
+    skipping: Option<Skipping>,
     /// The position after the subscriber's last message, once that is known. Written by the dispatcher.
     end: AtomicU64,
+    /// Written by the thread that removes the subscriber.
+    revoked: AtomicBool,
     /// Names the subscriber in traces.
     pub(crate) receiver_label: LabelCell,
 }
 
-/// Written by the subscriber, except for `revoked` and the positions of `skipping`.
-struct CursorLine {
-    head: AtomicU64,
-    revoked: AtomicBool,
-    skipping: Option<Skipping>,
-}
+// Only `obeyed_to` lies beyond the first line.
+const _: () = assert!(offset_of!(SubscriberCursor, end) <= 64 + 8);
 
 #[derive(Default)]
+#[repr(C)]
 struct Skipping {
     /// The subscriber must not begin to read below this position. Written by the sender.
     skip_to: AtomicU64,
-    /// The sender has seen that the subscriber obeys a `skip_to` of this position. Only the sender uses it.
-    obeyed_to: AtomicU64,
     /// The subscriber reads nothing below this position either. Written by the dispatcher, and frees no slot.
     expired_to: AtomicU64,
     /// How many messages the subscriber has passed over, and how many it has received.
     skipped: AtomicU64,
     received: AtomicU64,
+    /// The sender has seen that the subscriber obeys a `skip_to` of this position. Only the sender uses it.
+    obeyed_to: AtomicU64,
 }
 
 impl Skipping {
@@ -131,11 +133,9 @@ impl SubscriberCursor {
         let skips = removal.skips;
         Arc::new(Self {
             removal,
-            line: CachePadded::new(CursorLine {
-                head: AtomicU64::new(JOINING),
-                revoked: AtomicBool::new(false),
-                skipping: skips.then(Skipping::default),
-            }),
+            head: AtomicU64::new(JOINING),
+            revoked: AtomicBool::new(false),
+            skipping: skips.then(Skipping::default),
             start: AtomicU64::new(UNKNOWN),
             end: AtomicU64::new(u64::MAX),
             receiver_label: LabelCell::default(),
@@ -151,7 +151,7 @@ impl SubscriberCursor {
         // By compare and exchange, since the subscriber may be gone already. Relaxed: messages that get their sequence
         // numbers from now on are published after it. A sender that has read the heads of their readers (Acquire) sees
         // it.
-        self.line.head.compare_exchange(JOINING, position, Relaxed, Relaxed).ok();
+        self.head.compare_exchange(JOINING, position, Relaxed, Relaxed).ok();
     }
 
     /// Ends the subscription: the subscriber gets no message from this position on.
@@ -163,7 +163,7 @@ impl SubscriberCursor {
     /// Has a skipping subscriber lose the messages below this position. See `inbox/skipping.rs`.
     pub(super) fn expire_below(&self, position: u64) {
         // Relaxed: a subscriber that misses it reads a message whose slot is still its own.
-        self.line.skipping.as_ref().inspect(|it| _ = it.expired_to.fetch_max(position, Relaxed));
+        self.skipping.as_ref().inspect(|it| _ = it.expired_to.fetch_max(position, Relaxed));
     }
 
     /// Whether the subscriber will begin no message below this position.
@@ -184,7 +184,7 @@ impl SubscriberCursor {
     #[inline]
     pub(crate) fn begin_read(&self, head: u64) -> bool {
         // Release: replaces the store of `advance`, with the same partner. The barrier orders it before what follows.
-        self.line.head.store(head | READING, ord!("tap.begin.publish", Release));
+        self.head.store(head | READING, ord!("tap.begin.publish", Release));
         // Pairs with the heavy barrier in `RemovalFlag::remove`: that thread's sender sees READING, or we see
         // `removed`.
         light!("tap.begin.light");
@@ -195,7 +195,7 @@ impl SubscriberCursor {
     /// Counts a message as received if the sender keeps it for a skipping subscriber, whose cursor says READING.
     #[cold]
     fn begin_if_kept(&self, position: u64) -> bool {
-        let Some(skipping) = self.line.skipping.as_ref().filter(|_| !self.is_removed()) else {
+        let Some(skipping) = self.skipping.as_ref().filter(|_| !self.is_removed()) else {
             return false;
         };
         // Pairs with the fence in `set_skip_to`: the sender sees READING, or we see `skip_to`.
@@ -211,33 +211,33 @@ impl SubscriberCursor {
     /// Whether the subscriber loses messages instead of applying backpressure.
     #[inline]
     pub(crate) fn skips(&self) -> bool {
-        self.line.skipping.is_some()
+        self.skipping.is_some()
     }
 
     /// Returns the position below which the subscriber has to skip. 0 unless it is a skipping one.
     #[inline]
     pub(super) fn lost_to(&self) -> u64 {
         // Relaxed: see `expire_below`.
-        let expired_to = self.line.skipping.as_ref().map_or(0, |it| it.expired_to.load(Relaxed));
+        let expired_to = self.skipping.as_ref().map_or(0, |it| it.expired_to.load(Relaxed));
         self.skip_to().max(expired_to)
     }
 
     #[inline]
     fn skip_to(&self) -> u64 {
         // Relaxed: the fences order it for a subscriber that reads, and the sender reads its own store.
-        self.line.skipping.as_ref().map_or(0, |it| it.skip_to.load(Relaxed))
+        self.skipping.as_ref().map_or(0, |it| it.skip_to.load(Relaxed))
     }
 
     /// Notes that the subscriber's next head lies behind so many messages that it has not read.
     pub(crate) fn add_skipped(&self, count: u64) {
         // Relaxed: only the subscriber uses it.
-        self.line.skipping.as_ref().inspect(|it| _ = it.skipped.fetch_add(count, Relaxed));
+        self.skipping.as_ref().inspect(|it| _ = it.skipped.fetch_add(count, Relaxed));
     }
 
     /// Returns how many messages the subscriber has received, if its head is here. For the subscriber.
     fn received_before(&self, head: u64) -> u64 {
         // Relaxed: see `add_skipped`.
-        let skipped = self.line.skipping.as_ref().map_or(0, |it| it.skipped.load(Relaxed));
+        let skipped = self.skipping.as_ref().map_or(0, |it| it.skipped.load(Relaxed));
         head.saturating_sub(self.start() + skipped)
     }
 
@@ -252,7 +252,7 @@ impl SubscriberCursor {
     #[inline]
     pub(crate) fn advance(&self, head: u64) {
         // Release: pairs with `needed_from`: the messages were read before the sender drops them.
-        self.line.head.store(head, ord!("tap.head.publish", Release));
+        self.head.store(head, ord!("tap.head.publish", Release));
     }
 
     /// Notes that the subscriber has read its last message, before `head`.
@@ -267,7 +267,7 @@ impl SubscriberCursor {
 
     fn finish_with(&self, received: u64) {
         // By swap, since the dispatcher may be in `join_at`. Release: pairs with `needed_from`.
-        self.line.head.swap(DONE | received, ord!("tap.head.finish", Release));
+        self.head.swap(DONE | received, ord!("tap.head.finish", Release));
     }
 
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
@@ -282,21 +282,21 @@ impl SubscriberCursor {
     fn kept_from(&self) -> Option<u64> {
         // A subscriber says READING for a moment before it finds that it has to skip.
         // Relaxed: the sender's own store.
-        let obeyed_to = self.line.skipping.as_ref().map_or(0, |it| it.obeyed_to.load(Relaxed));
+        let obeyed_to = self.skipping.as_ref().map_or(0, |it| it.obeyed_to.load(Relaxed));
         self.needed_beyond(self.skip_to()).map(|position| position.max(obeyed_to))
     }
 
     /// Returns the position from which on the subscriber keeps the slots, even if it is told to skip.
     fn pinned_from(&self) -> Option<u64> {
         // Relaxed: a slot is freed only after `needed_beyond`. A subscriber that stops reading wakes the sender.
-        let is_at_rest = || self.line.head.load(Relaxed) & DONE == 0;
+        let is_at_rest = || self.head.load(Relaxed) & DONE == 0;
         if self.skips() && is_at_rest() { None } else { self.needed_from() }
     }
 
     /// Has a skipping subscriber go on at `skip_to`, if it still needs the `oldest` message. True if it does.
     fn skip_if_behind(&self, oldest: u64, skip_to: u64) -> bool {
         let is_behind = || self.kept_from().is_some_and(|kept_from| kept_from <= oldest);
-        let Some(skipping) = self.line.skipping.as_ref().filter(|_| is_behind()) else {
+        let Some(skipping) = self.skipping.as_ref().filter(|_| is_behind()) else {
             return false;
         };
         // First the one slot. If the subscriber begins to read it at this moment, the send can fail. That must not cost
@@ -315,9 +315,9 @@ impl SubscriberCursor {
     #[inline(always)]
     fn needed_beyond(&self, skip_to: u64) -> Option<u64> {
         // Acquire: pairs with `revoke`: the head that is read next is not older than the barrier.
-        let revoked = self.line.revoked.load(ord!("tap.revoked.read", Acquire));
+        let revoked = self.revoked.load(ord!("tap.revoked.read", Acquire));
         // Acquire: pairs with `advance` and `finish`.
-        match self.line.head.load(ord!("tap.head.read", Acquire)) {
+        match self.head.load(ord!("tap.head.read", Acquire)) {
             head if head & DONE == DONE => None,
             JOINING => Some(0),
             head if head & READING != 0 => Some(head & !READING),
@@ -330,7 +330,7 @@ impl SubscriberCursor {
     /// Whether the dispatcher has yet to add the subscriber. It never will if it has forgotten the lane.
     pub(crate) fn is_joining(&self) -> bool {
         // Relaxed: no other data depends on it.
-        self.line.head.load(Relaxed) == JOINING
+        self.head.load(Relaxed) == JOINING
     }
 
     /// Returns the position after the subscriber's last message, or the highest one while it is a member.
@@ -351,14 +351,22 @@ impl SubscriberCursor {
     /// Tells the sender that the member [was removed](RemovalFlag::remove).
     pub(crate) fn revoke(&self) {
         // Release: pairs with `needed_from`.
-        self.line.revoked.store(true, ord!("tap.revoked.publish", Release));
+        self.revoked.store(true, ord!("tap.revoked.publish", Release));
     }
 
     // ── reports ────────────────────────────────────────────────────────────────────────────────────────────
 
     /// Whether the subscriber blocks the sender if it is a whole lane behind. A skipping one does only while it reads.
-    pub(crate) fn applies_backpressure(&self) -> bool {
+    fn applies_backpressure(&self) -> bool {
         self.pinned_from().is_some()
+    }
+
+    /// Returns how many slots the sender cannot use until the subscriber reads on. If the subscriber has left, not all
+    /// of these messages are for it.
+    pub(crate) fn kept_slots(&self, lane: &LaneState) -> u64 {
+        // The tail first, so that the result is never too high.
+        let (tail, is_joining) = (lane.published().0, self.is_joining());
+        self.pinned_from().filter(|_| !is_joining).map_or(0, |head| tail.saturating_sub(head))
     }
 
     /// Returns the counts of the lane as far as they concern this subscriber, as of some moment during the call.
@@ -368,7 +376,7 @@ impl SubscriberCursor {
         // Relaxed: a report.
         let (end, removed) = (self.end.load(Relaxed), self.is_removed());
         // Relaxed: a report.
-        let head = match self.line.head.load(Relaxed) {
+        let head = match self.head.load(Relaxed) {
             JOINING => return LaneCounts { sent: 0, assigned: 0, received: 0 },
             head if head & DONE == DONE => {
                 let received = head & !DONE;
@@ -376,7 +384,7 @@ impl SubscriberCursor {
             }
             head => head & !READING,
         };
-        let received = match &self.line.skipping {
+        let received = match &self.skipping {
             // Relaxed: a report.
             Some(skipping) => skipping.received.load(Relaxed),
             None => head.saturating_sub(start),

@@ -4,7 +4,7 @@
 //! of that looks once more. A batch that had nothing at hand has looked already.
 
 use super::event_reader::EventReader;
-use super::forms::{CallPhase, Reader};
+use super::forms::{CallPhase, Next, Reader};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Caller;
 use crate::sync::Local;
@@ -20,7 +20,7 @@ impl<T: Send + 'static> EventReader<T> {
         let mut taken = 0;
         loop {
             taken += self.lend_at_hand(max - taken, &mut f);
-            if taken == max || self.runs.has_looked || !self.find_later(caller) {
+            if taken == max || !self.find_more(caller) {
                 return taken;
             }
         }
@@ -51,7 +51,8 @@ impl<T: Send + 'static> EventReader<T> {
         taken
     }
 
-    /// Takes up to `max` messages: those at hand and, unless the call has looked for them, those sent since.
+    /// Takes up to `max` messages: those at hand and, unless the call has looked for them, those sent since. The caller
+    /// has found the first one.
     pub(super) fn take_batch(
         &mut self,
         max: usize,
@@ -61,7 +62,7 @@ impl<T: Send + 'static> EventReader<T> {
         let mut taken = 0;
         loop {
             taken += self.take_batch_up_to(max - taken, u64::MAX, &mut f);
-            if taken == max || self.runs.has_looked || !self.find_later(caller) {
+            if taken == max || !self.find_more(caller) {
                 return taken;
             }
         }
@@ -80,6 +81,18 @@ impl<T: Send + 'static> EventReader<T> {
         }
     }
 
+    /// Finds a message behind a gap, or one that was sent since those at hand, which were taken.
+    #[inline(always)]
+    fn find_more(&mut self, caller: Caller) -> bool {
+        self.has_gap() && self.find_message_past_gaps()
+            || !self.runs.has_looked && self.find_later(caller)
+    }
+
+    #[inline(never)]
+    fn find_message_past_gaps(&mut self) -> bool {
+        self.find_past_gaps() == Some(Next::Message)
+    }
+
     /// Looks, once, for messages that were sent since those at hand, which were taken.
     #[cold]
     #[inline(never)]
@@ -89,18 +102,23 @@ impl<T: Send + 'static> EventReader<T> {
             return false;
         }
         self.shard.pass_for(caller, || self.needs_pass());
-        self.find_run()
+        self.find_message_past_gaps()
     }
 
-    /// Takes up to `max` messages with sequence numbers up to `until`. Each is handled when `f` has returned.
+    /// Takes up to `max` messages with sequence numbers up to `until`. The caller has found the first one. Each is
+    /// handled when `f` has returned.
     pub(super) fn take_batch_up_to(
         &mut self,
         max: usize,
         until: u64,
         mut f: impl FnMut(Seq, T),
     ) -> usize {
-        let mut taken = 0;
-        while taken < max && self.find_run_of_batch() && self.runs.seq_at_hand() <= Some(until) {
+        debug_assert!(self.runs.has_more(), "the caller has found a message");
+        let (mut taken, mut is_found) = (0, true);
+        while taken < max
+            && (std::mem::take(&mut is_found) || self.find_run_of_batch())
+            && self.runs.seq_at_hand() <= Some(until)
+        {
             // A chunk takes longer to prepare than a single message takes in all.
             if self.runs.has_one_left() {
                 let Some((seq, value)) = self.take_from_run() else { continue };

@@ -11,7 +11,7 @@ impl<T: Send + 'static> Receiver<T> {
     /// Waits until the clock has reached `seq`, and passes every message up to `seq` to `f`. Returns how many.
     ///
     /// Messages above `seq` stay. The receiver's [progress](Self::progress) moves meanwhile, and has reached `seq` in
-    /// the end.
+    /// the end. That of a [stage](Self::stage) moves only as far as the stage has declared.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -65,11 +65,11 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn catch_up(&mut self, seq: Seq, mut f: impl FnMut(Seq, T)) -> Result<usize, RecvError> {
         let mut taken = 0;
         loop {
-            taken += self.events.take_batch_up_to(usize::MAX, seq.get(), &mut f);
             match self.wait_to_catch_up(seq)? {
                 Next::Clock(_) => break,
                 next => next.expect_message()?,
             }
+            taken += self.events.take_batch_up_to(usize::MAX, seq.get(), &mut f);
         }
         if seq > self.events.last_seq() {
             self.events.begin_quiet(seq);

@@ -4,7 +4,8 @@
 //!   leave the lanes ─▶ heavy barrier ─▶ count the unread messages ─▶ wake blocked senders ─▶ drop the unread messages
 //! ```
 //!
-//! Before that, a receiver that is a [stage](super::progress) finds out whether it ends early.
+//! Before that, a receiver that is a [stage](super::progress) finds out whether it ends early. One that has only the
+//! lanes of groups drops no message, and needs no barrier.
 //!
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
@@ -87,18 +88,20 @@ fn leave(
             None => lane.state().set_receiver_gone(),
         }
     }
-    // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
-    // And with the heavy barrier of a broadcaster that is full: it sees the finished cursor, or is woken below.
-    heavy!("receiver.leave.heavy");
+    let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
+    if own_lanes().next().is_some() {
+        // Pairs with the light barrier of every sender: the sender sees RECEIVER_GONE, or the drain sees its message.
+        heavy!("receiver.leave.heavy");
+    }
 
     // Before any destructor runs: a thread that closes the engine meanwhile has to count these messages, and must not
     // wait for them.
-    let own_lanes = || incoming.iter().filter(|incoming| incoming.cursor.is_none());
     let expected = discarded + own_lanes().map(depth).sum::<u64>();
     shard.add_discarding(expected);
     endpoint.set_discards_counted();
     for IncomingLane { lane, .. } in &incoming {
-        // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender.
+        // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender. The
+        // parker's cell orders this: a broadcaster that registers there later sees the finished cursor.
         lane.state().parker().wake();
     }
     if let Some(dependencies) = dependencies {

@@ -106,6 +106,7 @@ impl<T: Send + 'static> EventReader<T> {
     }
 
     /// Whether a gap comes next, as of the last look.
+    #[inline]
     pub(super) fn has_gap(&self) -> bool {
         self.runs.has_gap() && self.last_notice.is_none()
     }

@@ -169,7 +169,7 @@ impl<T: Send + 'static> Receiver<T> {
     #[inline(never)]
     fn poll_other_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { waiter, events, .. } = self;
-        if events.runs.has_more() || waiter.budget.is_spent() {
+        if events.runs.has_more() || !events.runs.is_one_by_one() || waiter.budget.is_spent() {
             self.poll_any(cx)
         } else if events.runs.has_other_rung() {
             self.poll_other_single(cx)

@@ -372,7 +372,8 @@ impl<T: Send + 'static> Broadcaster<T> {
 
     /// Returns the member that has received least from this broadcaster, or `None` if there is no member.
     ///
-    /// Among equals, it returns a member that blocks the broadcaster, and not a skipping one.
+    /// A member that has left counts until it has read its last message. Among equals, the call returns a member that
+    /// blocks the broadcaster, and not a skipping one.
     ///
     /// A member that is [behind](Slowest::behind) by 0 messages is not slow. Messages of clones do not count. So when
     /// [`send_timeout`](Self::send_timeout) has run out of time, ask the broadcaster that was sending.

@@ -72,8 +72,8 @@ impl<T: Send + 'static> Group<T> {
     /// Creates a member that loses its oldest broadcasts when it falls behind, instead of applying backpressure.
     ///
     /// When a broadcaster needs a slot that only skipping members hold, the member keeps at least the newest half of
-    /// that lane. Of the lanes that have ended, or that it has left, it keeps the newest messages: one lane's capacity
-    /// in all. It loses no other message.
+    /// that lane. That also holds for a lane that it has left. Of all lanes that have ended, or that it has left, it
+    /// keeps at most one lane's capacity: the newest messages. It loses no other message.
     ///
     /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
     /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)

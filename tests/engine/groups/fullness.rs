@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use mainspring::{Engine, HeldUp, Receiver, Sender, TryRecvError};
+use mainspring::{Engine, HeldUp, Receiver, ReceiverStats, Sender, TryRecvError, TrySendError};
 
 use super::{numbered, take};
 use crate::support::executors::stall;
@@ -212,4 +212,29 @@ fn the_report_names_the_member_that_blocks_a_broadcaster() {
     take(&mut slow);
     assert_eq!(held(), free);
     assert!(all.try_send(8).is_ok());
+}
+
+#[test]
+fn the_statistics_name_a_member_that_has_left_and_blocks_a_lane() {
+    let engine = Engine::builder().capacity(4).build().unwrap();
+    let group = engine.group();
+    let (mut former, mut other, mut all) =
+        (group.subscribe(), group.subscribe(), group.broadcaster());
+    all.send_stamped(0).unwrap();
+    assert!(group.leave(&former.address()));
+    let causes = || {
+        let cause = |it: &ReceiverStats| it.lanes.first().and_then(|it| it.held_up.zip(it.held_by));
+        Vec::from_iter(engine.stats().receivers.iter().map(cause))
+    };
+
+    for value in 1..4 {
+        assert_eq!(causes(), [None, None]);
+        other.recv().unwrap();
+        all.send(value).unwrap();
+    }
+    assert_eq!(all.try_send(4), Err(TrySendError::Full(4)));
+    assert_eq!(causes(), [Some((HeldUp::LaneFull, 0)), Some((HeldUp::Behind, 0))]);
+
+    former.recv().unwrap();
+    assert_eq!(causes(), [None, None]);
 }

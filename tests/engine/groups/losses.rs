@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mainspring::{Engine, Event, Group, Receiver, Skipped};
+use mainspring::{Engine, Event, Group, Merge, Receiver, Skipped};
 
 use super::take;
 use crate::support::{by_hand_with, repeats};
@@ -175,5 +175,26 @@ fn each_broadcast_is_received_or_reported_in_a_gap() {
         while read(&mut chart, &mut received) {}
         assert_eq!(received.len() - before, len, "seed {seed}");
         assert_eq!((received.len() as u64 + lost, chart.missed()), (sent, lost), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_batch_goes_on_behind_a_gap() {
+    type Batch = fn(Receiver<u64>, &mut dyn FnMut(u64)) -> usize;
+    let batches: [Batch; 3] = [
+        |mut rx, f| rx.try_recv_batch(99, |_, value| f(value)).unwrap(),
+        |mut rx, f| rx.recv_batch_ref(99, |_, value| f(*value)).unwrap(),
+        |rx, f| Merge::from(rx).recv_batch(99, |_, value| f(value)).unwrap(),
+    ];
+    for batch in batches {
+        let group = group_of(&Engine::new(), 4);
+        let (rx, mut rare, mut busy) =
+            (group.subscribe_skipping(), group.broadcaster(), group.broadcaster());
+        rare.send_stamped(100).unwrap();
+        (0..5).for_each(|value| _ = busy.send_stamped(value).unwrap());
+
+        let mut values = Vec::new();
+        assert_eq!(batch(rx, &mut |value| values.push(value)), 4);
+        assert_eq!(values, [100, 2, 3, 4]);
     }
 }

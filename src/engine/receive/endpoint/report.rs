@@ -98,10 +98,12 @@ impl AnyReceiver for Endpoint {
         };
         for (_, incoming) in &state.lanes {
             let lane = &incoming.lane;
+            let counts = incoming.counts();
+            let of_member = incoming.cursor.as_ref().map(|it| it.kept_slots(lane.state()));
             stats.add_lane(LaneReport {
-                counts: incoming.counts(),
+                counts,
                 id: Arc::as_ptr(lane.state()).addr(),
-                blocks: incoming.cursor.as_ref().is_none_or(|cursor| cursor.applies_backpressure()),
+                kept_slots: of_member.unwrap_or_else(|| counts.depth()),
                 stalls: lane.state().stalls.get(),
                 capacity: lane.capacity(),
                 outbox: lane.target_log().and_then(|log| outbox_index(log)),

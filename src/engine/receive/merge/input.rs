@@ -74,7 +74,8 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Takes the notice that [`peek`](Self::peek) has found.
     fn take_notice(&mut self) -> Option<(Seq, Notice)>;
 
-    /// Passes up to `max` messages with sequence numbers up to `until` to `f`. Returns how many.
+    /// Passes up to `max` messages with sequence numbers up to `until` to `f`, beginning with the one that
+    /// [`peek`](Self::peek) has found. Returns how many.
     fn take_batch(&mut self, max: usize, until: u64, f: &mut dyn FnMut(Seq, M)) -> usize;
 
     /// Up to where the receiver has received everything that `clock` covers. The clock was read before the call.

@@ -309,10 +309,13 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Finds whether a message may be taken. Has the new messages of one input numbered, unless one has something.
-    pub(super) fn look(&mut self, shard: &Shard) -> Look {
+    /// `last_seq` is the number of the last event that the merge has returned.
+    pub(super) fn look(&mut self, shard: &Shard, last_seq: Seq) -> Look {
         if self.heads.is_empty() && !self.current.is_some_and(|it| self.inputs[it].input.has_more())
         {
             self.take_rung();
+            // The round is over, so no peek can find the next message.
+            self.idle.extend(self.current.take_if(|_| last_seq.get() >= self.until));
             // The input that was read last comes last, so that a busy one hides no other.
             let Self { inputs, idle, current, .. } = self;
             let mut looks = idle.iter().chain(&*current).map(|&index| inputs[index].input.look());

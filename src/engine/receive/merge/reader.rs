@@ -83,7 +83,7 @@ impl<M: 'static> MergeReader<M> {
     fn take_selected(&mut self, max: usize, mut f: impl FnMut(Seq, M)) -> usize {
         let Self { shard: Some(shard), inputs, last_seq, .. } = self else { return 0 };
         let mut taken = 0;
-        while taken < max && inputs.select(shard) == Selection::Ready {
+        while taken < max && inputs.select_past_gaps(shard) == Selection::Ready {
             let more = inputs.take_batch(max - taken, &mut |seq, value| {
                 *last_seq = seq.max(*last_seq);
                 f(seq, value);
@@ -107,7 +107,7 @@ impl<M: 'static> Reader for MergeReader<M> {
     type Message = M;
 
     fn look(&mut self) -> Look {
-        self.shard.as_ref().map_or(Look::Nothing, |shard| self.inputs.look(shard))
+        self.shard.as_ref().map_or(Look::Nothing, |shard| self.inputs.look(shard, self.last_seq))
     }
 
     #[inline]

@@ -196,6 +196,12 @@ impl ProgressCell {
         self.raise_reported(self.removed_at().map_or(now, |removed_at| now.min(removed_at)))
     }
 
+    /// How far the receiver has come at least, whatever the clock.
+    #[inline]
+    pub(super) fn published(&self) -> u64 {
+        self.current(0, u64::MAX)
+    }
+
     /// For statistics, with timestamps: the sequence number of the oldest message that the receiver was given and has
     /// not handled. A little too low if the receiver moves meanwhile, or is within a batch.
     pub(crate) fn oldest_unhandled(&self, inbox: &Inbox) -> Option<u64> {

@@ -335,7 +335,7 @@ impl Dependencies {
     pub(crate) fn cap_clock(&mut self, clock: u64) -> u64 {
         let Some(ahead) = &self.ahead else { return clock };
         if clock > self.limit {
-            self.limit = ahead.now().get();
+            self.limit = ahead.read_up_to(clock);
         }
         if clock > self.limit {
             self.blocked_at = self.blocked_at.max(clock);

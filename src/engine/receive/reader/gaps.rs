@@ -19,8 +19,8 @@ pub(super) struct Gap {
 }
 
 impl Gap {
-    pub(super) fn new() -> Box<Self> {
-        Box::new(Self { lost: Lost::default(), spare: Arc::new(Skipped { count: 0 }) })
+    pub(super) fn new() -> Self {
+        Self { lost: Lost::default(), spare: Arc::new(Skipped { count: 0 }) }
     }
 }
 

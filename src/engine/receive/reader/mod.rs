@@ -85,7 +85,7 @@ pub(super) struct RunReader<T> {
     /// The highest number that the receiver has read as handed out.
     handed_out: u64,
     /// None unless the receiver is a skipping member.
-    gap: Option<Box<Gap>>,
+    gap: Option<Gap>,
 }
 
 enum NextNotice {

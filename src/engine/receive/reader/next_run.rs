@@ -108,8 +108,10 @@ impl<T: Send + 'static> RunReader<T> {
     }
 
     /// Whether the notice that comes next is a gap.
+    #[inline]
     pub(in crate::engine::receive) fn has_gap(&self) -> bool {
-        self.notice.as_ref().is_some_and(|(_, notice)| notice.missed().is_some())
+        self.has_notice()
+            && self.notice.as_ref().is_some_and(|(_, notice)| notice.missed().is_some())
     }
 
     /// Takes the notice that comes next.
