@@ -1,7 +1,7 @@
 //! An engine is closed while its ends are at work; and the queue of a shared sender, which other threads move on.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use loom::thread;
@@ -16,6 +16,7 @@ models! {
     a_send_beside_a_close_is_counted_or_refused, 2, 500;
     a_later_send_beside_a_close_is_counted_or_refused, 2, 500;
     a_close_with_time_leaves_nothing, 1, 500;
+    a_received_message_does_not_come_back, 0, 50;
     a_send_beside_a_close_and_a_leaving_receiver, 1, 500;
     a_mark_beside_a_close_has_a_number_or_never_will, 2, 20;
     a_fence_beside_a_close_returns_unsent_messages, 1, 100;
@@ -95,6 +96,45 @@ fn a_close_with_time_leaves_nothing() {
     let (sent, tx) = author.join().unwrap();
     assert_eq!(receiver.join().unwrap(), usize::from(sent));
     drop(tx);
+}
+
+/// A sender sees that a close has begun, and goes on only when its message is received and the engine is closed.
+///
+/// The hook keeps the sender in its call. Its flags are not loom's, so they order nothing.
+fn a_received_message_does_not_come_back() {
+    let [holds_next, is_closed] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+    let (holds, may_go_on) = (holds_next.clone(), is_closed.clone());
+    let hook = move || {
+        let is_held = holds.swap(false, Ordering::Relaxed);
+        while is_held && !may_go_on.load(Ordering::Relaxed) {
+            thread::yield_now();
+        }
+    };
+    let engine = Engine::builder().capacity(2).drive(Drive::manual(hook)).build().unwrap();
+    let ((mut tx, mut rx), (mut early, mut slow)) = (engine.channel(), engine.channel());
+    // The close waits for this message.
+    early.send(0).unwrap();
+    engine.run_until_idle();
+
+    let author = thread::spawn(move || {
+        holds_next.store(true, Ordering::Relaxed);
+        (tx.send(1).is_ok(), tx)
+    });
+    let driver = engine.clone();
+    let receiver = thread::spawn(move || {
+        while rx.try_recv().is_err() {
+            driver.pass();
+            thread::yield_now();
+        }
+        slow.try_recv().unwrap();
+        // This wakes the thread that closes.
+        drop(slow);
+        (driver, rx)
+    });
+    assert!(engine.close(LONG).is_clean());
+    is_closed.store(true, Ordering::Relaxed);
+    assert!(author.join().unwrap().0);
+    receiver.join().unwrap();
 }
 
 fn a_send_beside_a_close_and_a_leaving_receiver() {
