@@ -21,7 +21,7 @@ models! {
     a_poll_finds_what_the_clock_covers, 3, 50;
     a_poll_finds_what_the_length_counts, 3, 10;
     rings_last_while_a_stream_is_parked, 2, 500;
-    a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
+    a_task_wakes_for_an_idle_lane_that_does_not_ring, 2, 1000;
     a_waiter_learns_of_a_lane_that_lists_itself, 2, 80;
     a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
     a_waiter_learns_of_a_first_message, 2, 50;
@@ -87,7 +87,7 @@ fn a_poll_finds_a_lane_that_has_ended() {
 fn a_poll_finds_what_the_clock_covers() {
     must_reach(&["covered"]);
     let engine = engine(2, 2);
-    let ([_first, mut tx], mut rx) = known_lanes(&engine);
+    let ([_first, mut tx, _current], mut rx) = known_lanes(&engine);
     let (clock, before) = (engine.clock(), engine.clock().now());
     let receiver = thread::spawn(move || {
         if clock.now() > before {
@@ -104,7 +104,7 @@ fn a_poll_finds_what_the_clock_covers() {
 
 /// The receiver counts a message whose sender has not rung yet.
 fn a_poll_finds_what_the_length_counts() {
-    let ([_first, mut tx], mut rx) = known_lanes(&engine(2, 2));
+    let ([_first, mut tx, _current], mut rx) = known_lanes(&engine(2, 2));
     let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
     if !rx.is_empty() {
         assert_eq!(rx.try_recv().unwrap().1, 1);
@@ -149,13 +149,19 @@ fn silent_channel() -> (Engine, Sender<u64>, Receiver<u64>) {
     (engine, tx, rx)
 }
 
-/// The receiver's pass can come between the message and the lane's bit in the ready set.
+/// The receiver finds its shard held. The pass that it requests can come between the message and the lane's bit in the
+/// ready set.
 fn a_task_wakes_for_an_idle_lane_that_does_not_ring() {
     must_reach(&["slept"]);
     let (_engine, mut tx, mut rx) = silent_channel();
-    let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
-    tx.send(1).unwrap();
+    let (sender, receiver) = hold_shard(&rx.address(), || {
+        let sender = thread::spawn(move || (tx.send(1).unwrap(), tx));
+        let receiver = thread::spawn(move || (block_on(rx.recv_async()).unwrap().1, rx));
+        thread::yield_now();
+        (sender, receiver)
+    });
     assert_eq!(receiver.join().unwrap().0, 1);
+    drop(sender.join().unwrap());
 }
 
 /// The receiver does not read, and the sender runs a pass only if it sees the waiter.
@@ -195,7 +201,7 @@ fn a_waiter_learns_of_a_first_message() {
 /// The receiver claims the number without a pass, and would need no run for the message. The sender has parked while a
 /// third thread held the shard, and that thread has yet to run the requested pass.
 fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
-    let ([_first, mut tx], mut rx) = known_lanes(&engine(2, 2));
+    let ([mut tx, _current], mut rx) = known_lanes(&engine(2, 2));
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
     let (sender, receiver) = hold_shard(&rx.address(), || {
         let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));

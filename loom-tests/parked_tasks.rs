@@ -51,6 +51,8 @@ fn may_nap(engine: &Engine) -> (Sender<u64>, Sender<u64>, Receiver<u64>) {
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());
     tx1.send(0).unwrap();
     assert_eq!(rx.try_recv().unwrap().1, 0);
+    // This forgets an old bit of the second lane, which would send the next poll to the runner.
+    assert!(rx.try_recv().is_err());
     (tx1, tx2, rx)
 }
 

@@ -1,6 +1,7 @@
 //! A step: a receiver numbers the messages of a broadcaster or an outbox without a pass, also for other receivers.
 
 use loom::thread;
+use mainspring::parts::hold_shard;
 use mainspring::{Broadcaster, Engine, Event, Group, Notice, Receiver, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -12,7 +13,7 @@ models! {
     a_step_wakes_a_broadcaster_that_waits_to_skip, 2, 1000;
     a_step_ends_a_wait_for_the_clock, 2, 200;
     o5_beside_a_step, 2, 100;
-    a_step_does_not_pass_a_join, 2, 1000;
+    a_step_does_not_pass_a_join, 2, 10;
     a_step_does_not_pass_a_mark, 2, 500;
     a_step_keeps_the_order_of_an_outbox, 2, 1000;
 }
@@ -97,18 +98,20 @@ fn o5_beside_a_step() {
     note_steps(&engine);
 }
 
-/// The first member looks twice: so it can hold the shard during the join, which then only requests its pass.
+/// The join finds the shard held, and only requests its pass. The first member can take the shard before that pass.
 fn a_step_does_not_pass_a_join() {
     let (engine, group, mut all, [mut first]) = scene();
-    let joining = thread::spawn(move || {
-        all.send(2).unwrap();
+    let (mut new, receiving) = hold_shard(&first.address(), || {
         let new = group.subscribe();
-        all.send(3).unwrap();
-        (new, all)
+        all.send(2).unwrap();
+        (new, thread::spawn(move || (first.try_recv(), first)))
     });
-    (0..2).for_each(|_| _ = first.try_recv());
-    let (mut new, _all) = joining.join().unwrap();
-    assert_eq!(new.try_recv(), Ok(message(3)));
+    let (received, mut first) = receiving.join().unwrap();
+    assert_eq!((received, new.try_recv()), (Ok(message(2)), Ok(message(2))));
+
+    // After the join, steps are allowed again.
+    all.send(3).unwrap();
+    assert_eq!((first.try_recv(), new.try_recv()), (Ok(message(3)), Ok(message(3))));
     note_steps(&engine);
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use mainspring::{Engine, Event, Merge, Notice, Receiver, RecvTimeoutError, Sender, parts};
 use parking_lot::Mutex;
 
+use crate::support::executors::{block_on, counter, poll_until_asleep};
 use crate::support::{by_hand, repeats, seq, to_the_end};
 
 #[derive(Default)]
@@ -188,6 +189,35 @@ fn a_poll_is_woken_when_its_shard_is_released() {
         });
         assert_eq!(wake_ups.0.load(SeqCst), 1);
         assert_eq!(receiving.poll(&mut Context::from_waker(&waker)), Poll::Ready(Ok((seq(2), 1))));
+    });
+}
+
+/// The notice is there, but a broadcast has a lower number, and only a pass can hand that out.
+#[test]
+fn a_task_parks_behind_a_notice_that_it_cannot_take_yet() {
+    to_the_end(|| {
+        let engine = Engine::new();
+        let ((mut tx, mut rx), group) = (used_channel(&engine), engine.group());
+        group.join(&rx.address()).unwrap();
+        let (address, mut all) = (rx.address(), group.broadcaster());
+        all.send(1).unwrap();
+        rx.recv().unwrap();
+        tx.send(2).unwrap();
+        rx.recv().unwrap();
+        all.send(3).unwrap();
+        parts::sweep(&engine);
+
+        let mut receiving = pin!(rx.recv_async());
+        while_held(&address, || {
+            drop(engine.notify(&address, Notice::new(())).unwrap());
+            // The second waker makes the task look again.
+            for _ in 0..2 {
+                let (waker, wakes) = counter();
+                poll_until_asleep(&mut receiving, &waker);
+                assert!(wakes.count() <= 1, "the task keeps waking itself");
+            }
+        });
+        assert_eq!(block_on(receiving), Ok((seq(4), 3)));
     });
 }
 
