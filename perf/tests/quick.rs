@@ -167,7 +167,8 @@ fn record_of(args: &[&str]) -> Vec<serde_json::Value> {
     command.args(args).env("PERF_STORE", folder.path()).env("PERF_SECONDS", "0");
     let output = command.output().expect("perf runs");
     assert!(output.status.success(), "{output:?}");
-    let text = std::fs::read_to_string(folder.path().join(format!("{}.jsonl", args[0])));
+    let part = if args[0] == "mechanisms" { "ablation" } else { args[0] };
+    let text = std::fs::read_to_string(folder.path().join(format!("{part}.jsonl")));
     let lines = text.expect("a record");
     let lines: Vec<serde_json::Value> = lines.lines().map(|it| it.parse().expect("JSON")).collect();
     assert_eq!(lines[0]["rounds"], 1, "the time is over after the first round");
