@@ -133,13 +133,15 @@ fn a_slow_continuation_holds_up_only_others() {
         let engine = Engine::new();
         let (mut go, mut gone) = engine.channel();
         let second = Arc::new(AtomicU64::new(0));
-        let marker = engine.marker();
+        let (marker, (begin, begun)) = (engine.marker(), std::sync::mpsc::channel());
         let slow = thread::spawn(move || {
             drop(marker.submit_then(move |_| {
+                begin.send(()).unwrap();
                 assert_eq!(gone.recv().unwrap().1, "go");
             }));
         });
-        until(|| engine.clock().now() >= seq(1));
+        // Until it has begun, the next thread that submits a mark can run it.
+        begun.recv().unwrap();
         let ran = second.clone();
         drop(engine.marker().submit_then(move |outcome| {
             ran.store(outcome.unwrap().get(), SeqCst);
