@@ -13,7 +13,7 @@ models! {
     a_step_wakes_a_broadcaster_that_waits_to_skip, 2, 1000;
     a_step_ends_a_wait_for_the_clock, 2, 200;
     o5_beside_a_step, 2, 100;
-    a_step_does_not_pass_a_join, 2, 10;
+    a_step_does_not_pass_a_join, 4, 1000;
     a_step_does_not_pass_a_mark, 2, 500;
     a_step_keeps_the_order_of_an_outbox, 2, 1000;
 }
