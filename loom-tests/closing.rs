@@ -18,7 +18,7 @@ models! {
     the_end_of_a_sender_hides_no_message, 2, 500;
     a_clone_that_joins_keeps_the_receiver_open, 2, 2_000;
     a_poisoned_engine_wakes_all_threads, 3, 50;
-    a_closing_receiver_and_a_joining_sender_agree, 3, 1000;
+    a_closing_receiver_and_a_joining_sender_agree, 4, 1000;
 }
 
 /// Counts its drops.

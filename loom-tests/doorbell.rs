@@ -17,7 +17,7 @@ models! {
     a_poll_finds_a_lane_that_has_rung, 3, 5;
     a_poll_finds_a_lane_with_a_high_key, 3, 5;
     a_poll_finds_a_message_from_before_the_rings, 2, 50;
-    a_poll_finds_a_lane_that_has_ended, 2, 200;
+    a_poll_finds_a_lane_that_has_ended, 4, 200;
     a_poll_finds_what_the_clock_covers, 3, 50;
     a_poll_finds_what_the_length_counts, 3, 10;
     rings_last_while_a_stream_is_parked, 2, 500;

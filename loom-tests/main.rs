@@ -51,15 +51,21 @@ mod joins;
 #[path = "../tests/support/journal.rs"]
 mod journal;
 #[cfg(loom)]
+mod lock_free;
+#[cfg(loom)]
 mod marks;
 #[cfg(loom)]
 mod merge;
 #[cfg(loom)]
 mod overflow;
 #[cfg(loom)]
+mod own_numbers;
+#[cfg(loom)]
 mod parked_tasks;
 #[cfg(loom)]
 mod parts;
+#[cfg(loom)]
+mod posts;
 #[cfg(loom)]
 mod progress;
 #[cfg(loom)]
@@ -97,7 +103,10 @@ fn main() -> std::process::ExitCode {
         promises::MODELS,
         shards::MODELS,
         reservations::MODELS,
+        own_numbers::MODELS,
+        posts::MODELS,
         isolation::MODELS,
+        lock_free::MODELS,
         fast_path::MODELS,
         doorbell::MODELS,
         idle_lanes::MODELS,

@@ -6,6 +6,7 @@ use mainspring::{Event, Merge, Receiver, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::stamp_by_pass;
 
 models! {
     a_merge_keeps_the_order, 3, 8000;
@@ -40,7 +41,7 @@ fn a_merge_keeps_the_order() {
     // The later one is looked at first.
     let mut all = merge(rx2, rx);
     let author = thread::spawn(move || {
-        tx.send_stamped(1).unwrap();
+        stamp_by_pass(&mut tx, 1);
         send_with_pass(&mut tx2, 2).unwrap();
         (tx, tx2)
     });
@@ -86,8 +87,8 @@ fn a_parked_merge_wakes_for_a_message() {
     let engine = engine(1, 1);
     let (_tx, rx) = engine.channel::<u64>();
     let (mut tx2, rx2) = engine.channel::<u64>();
+    let mut all = merge(rx, rx2);
     let receiver = thread::spawn(move || {
-        let mut all = merge(rx, rx2);
         assert_eq!(all.recv().unwrap().1, 2);
         all
     });
@@ -101,10 +102,8 @@ fn a_parked_merge_wakes_for_its_end() {
     let (tx, rx) = engine.channel::<u64>();
     drop(tx);
     let (tx2, rx2) = engine.channel::<u64>();
-    let receiver = thread::spawn(move || {
-        let mut all = merge(rx, rx2);
-        assert!(all.recv().is_err());
-    });
+    let mut all = merge(rx, rx2);
+    let receiver = thread::spawn(move || assert!(all.recv().is_err()));
     drop(tx2);
     receiver.join().unwrap();
 }
@@ -115,7 +114,7 @@ fn a_dependent_merge_wakes_for_progress() {
     let (mut tx, mut first) = engine.channel::<u64>();
     let (mut tx2, mut rx) = engine.channel::<u64>();
     rx.behind(&[first.progress()]).unwrap();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     assert!(first.recv().is_ok());
     let receiver = thread::spawn(move || {
         let mut all = Merge::from(rx);
@@ -138,7 +137,7 @@ fn a_silent_input_is_not_passed_over() {
     assert!(all.try_recv().is_err());
     let sender = thread::spawn(move || (tx.send(1), tx));
     parts::pass_each_shard(&engine);
-    tx2.send_stamped(2).unwrap();
+    stamp_by_pass(&mut tx2, 2);
 
     let first = all.try_recv().unwrap();
     let _tx = sender.join().unwrap();

@@ -10,6 +10,7 @@ use mainspring::{Drive, Engine, Receiver, RecvError, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::stamp_by_pass;
 use crate::tasks::block_on;
 
 models! {
@@ -34,21 +35,21 @@ fn runs_return_from_the_overflow_queue_to_the_ring() {
     must_reach(&["behind the queue", "after the queue was emptied"]);
     let (mut odd, mut rx) = engine(2, 1).channel();
     let mut even = odd.clone();
-    odd.send_stamped(1).unwrap();
-    even.send_stamped(2).unwrap();
+    stamp_by_pass(&mut odd, 1);
+    stamp_by_pass(&mut even, 2);
     // Not loom's: it must order nothing.
     let received = Arc::new(AtomicU64::new(0));
     let sender = thread::spawn({
         let received = received.clone();
         move || {
             let is_emptied = received.load(Relaxed) == 2;
-            odd.send_stamped(3).unwrap();
+            stamp_by_pass(&mut odd, 3);
             if is_emptied {
                 reach("after the queue was emptied");
             } else if received.load(Relaxed) == 0 {
                 reach("behind the queue");
             }
-            even.send_stamped(4).unwrap();
+            stamp_by_pass(&mut even, 4);
             (odd, even)
         }
     });

@@ -10,10 +10,10 @@ use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
     a_task_on_fences_wakes_for_a_message, 3, 70;
-    a_thread_on_fences_wakes_for_a_message, 3, 100;
+    a_thread_on_fences_wakes_for_a_message, 5, 100;
     a_thread_woken_by_one_lane_sees_the_other, 2, 100;
     a_parked_task_wakes_for_a_message, 3, 30;
-    a_parked_task_wakes_for_another_lane, 3, 100;
+    a_parked_task_wakes_for_another_lane, 5, 100;
     a_task_woken_by_one_lane_sees_the_other, 3, 100;
     a_parked_task_wakes_for_the_overflow_queue, 3, 100;
     a_parked_task_wakes_for_the_end, 2, 100;

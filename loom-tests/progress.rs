@@ -8,6 +8,7 @@ use mainspring::{RecvError, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::stamp_by_pass;
 
 models! {
     progress_is_true_beside_a_receiver, 2, 100;
@@ -62,7 +63,7 @@ fn progress_that_was_read_is_visible_to_others() {
     let (mut tx, mut rx) = engine.channel::<u64>();
     let (progress, clone) = (rx.progress(), rx.progress());
     let done = Arc::new(AtomicU64::new(0));
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     assert!(rx.try_recv().is_ok());
     let receiver = thread::spawn({
         let done = done.clone();
@@ -89,7 +90,7 @@ fn a_wait_for_progress_ends() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let progress = rx.progress();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     assert!(rx.recv().is_ok());
     let watcher = thread::spawn(move || progress.wait_for(1.into()).unwrap());
     assert!(rx.try_recv().is_err());
@@ -117,7 +118,7 @@ fn a_dependent_receiver_wakes_for_progress() {
     let (mut tx2, mut rx) = engine.channel::<u64>();
     let done = Arc::new(AtomicU64::new(0));
     rx.behind(&[first.progress()]).unwrap();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     assert!(first.recv().is_ok());
     let follower = thread::spawn({
         let done = done.clone();
@@ -140,9 +141,9 @@ fn a_dependent_receiver_wakes_for_an_end() {
     let (mut tx, mut first) = engine.channel::<u64>();
     let (mut tx2, mut rx) = engine.channel::<u64>();
     rx.behind(&[first.progress()]).unwrap();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     assert!(first.recv().is_ok());
-    tx2.send_stamped(2).unwrap();
+    stamp_by_pass(&mut tx2, 2);
     let follower = thread::spawn(move || {
         assert_eq!(rx.recv().unwrap().0, 2.into());
         rx
@@ -175,8 +176,8 @@ fn a_dependent_receiver_wakes_when_a_floor_is_lifted() {
     let mut to_other = engine.sender(&other.address()).unwrap();
     let (mut tx, mut rx) = engine.channel::<u64>();
     rx.behind(&[ahead.progress()]).unwrap();
-    let claiming = thread::spawn(move || (to_other.send_stamped(1), to_other));
-    tx.send_stamped(2).unwrap();
+    let claiming = thread::spawn(move || (stamp_by_pass(&mut to_other, 1), to_other));
+    stamp_by_pass(&mut tx, 2);
     assert_eq!(rx.recv().unwrap().1, 2);
     let _to_other = claiming.join().unwrap();
 }

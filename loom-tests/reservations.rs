@@ -1,10 +1,10 @@
-//! A sweep claims numbers for the unread messages of another shard, while the threads of that shard are at work.
+//! A sweep, or a sender, claims numbers without the lock of their shard, while the threads of that shard are at work.
 
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
 use loom::thread;
-use mainspring::parts::{ClockCell, RangeCell, hold_shard, sweep};
+use mainspring::parts::{ClockCell, RangeCell, SeqState, hold_shard, send_with_pass, sweep};
 use mainspring::{Drive, Engine, Event, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -26,26 +26,28 @@ models! {
 }
 
 /// Sweeps on a thread of its own.
-fn sweep_beside(engine: &Engine) -> thread::JoinHandle<()> {
+pub(crate) fn sweep_beside(engine: &Engine) -> thread::JoinHandle<()> {
     let engine = engine.clone();
     thread::spawn(move || sweep(&engine))
 }
 
-/// The claimer, the owner, and a run of the owner's that follows.
+/// The claimer, the holder, and a run of the holder's that follows.
 fn a_range_is_claimed_once() {
     must_reach(&["claimed", "taken over", "withdrawn"]);
-    let shared = Arc::new((ClockCell::new(0), RangeCell::new(2)));
+    let shared = Arc::new((ClockCell::new(0), RangeCell::default()));
     let claimer = thread::spawn({
         let shared = shared.clone();
-        move || shared.1.claim(&shared.0)
+        move || shared.1.claim(&shared.0, 2, || true)
     });
     let (clock, range) = &*shared;
-    let (first, next) = (range.settle(clock), clock.claim_run(1));
+    range.cancel();
+    let taken_over = clock.take_over(|| (range.get(clock) == SeqState::Pending).then_some(2));
+    let next = clock.claim_run(1);
     let claimed = claimer.join().unwrap();
     assert_eq!(clock.now(), next, "no number is claimed after the range was settled");
-    reach(match (claimed.map(Seq::get), first, next) {
-        (Some(2), Some(1), 3) => "claimed",
-        (None, Some(1), 3) => "taken over",
+    reach(match (claimed.map(Seq::get), taken_over, next) {
+        (Some(2), None, 3) => "claimed",
+        (None, Some(2), 3) => "taken over",
         (None, None, 1) => "withdrawn",
         other => panic!("{other:?}"),
     });
@@ -84,7 +86,7 @@ fn the_floor_takes_the_place_of_a_reservation() {
     tx.send(1).unwrap();
     sweep(&engine);
     let receiver = thread::spawn(move || (rx.caught_up_to(), rx));
-    assert_eq!(tx.send_stamped(2), Ok(Seq::new(3)));
+    send_with_pass(&mut tx, 2).unwrap();
     assert_eq!(receiver.join().unwrap().0, Seq::new(1));
 }
 
@@ -93,8 +95,8 @@ fn a_sweep_beside_a_pass_forgets_no_message() {
     let engine = engine(2, 4);
     let (mut tx, _rx) = used_channel(&engine);
     let mut second = tx.clone();
-    second.send_stamped(0).unwrap();
-    let sender = thread::spawn(move || (second.send_stamped(1).unwrap(), second));
+    send_with_pass(&mut second, 0).unwrap();
+    let sender = thread::spawn(move || (send_with_pass(&mut second, 1).unwrap(), second));
     tx.send(1).unwrap();
     sweep(&engine);
     let _kept = sender.join().unwrap();

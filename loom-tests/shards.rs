@@ -35,13 +35,19 @@ pub(crate) fn used_channel(engine: &Engine) -> (Sender<u64>, Receiver<u64>) {
     (tx, rx)
 }
 
+/// As `send_stamped`, but a pass assigns the number and hands the message out. `own_numbers.rs` has the other way.
+pub(crate) fn stamp_by_pass<T: Send + 'static>(tx: &mut Sender<T>, value: T) -> Seq {
+    assert!(send_with_pass(tx, value).is_ok());
+    tx.stamped().unwrap()
+}
+
 /// A sender's pass claims a number, and a mark moves the clock beyond it, before the run is in the inbox.
 fn a_clock_of_another_shard_passes_no_message() {
     must_reach(&["the message is in flight"]);
     let engine = engine(1, 1);
     let (mut tx, mut rx) = engine.channel();
     let progress = rx.progress();
-    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
+    let sender = thread::spawn(move || (stamp_by_pass(&mut tx, 1), tx));
     let mark = engine.marker().mark().unwrap();
     let (handled, received) = (progress.now(), rx.caught_up_to());
     let (seq, _tx) = sender.join().unwrap();
@@ -55,7 +61,7 @@ fn a_clock_of_another_shard_passes_no_message() {
 fn a_floor_covers_the_runs_of_earlier_passes() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel();
-    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx.send_stamped(2), tx));
+    let sender = thread::spawn(move || ([1, 2].map(|value| stamp_by_pass(&mut tx, value)), tx));
     assert_eq!(rx.caught_up_to(), Seq::ZERO, "it has received nothing");
     drop(sender.join().unwrap());
 }
@@ -69,10 +75,10 @@ fn a_kept_floor_covers_its_runs() {
         let progress = progress.clone();
         move || assert_eq!(progress.now(), Seq::ZERO, "nothing is handled")
     });
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 1);
     let mut reached = progress.reached(Seq::new(1));
     assert!(crate::tasks::poll(&mut reached, &crate::tasks::ThreadWaker::new()).is_pending());
-    tx.send_stamped(2).unwrap();
+    stamp_by_pass(&mut tx, 2);
     reader.join().unwrap();
 }
 
@@ -81,7 +87,7 @@ fn a_wait_to_catch_up_ends_when_the_floor_is_lifted() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel();
     let progress = rx.progress();
-    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
+    let sender = thread::spawn(move || (stamp_by_pass(&mut tx, 1), tx));
     let mark = engine.marker().mark().unwrap();
     let taken = rx.catch_up(mark, |_, _| ()).unwrap();
     assert!(progress.now() >= mark);
@@ -95,7 +101,7 @@ fn a_broadcast_reaches_inboxes_of_two_shards() {
     let group = engine.group::<u64>();
     let (mut first, mut all) = (group.subscribe(), group.broadcaster());
     let (mut tx, mut second) = engine.channel();
-    let sender = thread::spawn(move || (tx.send_stamped(1).unwrap(), tx));
+    let sender = thread::spawn(move || (stamp_by_pass(&mut tx, 1), tx));
     group.join(&second.address()).unwrap();
     let broadcast = (all.send_stamped(2).unwrap(), 2);
     let (seq, _tx) = sender.join().unwrap();

@@ -20,7 +20,7 @@ models! {
     a_stop_wakes_the_work_of_a_device, 3, 1000;
     the_notice_of_a_device_follows_its_last_message, 1, 400;
     the_notice_of_a_killed_device_follows_what_was_sent, 2, 200;
-    a_monitor_of_a_receiver_may_meet_the_end_of_a_device, 3, 60;
+    a_monitor_of_a_receiver_may_meet_the_end_of_a_device, 5, 60;
 }
 
 fn reports(device: &Device) -> usize {

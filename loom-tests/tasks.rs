@@ -13,6 +13,7 @@ use mainspring::{Drive, Engine, Idle, Seq};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::stamp_by_pass;
 
 models! {
     a_task_wakes_for_each_message, 3, 1600;
@@ -275,8 +276,8 @@ fn a_task_wakes_for_the_progress_after_another() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let progress = rx.progress();
-    tx.send_stamped(0).unwrap();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 0);
+    stamp_by_pass(&mut tx, 1);
     let waiter = thread::spawn(move || {
         assert!(block_on(progress.reached(Seq::new(2))).unwrap().get() >= 2);
     });
@@ -292,8 +293,8 @@ fn waits_for_different_progress_end() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = engine.channel::<u64>();
     let (progress, progress_too) = (rx.progress(), rx.progress());
-    tx.send_stamped(0).unwrap();
-    tx.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 0);
+    stamp_by_pass(&mut tx, 1);
     assert!(rx.recv().is_ok());
     let first = thread::spawn(move || {
         progress.wait_for(Seq::new(1)).unwrap();
@@ -316,8 +317,8 @@ fn a_wait_for_the_progress_of_another_lane_ends() {
     let (mut tx, mut rx) = engine.channel::<u64>();
     let (mut elsewhere, other) = engine.channel::<u64>();
     let progress = rx.progress();
-    tx.send_stamped(0).unwrap();
-    elsewhere.send_stamped(1).unwrap();
+    stamp_by_pass(&mut tx, 0);
+    stamp_by_pass(&mut elsewhere, 1);
     assert!(rx.recv().is_ok());
     let watcher = thread::spawn(move || {
         block_on(progress.reached(Seq::new(2))).unwrap();
@@ -351,7 +352,7 @@ fn a_dispatcher_thread_wakes_for_each_send() {
 fn a_dispatcher_thread_wakes_a_waiter_for_the_clock() {
     let engine = with_thread(2, 1);
     let (mut tx, mut rx) = engine.channel::<u64>();
-    tx.send_stamped(0).unwrap();
+    stamp_by_pass(&mut tx, 0);
     tx.send(1).unwrap();
     let clock = engine.clock();
     let waiter = thread::spawn(move || {

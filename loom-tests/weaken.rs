@@ -58,7 +58,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "pins.register=Release",
         "the light barrier after it is a fence here, and none in the product",
     ),
-    ("park.slept=Relaxed", "a woken thread that misses the publication only takes one more round"),
     (
         "close.receiver.light=AcqRel",
         "a receiver has passed the light barrier of its last head, or has locked its endpoint when it leaves",

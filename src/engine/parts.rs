@@ -1,15 +1,19 @@
 //! Access to private parts, for the project's own tests, models and benches. Nothing here is stable.
 
-pub use super::board::{Floor, ReadPoints, ReadPointsView};
+pub use super::board::{Floor, ReadPoints, ReadPointsView, SeqTimes};
 pub use super::clock::{ClockCell, ClockRecord, RangeCell, SeqCell, SeqState, Withdrawal};
-pub use super::lane::Ring;
+pub use super::lane::{Ring, SourceCount};
 pub use super::wait::{CombiningGuard, CombiningLock, ReadySet};
 pub use crate::sync::{
     HAS_SWITCHES, at_each_site, barrier_form, burst_pauses, heavy_barriers, lane_reads, sites,
 };
 
+use super::board::settle_all;
 use super::dispatcher::ActivityLimits;
 use super::handle::{Builder, Engine};
+use super::lane::{ListedReservation, Reservation};
+use super::wait::Node;
+use crate::sync::Arc;
 
 /// Makes lanes idle as soon as a pass finds no message in them.
 pub fn idle_at_once(mut builder: Builder) -> Builder {
@@ -71,7 +75,7 @@ pub fn pass_each_shard(engine: &Engine) -> bool {
         .fold(false, |did_something, it| it.pass_or_request() | did_something)
 }
 
-/// Sends a value, and then requests a pass of the sender's shard, as a sender does beside a waiter for the clock.
+/// Sends a value, and then requests a pass of the sender's shard, so that the message is handed out.
 pub fn send_with_pass<T: Send + 'static>(
     sender: &mut crate::Sender<T>,
     value: T,
@@ -126,7 +130,7 @@ pub fn version_count<T: Send + Sync + 'static>(latest: &crate::Latest<T>) -> usi
 
 /// Lets the senders of a new receiver [`recall`] messages.
 pub fn allow_recalls<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
-    receiver.allow_recalls(crate::sync::Arc::default());
+    receiver.allow_recalls(Arc::default());
 }
 
 /// Withdraws the messages of a sender that its receiver has not begun. Returns their indices.
@@ -137,4 +141,37 @@ pub fn recall<T: Send + 'static>(sender: &crate::Sender<T>) -> std::ops::Range<u
 /// Ends the engine as if a pass had panicked.
 pub fn poison(engine: &Engine) {
     engine.shard.poison();
+}
+
+/// A reservation alone, for the messages in a range of one lane.
+#[derive(Debug)]
+pub struct Reserved(u32, Arc<Reservation>);
+
+impl Reserved {
+    /// Makes one for the lane with this id.
+    pub fn new(lane: u32, range: std::ops::Range<u64>) -> Self {
+        let reservation = Reservation { start: range.start, end: range.end, ..Default::default() };
+        Self(lane, Arc::new(reservation))
+    }
+
+    /// Claims its numbers, and returns the last. Calls `meanwhile` just before the exchange of the first attempt.
+    pub fn claim(&self, clock: &ClockCell, meanwhile: impl FnOnce()) -> Option<u64> {
+        let meanwhile = std::cell::Cell::new(Some(meanwhile));
+        let is_wanted = || {
+            meanwhile.take().into_iter().for_each(|work| work());
+            true
+        };
+        self.1.numbers.claim(clock, self.1.end - self.1.start, is_wanted).map(u64::from)
+    }
+
+    /// Settles them as the holder of a shard does. Returns their last numbers in the order of handing out.
+    pub fn settle(all: &[&Self], clock: &ClockCell) -> Vec<u64> {
+        let listed = |&&Self(id, ref reservation): &&Self| {
+            let reservation = reservation.clone();
+            Node::new(ListedReservation { id, reservation, ..Default::default() })
+        };
+        let mut taken = Vec::from_iter(all.iter().map(listed));
+        settle_all(&mut taken, clock, |_| 0);
+        taken.iter().filter_map(|node| node.value.last).collect()
+    }
 }

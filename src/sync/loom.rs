@@ -1,9 +1,9 @@
 //! loom's atomics, locks and threads, under the names of `std.rs`, and the sites that can be weakened.
 
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex as Plain, OnceLock};
+use std::sync::{Mutex as Plain, OnceLock};
 use std::task::Waker;
-use std::time::Instant;
+use std::time::Duration;
 
 pub(crate) use loom::sync::MutexGuard as Guard;
 use loom::sync::Notify;
@@ -81,27 +81,23 @@ pub(crate) fn lock_spinning<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
     mutex.lock()
 }
 
-/// Parks threads by loom's `Notify`: its `park` loses an `unpark` that comes while the thread yields or joins.
-#[derive(Debug, Default)]
-pub(crate) struct ThreadParker(Arc<Notify>);
-
-/// A thread that can be unparked.
-#[derive(Clone, Debug)]
-pub(crate) struct Thread(Arc<Notify>);
-
-impl ThreadParker {
-    pub(crate) fn current(&self) -> Thread {
-        Thread(self.0.clone())
-    }
-
-    /// Models have no time.
-    pub(crate) fn park(&self, _deadline: Option<Instant>, _now: impl FnOnce() -> Instant) {
-        self.0.wait();
-    }
+pub(crate) fn lock_yielding<T>(mutex: &Mutex<T>) -> Guard<'_, T> {
+    mutex.lock()
 }
 
-impl Thread {
-    pub(crate) fn unpark(&self) {
+/// Stands in for a futex, by loom's `Notify`: its `park` loses an `unpark` that comes while the thread yields or joins.
+#[derive(Debug, Default)]
+pub(crate) struct Futex(Notify);
+
+impl Futex {
+    /// Models have no time. A change of the word is followed by a wake-up, which the `Notify` keeps.
+    pub(crate) fn wait(&self, _word: &atomic::AtomicU32, _value: u32, _time: Option<Duration>) {
+        self.0.wait();
+    }
+
+    pub(crate) fn wake(&self, _word: &atomic::AtomicU32) {
+        // A thread can be suspended between its change of the word and this call.
+        HOOK.get().inspect(|hook| hook());
         self.0.notify();
     }
 }

@@ -98,6 +98,31 @@ fn a_stuck_skipping_member_takes_no_more_as_time_passes() {
     }
 }
 
+/// The broadcaster gets the sender's key before a pass has learned of the sender's end.
+#[test]
+fn a_stuck_skipping_member_takes_no_more_after_a_sender_has_left() {
+    let engine = Engine::new();
+    let group = group_of(&engine, 16);
+    let stuck = group.subscribe_skipping();
+    let (sender, _first) = (engine.sender(&stuck.address()).unwrap(), group.broadcaster());
+    drop(sender);
+    let mut feed = group.broadcaster();
+    let bytes = kept_by(|| send_runs(&engine, &mut feed, 10_000));
+    assert!(bytes < 1_000 * RUN_BYTES as isize, "{bytes} bytes");
+}
+
+#[test]
+fn a_prefaulted_sender_allocates_nothing_for_its_first_messages() {
+    let (tx, mut rx) = Engine::new().options::<u8>().prefault().channel().unwrap();
+    let mut senders = [tx.clone(), tx];
+    let asked = asked_by(|| {
+        senders.iter_mut().for_each(|tx| tx.send(0).unwrap());
+        senders.iter_mut().for_each(|tx| _ = tx.send_stamped(0).unwrap());
+        assert_eq!(read_all(&mut rx), 4);
+    });
+    assert_eq!(asked, (0, 0));
+}
+
 #[test]
 fn a_backlog_that_repeats_allocates_nothing() {
     for (len, skips) in [(100, false), (100, true), (5_000, false), (5_000, true)] {

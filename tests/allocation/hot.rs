@@ -191,6 +191,22 @@ fn a_merge_reads_two_channels_and_a_sender_waits_for_its_numbers() {
     assert_hot(&[sender, receiver], || ());
 }
 
+/// The receiver begins when the lane is full, so each slot has its reservation.
+#[test]
+fn each_message_is_stamped() {
+    let engine = Engine::new();
+    let (mut tx, mut rx) = engine.options().capacity(256).spin().channel().unwrap();
+    let clock = engine.clock();
+    let sender = start(move || (0..COUNT).for_each(|nth| _ = tx.send_stamped(nth).unwrap()));
+    let receiver = start(move || {
+        while clock.now().get() < 256 {
+            spin_loop();
+        }
+        (0..COUNT).for_each(|nth| assert_eq!(rx.recv().unwrap().1, nth));
+    });
+    assert_hot(&[sender, receiver], || ());
+}
+
 #[test]
 fn a_broadcaster_does_no_work_for_skipping_members_that_poll() {
     let engine = Engine::new();

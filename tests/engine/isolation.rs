@@ -230,7 +230,7 @@ fn the_poll_of_a_batch_does_not_wait_for_its_shard() {
         let engine = Engine::new();
         let (mut tx, mut rx) = used_channel(&engine);
         let address = rx.address();
-        let mut send_two = || (tx.send_stamped(1).unwrap(), tx.send(2).unwrap());
+        let mut send_two = || (parts::send_with_pass(&mut tx, 1).unwrap(), tx.send(2).unwrap());
 
         send_two();
         let taken = while_held(&address, || poll_once(rx.recv_batch_async(8, |_, _| ())));

@@ -46,6 +46,23 @@ fn assert_began<T: Send + 'static>(
     assert!(lag >= least && lag <= most + most / 8, "{least:?} <= {lag:?} <= {most:?}");
 }
 
+/// The sender has reserved the numbers, and no pass has handed the messages out.
+#[test]
+fn a_stamped_message_has_its_age_before_a_pass() {
+    let engine = Engine::builder().timestamps(true).build().unwrap();
+    let (mut tx, mut rx) = engine.channel();
+    let mut moments = vec![tick()];
+    for value in 0..2 {
+        tx.send_stamped(value).unwrap();
+        moments.push(tick());
+    }
+    assert_began(&engine, &rx, moments[0], moments[1]);
+    for value in 0..2 {
+        assert_eq!(rx.try_recv().unwrap().1, value);
+        assert_began(&engine, &rx, moments[value], moments[value + 1]);
+    }
+}
+
 /// Goal: the lag in time is the age of the oldest unhandled message, from its number on, until the receiver asks for
 /// the next. Method: three messages with numbers of three moments, step by step.
 #[test]

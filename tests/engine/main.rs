@@ -21,6 +21,7 @@ mod groups;
 mod inbox;
 mod isolation;
 mod lag;
+mod lock_free;
 mod look;
 mod lost_by_a_stage;
 mod marks;

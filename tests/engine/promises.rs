@@ -215,6 +215,7 @@ fn o4_increasing() {
     to_the_end(move || {
         let (tx, mut rx) = engine.channel::<Letter>();
         let (tx2, mut rx2) = engine.channel::<Letter>();
+        let mut until_a_clock = Some(tx.clone());
         thread::scope(|scope| {
             let ways = [(0, tx.clone(), tx2.clone()), (1, tx.clone(), tx2.clone()), (2, tx, tx2)];
             for (author, tx, tx2) in ways {
@@ -228,6 +229,12 @@ fn o4_increasing() {
             };
             let (mut came, mut clocks) = (0, 0);
             for turn in 0.. {
+                // The receiver may always have a message. Then it is told a clock after the last one.
+                if clocks > 0 {
+                    drop(until_a_clock.take());
+                } else if turn % 4 == 3 {
+                    engine.marker().mark().unwrap();
+                }
                 let event = match turn % 4 {
                     0 => rx.try_recv_event().ok(),
                     1 => rx.try_recv().ok().map(|(seq, letter)| Event::Message(seq, letter)),

@@ -88,6 +88,19 @@ fn a_poll_finds_the_end_of_silent_inputs() {
     }
 }
 
+/// No run tells of the end of a lane without messages.
+#[test]
+fn a_poll_finds_that_a_fence_has_closed_a_silent_input() {
+    let engine = Engine::new();
+    let (unused, rx) = engine.channel();
+    let (mut senders, merge) = silent_merge(&engine, 8);
+    let mut merge = merge.merge(rx.map_then(|value| value, usize::MAX)).unwrap();
+    take_turns(&mut senders, &mut merge, 100);
+    assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
+    engine.marker().fence(&[unused.source()]).unwrap().wait().unwrap();
+    assert_eq!(merge.try_recv().unwrap().1, usize::MAX);
+}
+
 #[test]
 fn the_clock_of_a_merge_covers_no_message_of_a_silent_input() {
     let engine = Engine::new();

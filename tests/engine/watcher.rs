@@ -124,7 +124,7 @@ fn the_watcher_numbers_unread_messages() {
             until(|| {
                 traffic.run_until_watched();
                 // The pass of this message clears the lane's flag.
-                unread.send_stamped(0).unwrap();
+                parts::send_with_pass(&mut unread, 0).unwrap();
                 let (before, is_armed) = (lag(), parts::is_armed(&unread));
                 unread.send(1).unwrap();
                 until(|| {
@@ -146,7 +146,7 @@ fn a_watcher_that_leaves_gives_the_others_their_flags() {
         let (mut tx, _rx) = engine.channel();
         let ((waker, wakes), mut reached) = (counter(), pin!(engine.clock().reached(seq(2))));
         parts::while_watching(&engine, || {
-            tx.send_stamped(0).unwrap();
+            parts::send_with_pass(&mut tx, 0).unwrap();
             poll_until_asleep(&mut reached, &waker);
             assert!(!parts::is_armed(&tx));
         });

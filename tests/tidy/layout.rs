@@ -68,10 +68,12 @@ fn every_file_is_declared_as_a_module() {
 /// The parker defines the parking steps, and only the runner takes them.
 #[test]
 fn only_the_runner_parks() {
-    const STEPS: [&str; 5] = [
+    const STEPS: [&str; 7] = [
         ".register_thread(",
         ".register_waker(",
-        ".unregister(",
+        ".unregister_thread(",
+        ".unregister_waker(",
+        ".renew_waker(",
         "parker.park(",
         "stalls.increment(",
     ];

@@ -50,6 +50,11 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
+    /// Returns the lane, unless the source is an outbox.
+    pub(crate) fn lane(&self) -> Option<&Arc<LaneState>> {
+        if let Self::Lane(lane) = self { Some(lane) } else { None }
+    }
+
     pub(crate) fn state(&self) -> &LaneState {
         match self {
             Self::Lane(lane) => lane,

@@ -8,16 +8,19 @@
 //!               └────────────────────────────────┘     └──────────────────────────────┘
 //! ```
 //!
-//! A thread that adds something on the left requests a pass afterwards. No thread waits for a part of [`Global`].
+//! A thread that adds something on the left requests a pass afterwards, or rings for the receiver.
+//! No thread waits for a part of [`Global`].
 //!
 //! In reading order:
 //!
 //! | file | content |
 //! |---|---|
 //! | [`floor`] | how far everything for a shard's receivers is handed out |
-//! | [`reservations`] | numbers that a sweep has claimed for a shard's unread messages |
+//! | [`reservations`] | numbers that were claimed for a shard's messages, without its lock |
 //! | [`clock_watch`] | how waiters for the clock learn of unread messages |
 //! | [`topology`] | the list of joins, leaves and ends |
+//! | [`posts`] | the joins and ends of senders, which take no lock |
+//! | [`seq_times`] | when numbers were assigned, for reports |
 //! | [`mark`] | an event without a receiver |
 //! | [`mark_queue`] | marks that wait for a pass |
 //! | [`callbacks`] | callbacks of marks, which run in the order of their numbers |
@@ -29,19 +32,23 @@ mod clock_watch;
 mod floor;
 mod mark;
 mod mark_queue;
+mod posts;
 mod read_points;
 mod report;
 mod reservations;
+mod seq_times;
 mod topology;
 
 pub use floor::Floor;
 pub(crate) use mark::{ANSWER_WAITER, Callback, Mark, MarkKind, Origin, TICKET_WAITER};
 pub(crate) use mark_queue::{Chain, DONE_LINK, QUEUE_LINK};
+pub(crate) use posts::Post;
 pub use read_points::{ReadPoints, ReadPointsView};
 pub(crate) use read_points::{VersionStore, weak_store};
 pub(crate) use report::{Alive, AnyReceiver, LaneReport, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
-pub(crate) use reservations::Reservation;
+pub(crate) use reservations::{Epoch, settle_all};
+pub use seq_times::SeqTimes;
 pub(crate) use topology::{Change, Join, Membership, Sent, Topology, TopologyGuard};
 
 use std::num::NonZeroU64;
@@ -49,7 +56,7 @@ use std::num::NonZeroU64;
 use crossbeam_utils::CachePadded;
 
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
-use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters};
+use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters, Stack};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Count, Ordering::Relaxed, prefetch};
 use callbacks::CallbackQueue;
@@ -71,11 +78,14 @@ pub(crate) struct Board {
     pub(crate) marks: PendingMarks,
     pub(crate) passes: Count,
     pub(crate) topology: Topology,
+    pub(crate) posts: Stack<Post>,
     pub(crate) ready: ReadySet,
     /// Requests for a pass.
     pub(crate) requests: Count,
     pub(crate) description: Description,
     serves_spinning: AtomicBool,
+    /// None without timestamps.
+    pub(crate) times: Option<Box<SeqTimes>>,
 }
 
 /// The guard of a board's [lock](Board::lock).
@@ -141,12 +151,14 @@ fn set_once(flag: &AtomicBool) {
 
 impl Board {
     /// The board of an empty shard, when the clock is at `seq`.
-    pub(crate) fn new(seq: u64) -> Self {
+    pub(crate) fn new(seq: u64, timestamps: bool) -> Self {
         Self {
             lock: CombiningLock::new(None),
             floor: Floor::default(),
             reservations: Reservations::default(),
             topology: Topology::new(seq),
+            posts: Stack::default(),
+            times: timestamps.then(Box::default),
             ready: ReadySet::default(),
             marks: PendingMarks::default(),
             passes: Count::default(),
@@ -178,7 +190,13 @@ impl Board {
         prefetch(&raw const self.lock);
     }
 
-    /// Whether no pass or sweep has claimed numbers that are not handed out.
+    /// Whether a change or a post waits for a pass.
+    #[inline(always)]
+    pub(crate) fn has_changes(&self) -> bool {
+        self.topology.is_pass_due() | !self.posts.is_empty()
+    }
+
+    /// Whether no thread has claimed numbers that are not handed out.
     #[inline(always)]
     pub(crate) fn has_handed_out_all(&self) -> bool {
         // The floor last, as in `cap`.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use crate::engine::clock::Seq;
-use crate::engine::lane::{LaneCounts, TargetLog};
+use crate::engine::lane::{LaneCounts, LaneState, TargetLog};
 use crate::sync::{Arc, Cleanup, Mutex, shrink_list};
 
 /// A report on a receiver.
@@ -44,7 +44,7 @@ pub struct ReceiverStats {
     ///
     /// Known with timestamps, or once the program has asked for the receiver's progress.
     pub handled: Option<Seq>,
-    /// How many runs of messages are in the inbox.
+    /// How many runs of messages are in the inbox. A message whose number its sender has claimed has no run yet.
     pub inbox_len: usize,
     /// For how many runs the inbox has allocated ahead, or `inbox_len` if that is higher.
     ///
@@ -165,9 +165,12 @@ pub(crate) trait AnyReceiver: Send + Sync {
     /// Whether a lane to the receiver has a message that no pass has handed out. True if the receiver has gone.
     fn has_unassigned(&self) -> bool;
 
+    /// Calls `each` for the lanes with a bell, of which the dispatcher may not know all.
+    fn for_lanes_with_bell(&self, each: &dyn Fn(&LaneState));
+
     /// The report. None if the receiver has gone. `outbox_index` finds the index of an outbox in the report.
     ///
-    /// With `asks_shard`, the call waits for the shard's lock if the engine has timestamps.
+    /// With `asks_shard`, the call waits for a running pass if the engine has timestamps.
     fn report(
         &self,
         asks_shard: bool,

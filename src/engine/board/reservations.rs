@@ -1,73 +1,72 @@
-//! Reservations: numbers that a sweep claims for unread messages of a shard, without the shard's lock.
+//! Reservations: numbers that a thread claims for the messages of a shard, without the shard's lock.
 //!
-//! A sweeping thread works with another channel. If it held this shard, its suspension would stop this channel. So it
-//! only claims the numbers, and leaves the runs to the shard's next pass.
+//! A thread that is suspended while it holds a shard stops that shard's receivers. So the sweeper, and a `Sender` that
+//! needs its numbers, only claim them. They leave the runs to the shard's next holder.
 //!
 //! ```text
-//!   sweep                                  `above`       the shard's next holder
-//!     opens                                OPEN            finds that `above` is not NONE
-//!     finds the shard's lock free                          moves `above` to the floor, and writes NONE
-//!     reads the lane                                       takes the list
-//!     lists a reservation                                  settles each claim, and hands out its messages
-//!     commits: reads the clock, c          c               lifts the floor
-//!     claims the numbers
+//!   claimer                                `above`       the shard's next holder
+//!     reads the epoch                      the epoch       finds that the list is not empty
+//!     lists a reservation                                  moves `above` to the floor, takes the list
+//!     finds the shard's lock free                          writes the next epoch
+//!     reads the clock, c                   c               settles all claims
+//!     claims the numbers                                   hands out their messages, and lifts the floor
 //! ```
 //!
-//! **No message gets two numbers.** A thread that locks the shard after the sweep has found it free finds `above` open,
-//! and writes NONE before it does anything else. If that is before the commit, the commit fails. Otherwise the holder
-//! finds the reservation, and settles its claim (`clock/range_cell.rs`).
+//! **No message gets two numbers.** These rules see to that, and `lane/state/reserved.rs` for two claimers of one lane:
+//!
+//! - *The list first, then the lock.* A thread that locks the shard after the claimer has found it free finds the
+//!   reservation, and settles it before it does anything else. A claimer that finds the shard held claims nothing.
+//! - *Each attempt checks its start.* After each load of the clock's word, the range has to be the next of its lane.
+//! - *The holder settles all at once.* It cancels each reservation, and looks all up. If one is undecided and next in
+//!   its lane, the holder claims that range itself, which ends each other attempt (`clock/range_cell.rs`).
+//! - *In the order of the numbers.* The order of the list can be another one.
 //!
 //! **No receiver passes over a reserved message.** `above` limits the clock of the shard's receivers, as the floor
 //! does. It is written before the claim, and the floor takes its place until the runs are written. A receiver may
 //! ignore `above` if each message in its lanes has its run.
 //!
-//! Only the holder of the sweeper's list reserves. A reservation has at least one message of a lane, so the capacities
-//! of the lanes bound the list.
+//! **No limit stays without a reason.** A claimer lowers `above` only if no holder has come since it read the epoch.
+//!
+//! A reservation that gets numbers has at least one message of a lane, so the capacities of the lanes bound the list.
 
-use crate::engine::clock::RangeCell;
+use smallvec::SmallVec;
+
+use crate::engine::clock::{ClockCell, SeqState};
+use crate::engine::lane::{ListedReservation, ReservationNode, SpareOwner};
 use crate::engine::wait::{Node, Stack};
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{Arc, Ordering::Relaxed, SPARE_RESERVATIONS};
+use crate::sync::{CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
 
-/// In `above`: no sweep has come since the last pass began.
-const NONE: u64 = u64::MAX;
-/// In `above`: a sweep has come, and has committed nothing. Lower values are numbers.
-const OPEN: u64 = NONE - 1;
+/// In `above`: the first epoch. Lower values are numbers.
+const FIRST_EPOCH: u64 = 3 << 62;
 
 /// See the module's documentation.
 pub(crate) struct Reservations {
     above: AtomicU64,
-    list: Stack<Arc<Reservation>>,
+    list: Stack<ListedReservation>,
 }
 
-/// What a sweep has to know of a shard. Written by the holder of the shard.
+/// What `above` was before a claimer listed its reservation.
+#[derive(Clone, Copy)]
+pub(crate) struct Epoch(u64);
+
+/// What other threads have to know of a shard. Written by the holder of the shard.
 #[derive(Default)]
 pub(crate) struct Description {
     /// Whether another pass follows the last one.
     needs_pass: AtomicBool,
     /// Whether a reservation may concern only some of the shard's receivers, or none.
     may_be_for_others: AtomicBool,
+    /// Whether a source is a broadcaster or an outbox.
+    has_branching: AtomicBool,
 }
 
 /// The memory of a few reservations, so that a sweep need not allocate.
-pub(crate) struct Spares(Stack<Arc<Reservation>>);
-
-/// A reservation with the memory for its place in a list.
-type Entry = Box<Node<Arc<Reservation>>>;
-
-/// The numbers for the next messages of one source.
-pub(crate) struct Reservation {
-    pub(crate) source: u32,
-    /// The position after the last of the messages.
-    pub(crate) end: u64,
-    /// The time of the claim, or 0 without timestamps.
-    pub(crate) at: u64,
-    pub(crate) numbers: RangeCell,
-}
+pub(crate) struct Spares(Stack<ListedReservation>);
 
 impl Default for Reservations {
     fn default() -> Self {
-        Self { above: AtomicU64::new(NONE), list: Stack::default() }
+        Self { above: AtomicU64::new(FIRST_EPOCH), list: Stack::default() }
     }
 }
 
@@ -76,98 +75,162 @@ impl Reservations {
     /// floor next. Wait-free.
     #[inline]
     pub(crate) fn cap(&self, clock: u64) -> u64 {
-        // Acquire: pairs with `take`, so that the floor is that holder's or a later one.
-        let above = self.above.load(ord!("reserved.read", Acquire));
-        if above < OPEN { clock.min(above) } else { clock }
+        let above = self.load();
+        if above < FIRST_EPOCH { clock.min(above) } else { clock }
     }
 
-    // The sweep's side.
-
-    /// Announces a sweep to the shard's next holder. The caller checks next that the shard is free.
-    pub(crate) fn open(&self) {
-        // Relaxed: that check releases it.
-        self.above.fetch_min(OPEN, Relaxed);
+    #[inline]
+    fn load(&self) -> u64 {
+        // Acquire: pairs with `take`. The floor is that holder's or a later one, and it has taken the list.
+        self.above.load(ord!("reserved.read", Acquire))
     }
 
-    /// Lists a reservation whose numbers will be above `clock`. The caller may claim them if it gets the reservation
-    /// back. Otherwise a thread has locked the shard since [`open`](Self::open).
-    pub(crate) fn commit(&self, entry: Entry, clock: u64) -> Option<Arc<Reservation>> {
-        let reservation = entry.value.clone();
-        self.list.push(entry);
+    // The claimer's side.
 
-        let lower = |above: u64| (above != NONE).then(|| above.min(clock));
-        // Release: pairs with `take`, which finds the node. Relaxed on failure: nothing follows.
-        self.above.fetch_update(ord!("reserved.commit", Release), Relaxed, lower).ok()?;
-        Some(reservation)
+    /// Lists a reservation. The caller checks next that the shard is free.
+    pub(crate) fn push(&self, node: ReservationNode) -> Epoch {
+        let epoch = Epoch(self.load());
+        self.list.push(node);
+        epoch
+    }
+
+    /// Announces that the numbers of a listed reservation will be above `clock`. False if a holder has come meanwhile.
+    pub(crate) fn lower(&self, Epoch(epoch): Epoch, clock: u64) -> bool {
+        // A number is there for a reservation that is still listed.
+        let lower = |above: u64| (above < FIRST_EPOCH || above == epoch).then(|| above.min(clock));
+        // Relaxed, both: the claim releases it.
+        self.above.fetch_update(Relaxed, Relaxed, lower).is_ok()
     }
 
     // The holder's side.
 
-    /// Whether a sweep has come. Then the holder has to [`take`](Self::take) the reservations before it claims a number
-    /// or changes a source.
+    /// Whether there is a reservation. Then the holder has to [`take`](Self::take) it before it claims a number or
+    /// changes a source.
     #[inline]
     pub(crate) fn is_open(&self) -> bool {
-        // Relaxed: the shard's lock orders it after the sweeps that have found the shard free.
-        self.above.load(Relaxed) != NONE
+        // The shard's lock orders it after the claimers that have found the shard free.
+        !self.list.is_empty()
     }
 
-    /// Calls `hand_out` for each reservation, the oldest first. The caller has set the floor to the [`cap`](Self::cap).
-    pub(crate) fn take(&self, spares: &Spares, mut hand_out: impl FnMut(&Reservation)) {
-        // Release: pairs with `cap`. Acquire: pairs with `commit`.
-        self.above.swap(NONE, ord!("reserved.take", AcqRel));
-        let (mut taken, mut room) = (self.list.take(), 0..SPARE_RESERVATIONS);
-        while let Some(entry) = taken.next_node() {
-            hand_out(&entry.value);
-            if room.next().is_some() {
-                spares.0.push(entry);
-            }
+    /// Moves all reservations to `taken`. The caller has set the floor to the [`cap`](Self::cap). `nth` counts its
+    /// calls.
+    pub(crate) fn take(&self, nth: u32, taken: &mut Vec<ReservationNode>) {
+        let mut list = self.list.take();
+        taken.extend(std::iter::from_fn(|| list.next_node()));
+        // Release: pairs with `load`.
+        self.above.swap(FIRST_EPOCH + u64::from(nth), ord!("reserved.take", Release));
+    }
+}
+
+/// Decides for good which reservations have numbers, and sorts them by these. Those without come first.
+///
+/// `assigned` returns how many messages of a source were handed out.
+pub(crate) fn settle_all(
+    taken: &mut [ReservationNode],
+    clock: &ClockCell,
+    assigned: impl Fn(usize) -> u64,
+) {
+    let mut is_any_open = false;
+    for listed in taken.iter_mut().map(|node| &mut node.value) {
+        if look_up(listed, clock) {
+            listed.reservation.numbers.cancel();
+            is_any_open = true;
         }
     }
+
+    let mut next = 0;
+    let find_len = || {
+        next = find_open_and_next(taken, clock, &assigned)?;
+        let reservation = &taken[next].value.reservation;
+        Some(reservation.end - reservation.start)
+    };
+    if is_any_open && let Some(last) = clock.take_over(find_len) {
+        taken[next].value.last = Some(last);
+    }
+    taken.sort_unstable_by_key(|node| node.value.last);
+}
+
+/// Notes the last number of a reservation, if it has one. True while its claim is undecided.
+fn look_up(listed: &mut ListedReservation, clock: &ClockCell) -> bool {
+    listed.last.is_none() && {
+        let state = listed.reservation.numbers.get(clock);
+        listed.last = state.seq().map(u64::from);
+        state == SeqState::Pending
+    }
+}
+
+/// Looks all reservations up. Returns the index of one that is undecided, and is the next of its lane.
+fn find_open_and_next(
+    taken: &mut [ReservationNode],
+    clock: &ClockCell,
+    assigned: impl Fn(usize) -> u64,
+) -> Option<usize> {
+    // Each has a seat of the clock.
+    let open: SmallVec<[usize; CLOCK_SEATS]> =
+        (0..taken.len()).filter(|&at| look_up(&mut taken[at].value, clock)).collect();
+    open.into_iter().find(|&at| {
+        let (id, start) = (taken[at].value.source_id(), taken[at].value.reservation.start);
+        let won = taken.iter().map(|node| &node.value).filter(|it| it.last.is_some());
+        let ends = won.filter(|it| it.source_id() == id).map(|it| it.reservation.end);
+        start == ends.fold(assigned(id), u64::max)
+    })
 }
 
 impl Description {
     pub(crate) fn needs_pass(&self) -> bool {
-        // Relaxed: the caller has found the shard free. If a pass has begun since, the commit fails.
+        // Relaxed: the caller has found the shard free. A pass that has begun since settles its reservation first.
         self.needs_pass.load(Relaxed)
     }
 
     /// Whether a reservation that limits the [`cap`](Reservations::cap) may be for others than a given receiver.
     pub(crate) fn may_be_for_others(&self) -> bool {
-        // Relaxed: written before the sweep found the shard free. An old value only keeps the cap.
+        // Relaxed: written before the claimer found the shard free. An old value only keeps the cap.
         self.may_be_for_others.load(Relaxed)
     }
 
-    /// Tells the sweeper what a pass has left.
-    pub(crate) fn set(&self, needs_pass: bool, may_be_for_others: bool) {
-        // Relaxed, both: the release of the shard publishes them.
+    /// Whether a source is a broadcaster or an outbox.
+    pub(crate) fn has_branching(&self) -> bool {
+        // Relaxed: it only chooses between passes and sweeps.
+        self.has_branching.load(Relaxed)
+    }
+
+    /// Tells other threads what a pass has left.
+    pub(crate) fn set(&self, needs_pass: bool, has_several: bool, has_branching: bool) {
+        // Relaxed, all: the release of the shard publishes them.
         self.needs_pass.store(needs_pass, Relaxed);
-        self.may_be_for_others.store(may_be_for_others, Relaxed);
+        // A broadcast to a group without members is not for the shard's only receiver either.
+        self.may_be_for_others.store(has_several || has_branching, Relaxed);
+        self.has_branching.store(has_branching, Relaxed);
     }
 }
 
 impl Default for Spares {
     fn default() -> Self {
-        let unused = || Reservation { source: 0, end: 0, at: 0, numbers: RangeCell::new(1) };
         let spares = Stack::default();
-        (0..SPARE_RESERVATIONS).for_each(|_| spares.push(Node::new(Arc::new(unused()))));
+        (0..SPARE_RESERVATIONS).for_each(|_| spares.push(Node::new(ListedReservation::default())));
         Self(spares)
     }
 }
 
 impl Spares {
-    /// Puts a reservation into spare memory, or into new memory.
-    pub(crate) fn fill(&self, reservation: Reservation) -> Entry {
+    /// Returns spare memory for a reservation of the sweeper, or new memory.
+    pub(crate) fn take(&self) -> ReservationNode {
         let mut taken = self.0.take();
         let spare = taken.next_node();
         let others = std::iter::from_fn(|| taken.next_node());
-        others.take(SPARE_RESERVATIONS).for_each(|entry| self.0.push(entry));
+        others.take(SPARE_RESERVATIONS).for_each(|node| self.0.push(node));
+        spare.unwrap_or_else(|| Node::new(ListedReservation::default()))
+    }
 
-        if let Some(mut entry) = spare
-            && let Some(place) = Arc::get_mut(&mut entry.value)
-        {
-            *place = reservation;
-            return entry;
+    /// Returns the memory of reservations to their claimers: a few, and all of those that must not allocate.
+    pub(crate) fn give_back(&self, nodes: impl Iterator<Item = ReservationNode>) {
+        for (nth, mut node) in nodes.enumerate() {
+            match (node.value.owner, node.value.lane.take()) {
+                (SpareOwner::PreparedWriter, Some(lane)) => lane.return_spare(node),
+                _ if nth >= SPARE_RESERVATIONS => {}
+                (SpareOwner::Writer, Some(lane)) => lane.return_spare(node),
+                _ => self.0.push(node),
+            }
         }
-        Node::new(Arc::new(reservation))
     }
 }

@@ -1,5 +1,7 @@
 //! Changes of the topology: which sources and receivers exist, and which source sends to which receiver.
 //!
+//! A sender with a bell has [`posts`](super::posts) instead.
+//!
 //! Any thread can submit a change: a join, a leave, an end. The [`Topology`] of its shard appends it to a list and
 //! increments a generation. The next pass finds the generation changed, and applies the list. Only the holder of the
 //! shard reads the result, so there are no snapshots and no epochs.
@@ -15,7 +17,7 @@ use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed};
 pub(crate) enum Change {
     /// A receiver joins the engine, and maybe a group.
     AddReceiver { inbox: Arc<Inbox>, join: Join },
-    /// A sender joins. `key` is the lane's key at the receiver.
+    /// A sender without a bell joins. `key` is the lane's key at the receiver.
     AddLane { lane: Arc<LaneState>, inbox: Arc<Inbox>, key: u32 },
     /// A sender was cloned after its receiver had closed. It sends nothing, but a gate can wait for its end.
     AddClosedLane { lane: Arc<LaneState> },
@@ -47,7 +49,7 @@ pub(crate) enum Change {
         lane: Arc<LaneState>,
         members: Vec<Membership>,
     },
-    /// A sender or broadcaster has ended. The lane's tail has this too, but passes do not poll an idle lane.
+    /// A broadcaster, or a sender without a bell, has ended. Its tail has this too, but passes poll no idle lane.
     EndLane { lane: Arc<LaneState> },
     /// An outbox has ended, as the tail of its log says.
     EndOutbox { log: Arc<TargetLog> },
@@ -157,7 +159,7 @@ impl TopologyGuard<'_> {
         refused: &mut Vec<Membership>,
         make: impl FnOnce(Vec<Membership>) -> Change,
     ) -> usize {
-        refused.extend(memberships.extract_if(.., |membership| membership.inbox.is_closed()));
+        refused.extend(memberships.extract_if(.., |membership| !membership.inbox.add_source()));
         self.push(make(memberships))
     }
 
@@ -201,7 +203,7 @@ impl Topology {
         self.is_pass_due.store(is_due, Relaxed);
     }
 
-    /// Locks the list. No inbox of the shard closes meanwhile.
+    /// Locks the list.
     pub(crate) fn lock(&self) -> TopologyGuard<'_> {
         TopologyGuard { topology: self, changes: self.changes.lock() }
     }
@@ -237,16 +239,5 @@ impl Topology {
     /// How many changes no pass has applied yet.
     pub(crate) fn pending(&self) -> usize {
         self.changes.lock().len()
-    }
-
-    /// Closes an inbox that has no source left. False if the list has changed since `generation`: then a source may
-    /// have joined. The list's lock decides: a source joins before the inbox closes, or is refused.
-    pub(crate) fn close_inbox(&self, inbox: &Inbox, generation: u64) -> bool {
-        let _changes = self.changes.lock();
-        let is_unchanged = self.generation() == generation;
-        if is_unchanged {
-            inbox.close();
-        }
-        is_unchanged
     }
 }

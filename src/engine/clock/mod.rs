@@ -22,7 +22,7 @@
 //! - [`seq`]: a sequence number.
 //! - [`ClockCell`] here: the counter.
 //! - [`seq_cell`]: the number of a mark or a state, and how it is claimed.
-//! - [`range_cell`]: numbers that a sweep claims for another shard.
+//! - [`range_cell`]: numbers that a thread claims for a shard that it does not hold.
 //! - [`record`]: the last number with its time.
 
 mod range_cell;

@@ -1,64 +1,77 @@
-//! Numbers that one thread claims for the messages of another. The *owner* never waits for the claimer.
+//! Numbers that a thread claims for the messages of a shard that it does not hold. The *holder* never waits for it.
 //!
-//! The claimer claims the range as it would claim the number of a mark ([`seq_cell`](super::seq_cell)). The owner has
-//! to know for good whether that happens, before it claims any other number for these messages:
+//! The claimer claims the range as it would claim the number of a mark ([`seq_cell`](super::seq_cell)). The holder has
+//! to know for good whether that happens, before it claims any other number for these messages. So it *cancels* the
+//! cell:
 //!
-//! | the owner finds that the claim | and so |
+//! | the claim | and so |
 //! |---|---|
-//! | has not begun | withdraws the cell |
-//! | has happened | has the numbers |
-//! | is under way | sets `is_taken_over`, and claims the range itself |
+//! | has not begun | it never does |
+//! | has happened | the holder has the numbers |
+//! | is under way | it can happen until the clock's word changes. The holder [takes it over](ClockCell::take_over) |
 //!
 //! **Only one of them claims.** Each loads the clock's word, checks that the other is not ahead, and replaces that very
-//! word. If the claimer is first, the owner's exchange fails or its check finds the number. If the owner is first, the
-//! claimer's exchange fails or its check finds the flag.
+//! word. If the claimer is first, the holder's exchange fails or its check finds the number. If the holder is first,
+//! the claimer's exchange fails or its check finds the cell cancelled.
 
 use super::seq_cell::{SeqCell, SeqState, Withdrawal};
-use super::{COUNT, ClockCell, Seq};
+use super::{CLOSED, COUNT, ClockCell, Seq, tag};
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::AtomicBool;
 
 /// See the module's documentation.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RangeCell {
-    len: u64,
     last: SeqCell,
-    is_taken_over: AtomicBool,
+    is_cancelled: AtomicBool,
 }
 
 impl RangeCell {
-    /// Makes a cell for `len` numbers, at least one.
-    pub fn new(len: u64) -> Self {
-        Self { len, last: SeqCell::default(), is_taken_over: AtomicBool::new(false) }
+    /// Claims `len` numbers, and returns the last. Lock-free.
+    ///
+    /// None if the cell was cancelled, if the engine is closed, or if `is_wanted` is false. Each attempt asks that
+    /// after it has loaded the clock's word.
+    pub fn claim(&self, clock: &ClockCell, len: u64, is_wanted: impl Fn() -> bool) -> Option<Seq> {
+        // Relaxed: the load of the word before it acquires each claim that has followed the cancellation.
+        let is_wanted = || !self.is_cancelled.load(Relaxed) && is_wanted();
+        self.last.claim_many_from(self.last.begin_claim(clock)?, clock, len, is_wanted)
     }
 
-    /// Claims the range, and returns its last number. None if the owner was first, or the engine is closed. Lock-free.
-    pub fn claim(&self, clock: &ClockCell) -> Option<Seq> {
-        // Relaxed: the load of the word before it acquires the owner's exchange.
-        let is_wanted = || !self.is_taken_over.load(Relaxed);
-        self.last.claim_many_from(self.last.begin_claim(clock)?, clock, self.len, is_wanted)
-    }
-
-    /// For the owner: returns the first number of the range, or none if the range is never claimed. Lock-free.
-    pub fn settle(&self, clock: &ClockCell) -> Option<u64> {
-        if self.last.withdraw(Withdrawal::Refused) {
-            return None;
+    /// Makes the claim fail, unless it happens before the caller's next claim.
+    pub fn cancel(&self) {
+        if !self.last.withdraw(Withdrawal::Refused) {
+            // Relaxed: that claim releases it.
+            self.is_cancelled.store(true, Relaxed);
         }
-        // Relaxed: the exchange below releases it.
-        self.is_taken_over.store(true, Relaxed);
+    }
+
+    /// Returns the last number of the range, or why there is none. Wait-free.
+    pub fn get(&self, clock: &ClockCell) -> SeqState {
+        self.last.get(clock)
+    }
+}
+
+impl ClockCell {
+    /// Claims the numbers of a cancelled range whose claim is under way, and returns the last. That ends the claims of
+    /// all cancelled ranges. Lock-free.
+    ///
+    /// Each attempt calls `find_len` after it has loaded the clock's word. That returns none if there is no such range.
+    pub fn take_over(&self, mut find_len: impl FnMut() -> Option<u64>) -> Option<u64> {
         loop {
-            let word = clock.load_word();
-            match self.last.get(clock) {
-                SeqState::Assigned(last) => return Some(last.get() - (self.len - 1)),
-                SeqState::Withdrawn(_) => return None,
-                SeqState::Pending => {}
-            }
+            let word = self.load_word();
+            let len = find_len()?;
             // Release: pairs with the claimer's load of the word, and with `now`. No Acquire: `load_word` has read this
             // very value. Relaxed on failure: the loop tries again.
             let take_over = ord!("clock.range.take_over", Release);
-            if clock.word.compare_exchange(word, word + self.len, take_over, Relaxed).is_ok() {
-                return Some(*clock.start + (word & COUNT) + 1);
+            if self.word.compare_exchange(word, word + len, take_over, Relaxed).is_ok() {
+                return Some(*self.start + (word & COUNT) + len);
             }
         }
+    }
+
+    /// Whether the engine has closed the clock, so that each claim of a range fails.
+    pub(crate) fn is_closed(&self) -> bool {
+        // Relaxed: the caller has seen a claim fail, and so is no earlier than the word that failed it.
+        tag(self.word.load(Relaxed)) == CLOSED
     }
 }

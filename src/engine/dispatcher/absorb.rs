@@ -49,7 +49,7 @@ impl Dispatcher {
     /// `lists` are the locked lists of changes of this shard and of the other.
     pub(crate) fn absorb(&mut self, other: &mut Self, lists: [&mut TopologyGuard<'_>; 2]) {
         self.begin_hold();
-        other.begin_hold();
+        other.seal_posts();
         self.has_lifted_floor |= other.has_lifted_floor;
         other.served.drain(..).for_each(|id| other.sources.wake_writer(id));
 

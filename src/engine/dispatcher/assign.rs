@@ -9,10 +9,12 @@ use super::broadcast;
 use super::destinations::Destinations;
 use super::outbox::OutboxTurn;
 use super::sequencer::Sequencer;
-use super::source::{SourceKind, TURN_MAX};
+use super::source::{Route, SourceKind, TURN_MAX};
 use super::sources::Sources;
 use super::wake_ups::WakeUps;
-use crate::engine::lane::Run;
+use crate::engine::board::settle_all;
+use crate::engine::lane::{NewLane, Run};
+use crate::sync::{SPARE_RESERVATIONS, shrink_list};
 
 /// The parts of the dispatcher that a turn needs.
 pub(super) struct Turns<'a> {
@@ -45,10 +47,12 @@ impl Dispatcher {
 
     /// The first step of each holder of the shard, but for the fast path.
     ///
-    /// It hands out the messages whose numbers sweeps have reserved, while the topology is as the sweeps have found
-    /// it. The next pass reports the wake-ups.
+    /// It applies the posts, and hands out the messages whose numbers were reserved, while the topology is as their
+    /// claimers have found it. The next pass reports the wake-ups.
     #[inline]
     pub(crate) fn begin_hold(&mut self) {
+        // Each claim that can still happen was listed before the shard was locked, and its lane's join before that.
+        self.apply_posts();
         if self.board.reservations.is_open() {
             self.run_reserved_turns();
         }
@@ -56,18 +60,32 @@ impl Dispatcher {
 
     #[cold]
     fn run_reserved_turns(&mut self) {
-        let Self { sequencer, sources, destinations, wake_ups, served, .. } = self;
+        let Self { global, sequencer, sources, destinations, wake_ups, served, reserved, .. } =
+            self;
         let window = &mut self.outbox_window;
-        sequencer.use_reservations(|sequencer, reservation| {
-            let id = reservation.source as usize;
-            Turns { sequencer, sources, destinations, wake_ups, window }
-                .assign_up_to(id, reservation.end);
-            // Each source once, if the list must not grow.
-            if !(sources.serves_spinning && served.contains(&id)) {
-                served.push(id);
-            }
-        });
+        sequencer.take_reservations(reserved);
+        settle_all(reserved, &global.clock, |id| sources[id].state().assigned_relaxed());
+
+        for adjacent in reserved.chunk_by(|one, next| next.value.continues(&one.value)) {
+            let (first, last) = (&adjacent[0].value, &adjacent[adjacent.len() - 1].value);
+            sequencer.use_reservation(first, |sequencer| {
+                let id = first.source_id();
+                Turns { sequencer, sources, destinations, wake_ups, window }
+                    .assign_up_to(id, last.reservation.end);
+                // Each source once, if the list must not grow.
+                if served.last() != Some(&id) && !(sources.serves_spinning && served.contains(&id))
+                {
+                    served.push(id);
+                }
+            });
+        }
+        self.board.floor.end_claims();
         self.has_lifted_floor = true;
+
+        global.spare_reservations.give_back(reserved.drain(..));
+        if !sources.serves_spinning {
+            shrink_list(reserved, SPARE_RESERVATIONS);
+        }
     }
 
     /// Whether everything that has to come before the messages of a source has happened. Otherwise they are left to
@@ -137,7 +155,9 @@ fn run_lane_turn(
 ) -> bool {
     let keeps_flags = sources.keeps_flags();
     let source = &mut sources[id];
-    let SourceKind::Lane { lane, route } = &source.kind else { unreachable!("it is a lane") };
+    let SourceKind::Lane { lane, route, new } = &mut source.kind else {
+        unreachable!("it is a lane")
+    };
     let is_unknown = source.ended && source.tail == 0;
     let route = route.filter(|route| !destinations[route.destination].gone && !is_unknown);
     let Some(route) = route else {
@@ -150,7 +170,11 @@ fn run_lane_turn(
     let len = if source.ended { rest } else { rest.min(TURN_MAX) };
     let (ended, first_seq) = (source.ended, sequencer.assign(len));
     let run = Run { key: route.key, len: len as u32, first_seq, mask: 0, last: ended };
-    destinations.deliver_to(route.destination).push(run);
+    let writer = destinations.deliver_to(route.destination);
+    if let Some(new) = new.take() {
+        writer.inbox().push_new_lane(new);
+    }
+    writer.push(run);
     // The sender may not have rung yet.
     lane.ring_merge();
     source.assigned += len;
@@ -169,13 +193,22 @@ fn run_lane_turn(
 /// The lane stays a source until its sender ends, because gates wait for that. Its messages get no numbers.
 fn disconnect_lane(id: usize, sources: &mut Sources, destinations: &mut Destinations) {
     let source = &mut sources[id];
-    let SourceKind::Lane { route, .. } = &mut source.kind else { unreachable!("it is a lane") };
-    let route = route.take();
+    let SourceKind::Lane { lane, route, new } = &mut source.kind else {
+        unreachable!("it is a lane")
+    };
+    if let Some(Route { destination, .. }) = route.take() {
+        if let Some(NewLane { capacity, .. }) = new.take() {
+            destinations[destination].inbox().remove_lane(None, capacity);
+        }
+        // A sender with a bell does not count any more if it was dropped.
+        if !lane.has_bell() || lane.stop_counting() {
+            destinations.end_source(destination);
+        } else {
+            destinations.disconnect(destination);
+        }
+    }
     source.assigned = source.tail;
     if source.ended {
         sources.release(id);
-    }
-    if let Some(route) = route {
-        destinations.end_source(route.destination);
     }
 }

@@ -104,6 +104,17 @@ impl Broadcast {
         }
     }
 
+    /// Whether a member may be parked. The caller has passed a fence.
+    #[inline(always)]
+    pub(super) fn has_parked_member(&self) -> bool {
+        for member in &self.members {
+            if member.parker.has_waiter() {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Has the pass wake each member that is parked.
     pub(super) fn wake_members(&self, destinations: &mut Destinations) {
         self.members.iter().for_each(|member| destinations.wake_receiver(member.route.destination));
@@ -142,9 +153,12 @@ pub(super) fn add_member(
     sources: &mut Sources,
     destinations: &mut Destinations,
 ) {
-    let Some((id, target)) = source_of(membership) else { return };
     // The lane may be retired.
-    let Some(broadcast) = sources.broadcast_mut(id, target) else { return };
+    let found = source_of(membership).map(|(id, target)| (id, sources.broadcast_mut(id, target)));
+    let Some((id, Some(broadcast))) = found else {
+        membership.inbox.sources.withdraw();
+        return destinations.close_if_abandoned(&membership.inbox);
+    };
     let Some(route) = destinations.connect(&membership.inbox, membership.key) else { return };
     // The receiver has had no run of this lane, and may be parked: it relies on the flag. See `Dispatcher::collect`.
     broadcast.lane.set_needs_pass();

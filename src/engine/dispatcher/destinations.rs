@@ -6,7 +6,6 @@ use slab::Slab;
 
 use super::absorb::NewIds;
 use super::source::Route;
-use crate::engine::board::Topology;
 use crate::engine::lane::{Inbox, InboxWriter};
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, shrink_list, shrink_table};
@@ -18,8 +17,6 @@ pub(super) struct Destination {
     pub(super) broadcasters: Vec<usize>,
     /// How many lanes have joined and not ended.
     sources: usize,
-    /// Whether there ever was a source.
-    had_source: bool,
     /// Whether the receiver has left.
     pub(super) gone: bool,
     /// Whether the current window of an outbox has a run for this receiver.
@@ -39,9 +36,9 @@ impl Destination {
         self.writer.inbox()
     }
 
-    /// Whether the receiver has to close: it is there, had a source, and has none now.
+    /// Whether the receiver has to close: it is there, its last source has ended, and no lane to it is left.
     fn is_abandoned(&self) -> bool {
-        self.had_source && self.sources == 0 && !self.gone
+        self.sources == 0 && !self.gone && self.inbox().sources.have_ended()
     }
 
     /// Adds this destination to a list of receivers to wake, unless the list has it.
@@ -76,15 +73,17 @@ pub(super) struct Destinations {
 }
 
 impl Destinations {
-    /// Adds a receiver.
-    pub(super) fn add(&mut self, inbox: Arc<Inbox>) {
+    /// Adds a receiver, unless that has happened: the post of its first sender can come before its own change.
+    pub(super) fn add(&mut self, inbox: &Arc<Inbox>) {
+        if !inbox.is_unknown() {
+            return;
+        }
         let entry = super::vacant_entry(&mut self.slab);
         inbox.set_destination(super::to_id(entry.key()));
         entry.insert(Destination {
-            writer: InboxWriter::new(inbox),
+            writer: InboxWriter::new(inbox.clone()),
             broadcasters: Vec::new(),
             sources: 0,
-            had_source: false,
             gone: false,
             is_in_window: false,
             is_to_wake: false,
@@ -92,8 +91,10 @@ impl Destinations {
         self.receivers_to_wake.reserve(self.slab.len());
     }
 
-    pub(super) fn prepare_for_spinning(&self) {
-        self.slab.iter().for_each(|(_, destination)| destination.inbox().set_serves_spinning());
+    /// Allocates the memory for all runs of all inboxes. Returns how many these are.
+    pub(super) fn prepare_for_spinning(&self) -> usize {
+        let inboxes = self.slab.iter().map(|(_, destination)| destination.inbox());
+        inboxes.inspect(|inbox| inbox.set_serves_spinning()).map(|inbox| inbox.runs_max()).sum()
     }
 
     pub(super) fn get_mut(&mut self, id: usize) -> Option<&mut Destination> {
@@ -139,18 +140,31 @@ impl Destinations {
         let id = inbox.destination_id()?;
         let destination = &mut self.slab[id];
         destination.sources += 1;
-        destination.had_source = true;
         Some(Route { destination: id, key })
     }
 
-    /// A lane to this destination has ended.
+    /// A source of this destination has ended.
     pub(super) fn end_source(&mut self, id: usize) {
-        let destination = &mut self.slab[id];
-        destination.sources -= 1;
-        if destination.is_abandoned() {
+        self.slab[id].inbox().sources.end();
+        self.disconnect(id);
+    }
+
+    /// A lane to this destination has ended, and the inbox does not count it any more.
+    pub(super) fn disconnect(&mut self, id: usize) {
+        self.slab[id].sources -= 1;
+        self.note_if_abandoned(id);
+        self.remove_if_unused(id);
+    }
+
+    /// Has the pass close an inbox if its last source has ended.
+    pub(super) fn close_if_abandoned(&mut self, inbox: &Inbox) {
+        inbox.destination_id().inspect(|&id| self.note_if_abandoned(id));
+    }
+
+    fn note_if_abandoned(&mut self, id: usize) {
+        if self.slab[id].is_abandoned() {
             self.closing.push(id);
         }
-        self.remove_if_unused(id);
     }
 
     /// A source that broadcasts to this destination among others has ended, or no longer does.
@@ -180,18 +194,19 @@ impl Destinations {
         !self.closing.is_empty()
     }
 
-    /// Closes the inboxes that have no source left. True if another pass has to follow: a source may have joined since
-    /// `generation`, and the pass that applies this change decides.
-    pub(super) fn close_abandoned(&mut self, topology: &Topology, generation: u64) -> bool {
+    /// Closes the inboxes that have no source left. True if another pass has to follow: a sender may have joined and
+    /// ended since this pass took the posts.
+    pub(super) fn close_abandoned(&mut self, has_posts: impl Fn() -> bool) -> bool {
         let Self { slab, closing, receivers_to_wake, .. } = self;
         let mut needs_pass = false;
         closing.retain(|&id| {
             let destination = slab.get_mut(id).filter(|destination| destination.is_abandoned());
             let Some(destination) = destination else { return false };
-            if !topology.close_inbox(destination.inbox(), generation) {
+            if has_posts() {
                 needs_pass = true;
                 return true;
             }
+            destination.inbox().close();
             destination.add_to_wake(id, receivers_to_wake);
             false
         });

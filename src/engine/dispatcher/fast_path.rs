@@ -127,8 +127,7 @@ impl Dispatcher {
         sequencer.publish(0);
 
         reach_waiters();
-        let has_parked = state.parker().has_waiter()
-            || broadcast.members.iter().any(|it| it.parker.has_waiter());
+        let has_parked = state.parker().has_own_waiter() || broadcast.has_parked_member();
         if has_parked {
             std::hint::cold_path();
             broadcast.wake_members(destinations);

@@ -26,11 +26,6 @@ use crate::engine::board::{Chain, DONE_LINK, Mark, MarkKind, Origin};
 use crate::engine::lane::{LaneState, NO_POSITION, TargetLog};
 use crate::sync::Arc;
 
-/// Whether the dispatcher has applied the change with which a writer joined.
-fn is_known(writer: &LaneState) -> bool {
-    writer.id().is_some() || writer.is_released()
-}
-
 /// Assigns the next sequence number to a mark, unless it was withdrawn.
 fn assign_mark(mark: Arc<Mark>, sequencer: &mut Sequencer, wake_ups: &mut WakeUps) {
     sequencer.assign_mark(&mark);
@@ -71,7 +66,7 @@ impl Dispatcher {
         while let Some(mark) = submitted.pop() {
             match mark.take_kind() {
                 MarkKind::Plain => assign_mark(mark, &mut self.sequencer, &mut self.wake_ups),
-                MarkKind::Gate(writers) => self.add_gate(mark, writers),
+                MarkKind::Gate(writers) => self.add_gate(mark, &writers),
                 MarkKind::Revoke(writers) => self.sources.gates.add_revocation(mark, writers),
                 MarkKind::Outbox(log) => self.queue_mark(mark, &log),
                 MarkKind::Notice => self.hand_out_notice(mark),
@@ -120,14 +115,14 @@ impl Dispatcher {
         self.wake_ups.take_marks()
     }
 
-    fn add_gate(&mut self, mark: Arc<Mark>, writers: Vec<Origin>) {
-        self.apply_changes_until(|| writers.iter().all(|writer| is_known(writer.state())));
+    fn add_gate(&mut self, mark: Arc<Mark>, writers: &[Origin]) {
+        self.apply_changes_until(|| writers.iter().all(|writer| writer.state().is_known()));
         self.sources.add_gate(mark, writers);
     }
 
     /// Adds a mark to an outbox. It comes after the messages that the outbox had sent before.
     fn queue_mark(&mut self, mark: Arc<Mark>, log: &TargetLog) {
-        self.apply_changes_until(|| is_known(log.state()));
+        self.apply_changes_until(|| log.state().is_known());
         let Self { sequencer, sources, wake_ups, .. } = self;
         // An outbox that was released has no messages left.
         let Some(id) = log.state().id() else { return assign_mark(mark, sequencer, wake_ups) };
@@ -165,7 +160,7 @@ impl Dispatcher {
     fn revoke_writers(&mut self) {
         let revocations = self.sources.gates.take_revocations();
         let writers = || revocations.iter().flat_map(|(_, writers)| writers).map(Origin::state);
-        self.apply_changes_until(|| writers().all(is_known));
+        self.apply_changes_until(|| writers().all(LaneState::is_known));
         for id in writers().filter_map(LaneState::id) {
             self.sources[id as usize].state().suspend();
         }
@@ -180,7 +175,7 @@ impl Dispatcher {
             self.revoke_writer(id as usize);
         }
         for (mark, writers) in revocations {
-            self.add_gate(mark, writers);
+            self.add_gate(mark, &writers);
         }
     }
 
@@ -214,6 +209,10 @@ impl Dispatcher {
     /// Applies the changes that were listed after this pass read the topology, until `is_known`. The next pass polls
     /// the sources that join with them.
     fn apply_changes_until(&mut self, is_known: impl Fn() -> bool) {
+        if !is_known() && !self.board.posts.is_empty() {
+            self.apply_posts();
+            self.sources.request_pass();
+        }
         while !is_known() && !self.is_current() {
             self.apply_changes();
             self.sources.request_pass();

@@ -4,7 +4,9 @@
 //! follower, a source is the lane of a forwarder, whose messages come with their sequence numbers.
 
 use crate::engine::board::{Chain, Origin, QUEUE_LINK};
-use crate::engine::lane::{ExplicitSeqs, LaneState, NO_POSITION, SubscriberCursor, TargetLog};
+use crate::engine::lane::{
+    ExplicitSeqs, LaneState, NO_POSITION, NewLane, SubscriberCursor, TargetLog,
+};
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
@@ -65,6 +67,8 @@ pub(super) enum SourceKind {
         lane: Arc<LaneState>,
         /// None if the receiver has gone.
         route: Option<Route>,
+        /// Of a lane with a bell, until its first run.
+        new: Option<NewLane>,
     },
     Broadcast(Broadcast),
     Outbox(OutboxState),

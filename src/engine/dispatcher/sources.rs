@@ -155,13 +155,21 @@ impl Sources {
     }
 
     /// Adds a gate, which opens when all of these writers have ended.
-    pub(super) fn add_gate(&mut self, mark: Arc<Mark>, writers: Vec<Origin>) {
+    pub(super) fn add_gate(&mut self, mark: Arc<Mark>, writers: &[Origin]) {
         let gate = self.gates.add(mark);
-        for writer in writers {
-            // A source without an id was released.
-            if let Some(id) = writer.state().id() {
-                self.gates.add_source(gate);
-                self.slab[id as usize].gates.push(gate);
+        // A source without an id was released.
+        let ids = || writers.iter().filter_map(|writer| Some(writer.state().id()? as usize));
+        for id in ids() {
+            self.gates.add_source(gate);
+            self.slab[id].gates.push(gate);
+            self.slab[id].state().set_gate();
+        }
+        // Pairs with the fence of a sender that is dropped: it sees the gate and has a pass run, or this sees its end.
+        fence!("gate.add.fence", SeqCst);
+        for id in ids() {
+            if self.slab[id].state().published().1 && !self.slab[id].ended {
+                self.reactivate(id);
+                self.request_pass();
             }
         }
         self.gates.open_if_due(gate);

@@ -11,7 +11,7 @@ use super::destinations::close_inbox;
 use super::outbox;
 use super::source::{Broadcast, OutboxState, OutboxTarget, Recipients, SourceKind, TopologyCheck};
 use super::sources::Sources;
-use crate::engine::board::{Change, Membership, Topology};
+use crate::engine::board::{Change, Membership, Post, Topology};
 use crate::engine::lane::{ExplicitSeqs, Inbox, LaneState, TargetLog};
 use crate::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) enum Shutdown {
 }
 
 impl Shutdown {
-    fn close_lane(self, lane: &LaneState) {
+    pub(crate) fn close_lane(self, lane: &LaneState) {
         match self {
             Self::Panic => lane.poison(),
             Self::Closed => lane.close(),
@@ -39,6 +39,14 @@ impl Shutdown {
 
     fn close_members(self, memberships: &[Membership]) {
         for Membership { lane, inbox, .. } in memberships {
+            self.close_lane(lane);
+            close_inbox(inbox);
+        }
+    }
+
+    /// Closes the ends that a post names, which no pass will apply any more.
+    fn close_post(self, post: &Post) {
+        if let Post::Join { lane, inbox, .. } = post {
             self.close_lane(lane);
             close_inbox(inbox);
         }
@@ -142,6 +150,8 @@ impl Dispatcher {
         if !is_rest {
             changes.pending_generation = self.board.topology.take(&mut changes.pending);
         }
+        // A change can name a sender that has joined just before it.
+        self.apply_posts();
         for _ in 0..CHANGES_MAX {
             let Some(change) = self.changes.pending.pop_front() else { break };
             self.apply(change);
@@ -159,21 +169,15 @@ impl Dispatcher {
     fn apply(&mut self, change: Change) {
         match change {
             Change::AddReceiver { inbox, join } => {
-                self.destinations.add(inbox.clone());
+                self.destinations.add(&inbox);
                 self.add_join(join, Some(inbox));
             }
             Change::AddLane { lane, inbox, key } => {
                 let route = self.destinations.connect(&inbox, key);
-                let has_bell = lane.has_bell();
-                let id = self.add_source(SourceKind::Lane { lane, route });
-                if has_bell && !self.sources.keeps_flags() {
-                    // Its sender rings. Only a pass clears the flag, and the receiver may not run one for long.
-                    self.sources[id].state().clear_needs_pass(false);
-                    self.served.push(id);
-                }
+                self.add_source(SourceKind::Lane { lane, route, new: None });
             }
             Change::AddClosedLane { lane } => {
-                self.add_source(SourceKind::Lane { lane, route: None });
+                self.add_source(SourceKind::Lane { lane, route: None, new: None });
             }
             Change::AddBroadcaster { lane, after, members } => {
                 self.add_source(SourceKind::Broadcast(Broadcast::new(lane, after)));
@@ -221,6 +225,45 @@ impl Dispatcher {
         }
     }
 
+    /// Applies the posts.
+    #[inline]
+    pub(super) fn apply_posts(&mut self) {
+        if !self.board.posts.is_empty() {
+            self.apply_all(self.board.posts.take());
+        }
+    }
+
+    /// Applies the posts, and refuses further ones. Then goes on as each holder [begins](Self::begin_hold).
+    pub(crate) fn seal_posts(&mut self) {
+        self.apply_all(self.board.posts.seal());
+        self.begin_hold();
+    }
+
+    #[cold]
+    fn apply_all(&mut self, posts: impl Iterator<Item = Post>) {
+        for post in posts {
+            match post {
+                Post::Join { lane, .. } if lane.is_known() => {}
+                Post::Join { lane, inbox, new } => {
+                    self.destinations.add(&inbox);
+                    let route = self.destinations.connect(&inbox, new.key);
+                    route.inspect(|_| inbox.add_lane(new.key, new.capacity, None));
+                    self.add_source(SourceKind::Lane { lane, route, new: Some(new) });
+                    // Now, and not in the pass that hands out its first message.
+                    self.served.reserve(1);
+                }
+                Post::End { lane } => self.reactivate(&lane),
+                Post::Close { inbox } => {
+                    self.destinations.add(&inbox);
+                    self.destinations.close_if_abandoned(&inbox);
+                }
+            }
+        }
+        if self.serves_spinning() {
+            self.prepare_for_spinning();
+        }
+    }
+
     fn add_source(&mut self, kind: SourceKind) -> usize {
         let id = self.sources.add(kind, &self.board.ready);
         if self.serves_spinning() {
@@ -233,7 +276,9 @@ impl Dispatcher {
     /// Prepares the shard for passes without a system call or an allocation.
     pub(super) fn prepare_for_spinning(&mut self) {
         self.board.set_serves_spinning();
-        self.destinations.prepare_for_spinning();
+        // Each reservation with numbers becomes a run. Each source can have a few without.
+        let reservations = self.destinations.prepare_for_spinning() + 2 * self.sources.len();
+        self.reserved.reserve(reservations);
         self.work.reserve(self.sources.len());
         // A source can be served for a reservation, and then in its turn.
         self.served.reserve(2 * self.sources.len());
@@ -324,6 +369,7 @@ impl Dispatcher {
         for change in self.changes.pending.drain(..).chain(listed) {
             shutdown.close_change(&change);
         }
+        self.board.posts.seal().for_each(|post| shutdown.close_post(&post));
         self.lanes().for_each(|lane| shutdown.close_lane(lane));
         self.destinations.close_all();
         self.close_marks();

@@ -43,6 +43,7 @@ impl Shard {
                 CloseAttempt::Closed(report)
             }
             Ok(None) => {
+                all.iter().for_each(|locked| locked.shard.board.posts.unseal());
                 release_all(all);
                 CloseAttempt::NotDrained
             }
@@ -60,7 +61,7 @@ impl Shard {
         added: u64,
         is_drained: impl Fn() -> Option<D>,
     ) -> Option<D> {
-        all.iter_mut().for_each(|locked| locked.dispatcher.begin_hold());
+        all.iter_mut().for_each(|locked| locked.dispatcher.seal_posts());
         let lanes = || all.iter().flat_map(|locked| locked.dispatcher.lanes());
         lanes().for_each(LaneState::suspend);
         // Pairs with the light barrier of each sender: this thread finds what the sender has published, or the sender
@@ -125,6 +126,7 @@ impl Shard {
     pub(crate) fn poison(&self) {
         let shards = self.shards();
         if let Some(mut all) = self.lock_all(&shards) {
+            all.iter_mut().for_each(|locked| locked.dispatcher.begin_hold());
             self.end_engine(&mut all, Shutdown::Panic);
         }
     }
@@ -138,6 +140,13 @@ impl Shard {
             trace::poisoned();
         }
         self.end_shards(held, shutdown);
+        for receiver in self.engine.receivers.all() {
+            receiver.for_lanes_with_bell(&|lane| {
+                if lane.is_unjoined() {
+                    shutdown.close_lane(lane);
+                }
+            });
+        }
         for shard in self.shards() {
             shard.pass_or_request();
         }
@@ -152,7 +161,7 @@ impl Shard {
         // list. So a waiter that registers later finds the lock poisoned.
         for Locked { shard, dispatcher } in held {
             // A panic may have come between a claim and its run.
-            shard.board.reservations.take(&self.global.spare_reservations, |_| ());
+            shard.board.reservations.take(0, &mut Vec::new());
             shard.board.floor.end_claims();
             dispatcher.close_all(shutdown);
             shard.pass_tickets.end_pass(u64::MAX);

@@ -11,8 +11,9 @@ use std::sync::Arc;
 pub enum Drive {
     /// The threads that need progress run it. This is the default.
     ///
-    /// These are senders that wait, receivers that find nothing, and callers that wait for a sequence number. While no
-    /// thread needs progress, no message gets a sequence number, and the clock stands still.
+    /// These are receivers that find nothing, and broadcasters and outboxes that wait. A `Sender` that waits for a
+    /// sequence number [claims it without a pass](crate::how_it_works#lock-free-senders), and so does a waiter for the
+    /// clock. While no thread needs progress, no message gets a sequence number, and the clock stands still.
     ///
     /// Only with this drive does the dispatcher have several [shards](crate::how_it_works#words), so that channels do
     /// not wait for each other's passes.

@@ -89,7 +89,7 @@ impl Shard {
     #[inline]
     pub(crate) fn may_skip_pass(&self) -> bool {
         let others_run_passes = self.is_sharded() || matches!(self.engine.drive, Drive::Thread(_));
-        others_run_passes && !self.live().board.topology.is_pass_due()
+        others_run_passes && !self.live().board.has_changes()
     }
 
     /// Whether the shard still runs, has handed out all that it has claimed, and no change of its topology
@@ -97,9 +97,7 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn is_settled(&self) -> bool {
         // A shard that was absorbed takes the long way, which keeps this free of calls.
-        self.board.lock.is_in_use()
-            && !self.board.topology.is_pass_due()
-            && self.board.has_handed_out_all()
+        self.board.lock.is_in_use() && !self.board.has_changes() && self.board.has_handed_out_all()
     }
 
     /// Whether the shard has no work that the lanes of a receiver would not show. The caller reads its inbox next.

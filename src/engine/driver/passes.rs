@@ -184,6 +184,11 @@ impl Shard {
         if self.global.has_reached_waiter() {
             self.global.wake_reached_waiters();
         }
+        self.ask_for_watcher()
+    }
+
+    /// Asks a waiter for the clock to watch, if that is due after a claim. True if waiters rely on the lanes' flags.
+    pub(super) fn ask_for_watcher(&self) -> bool {
         let needs_flags = self.global.needs_flags();
         if needs_flags && self.is_sharded() && Mechanism::Watcher.is_on() {
             self.global.ask_for_watcher();

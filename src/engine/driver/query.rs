@@ -16,18 +16,19 @@ impl Shard {
         Some(answer)
     }
 
-    /// Reads something from the shard between two passes. None if no pass will run any more.
-    pub(crate) fn query<R>(&self, query: impl Fn(&Dispatcher) -> R) -> Option<R> {
-        for attempt in 0_u32.. {
-            if let answer @ Some(_) = self.try_query(&query) {
-                return answer;
-            }
+    /// When the shard assigned a sequence number, or somewhat earlier. None if that is not known, or no pass runs any
+    /// more. Waits for a pass that is running, and never holds the shard.
+    pub(crate) fn assigned_at(&self, seq: u64) -> Option<u64> {
+        // A pass notes its time when it ends.
+        let mut attempt = 0_u32;
+        while self.live().board.lock.seems_held() {
             if self.is_poisoned() {
-                break;
+                return None;
             }
             back_off(attempt);
+            attempt = attempt.saturating_add(1);
         }
-        None
+        self.live().board.times.as_ref()?.assigned_at(seq)
     }
 
     /// How many passes there were, how many runs receivers have assigned by the fast path, and how often a pass was

@@ -1,44 +1,164 @@
-//! How a sweep has numbers claimed for a source of another shard. `board/reservations.rs` has the protocol.
+//! How a sweep, or the writer of a lane with a bell, has numbers claimed without the lock of their shard.
+//!
+//! `board/reservations.rs` has the protocol with the shard's holder, and `lane/state/reserved.rs` the one between the
+//! two claimers.
 
 use super::Shard;
 use super::claims::Deferred;
-use crate::engine::board::Reservation;
+use crate::engine::board::{Epoch, Origin};
 use crate::engine::clock::RangeCell;
-use crate::engine::lane::LaneState;
+use crate::engine::lane::{LaneState, Reservation, ReservationNode, Reserver, ShownNode};
+use crate::engine::wait::Node;
+use crate::sync::Arc;
 
 /// What has become of an attempt to reserve numbers.
 pub(super) enum Reserved {
     Claimed(Deferred),
-    /// A thread that works with the shard sees to the messages.
+    /// The messages have their numbers, or another thread sees to them.
     Left,
-    /// The sweep runs a pass instead.
+    /// Something else has to get its number first, or the lane is closed. Only a pass can do that.
     NeedsPass,
 }
 
+/// A reservation that is in the list of a shard.
+struct Attempt<'a> {
+    shard: &'a Shard,
+    reservation: Arc<Reservation>,
+    epoch: Epoch,
+}
+
 impl Shard {
-    /// Claims the numbers for the messages of a source of this shard, and never locks the shard. The caller holds the
-    /// sweeper's list, and has found that a message has no number.
-    pub(super) fn reserve(&self, source: &LaneState) -> Reserved {
-        while let Some(shard) = self.open_reservations() {
-            let reservations = &shard.board.reservations;
-            if shard.board.description.needs_pass() {
+    /// Has numbers claimed for the messages of the caller's lane, unless another thread holds the shard. Never waits.
+    pub(crate) fn try_reserve_own(&self, lane: &Arc<LaneState>) {
+        // The lane first: a loop that tries a full lane must not take the lock's cache line from the receiver.
+        if lane.is_behind() && !self.live().board.lock.seems_held() {
+            self.reserve_own(lane);
+        }
+    }
+
+    /// Claims the numbers for the messages of the caller's lane, which has a bell. If another thread holds the shard,
+    /// that thread does it next. Never waits. Can run wakers.
+    pub(crate) fn reserve_own(&self, lane: &Arc<LaneState>) {
+        let mut may_have_waiter = false;
+        while lane.is_behind()
+            && let Some(mut reserver) = lane.lock_reserver()
+        {
+            let reserved = self.reserve_as_writer(lane, &mut reserver);
+            let is_requested = reserver.release();
+            may_have_waiter |= is_requested || matches!(reserved, Reserved::Claimed(_));
+            match reserved {
+                Reserved::Claimed(deferred) => self.run_deferred(deferred),
+                Reserved::Left => {}
+                Reserved::NeedsPass => self.request_pass(),
+            }
+            if !is_requested {
                 break;
             }
+        }
+        // The queue of a shared sender can wait for this number, also if the sweeper has claimed it. The fence of the
+        // claim, or the queue's request, orders this look.
+        if may_have_waiter && lane.has_seq_waiter() {
+            lane.parker().wake();
+        }
+    }
 
-            let Some(reservation) = shard.plan_reservation(source) else { break };
-            let entry = self.global.spare_reservations.fill(reservation);
-            // The pass that has made the commit fail may have read an older tail.
-            let Some(reservation) = reservations.commit(entry, self.clock().now()) else {
-                continue;
+    fn reserve_as_writer(&self, lane: &Arc<LaneState>, reserver: &mut Reserver) -> Reserved {
+        loop {
+            reserver.settle_rival(lane, self.clock());
+            let attempt =
+                match self.list_reservation(lane, Some(lane), || reserver.take_spare(lane)) {
+                    Ok(attempt) => attempt,
+                    Err(reserved) => return reserved,
+                };
+            let look_up_rival = || _ = reserver.look_up_rival(lane, self.clock());
+            if let Some(reserved) = attempt.claim(lane, look_up_rival) {
+                return reserved;
+            }
+        }
+    }
+
+    /// Claims the numbers for the messages of a source of this shard. The caller holds the sweeper's list, and keeps
+    /// `shown` for its next call.
+    pub(super) fn reserve_as_sweeper(
+        &self,
+        origin: &Origin,
+        shown: &mut Option<ShownNode>,
+    ) -> Reserved {
+        let source = origin.state();
+        let lane = origin.lane().filter(|lane| lane.has_bell());
+        let is_left_to_sweeper = || lane.is_none_or(|lane| lane.is_left_to_sweeper());
+        while is_left_to_sweeper() {
+            let take_spare = || self.global.spare_reservations.take();
+            let Ok(attempt) = self.list_reservation(source, lane, take_spare) else { break };
+            if let Some(lane) = lane {
+                let mut node = shown.take().unwrap_or_else(|| Node::new(None));
+                node.value = Some(attempt.reservation.clone());
+                lane.show(node);
+            }
+            let claimed = if is_left_to_sweeper() {
+                attempt.claim(source, || ())
+            } else {
+                Some(Reserved::Left)
             };
-            let Some(last) = reservation.numbers.claim(self.clock()) else { break };
-            source.set_reserved(reservation.end);
-            return Reserved::Claimed(self.finish_claim(Some(last)));
+            if let Some(mut node) = lane.and_then(|lane| lane.take_shown()) {
+                node.value = None;
+                *shown = Some(node);
+            }
+            match claimed {
+                Some(claimed @ Reserved::Claimed(_)) => return claimed,
+                // The author of a mark or a change has the pass run.
+                Some(_) => break,
+                None => {}
+            }
         }
         Reserved::Left
     }
 
-    /// Requests a pass if a sweep may have reserved numbers. True if it has requested one.
+    /// Lists a reservation for the messages of a source that have no number. `lane` is the source, if that has a bell.
+    fn list_reservation(
+        &self,
+        source: &LaneState,
+        lane: Option<&Arc<LaneState>>,
+        take_spare: impl FnOnce() -> ReservationNode,
+    ) -> Result<Attempt<'_>, Reserved> {
+        let (start, (end, _)) = (source.numbered(), source.published());
+        if end <= start {
+            return Err(Reserved::Left);
+        }
+        // `claim` makes both checks again. These keep the list short while no holder comes to take it.
+        let mut shard = self.live();
+        while shard.board.lock.seems_held() && !shard.board.lock.is_free_or_request() {
+            if !shard.board.lock.is_retired() {
+                return Err(Reserved::Left);
+            }
+            shard = shard.live();
+        }
+        if shard.needs_pass_before(source) {
+            return Err(Reserved::NeedsPass);
+        }
+
+        let mut node = take_spare();
+        (node.value.lane, node.value.id) = (lane.cloned(), source.id().unwrap_or(u32::MAX));
+        let (numbers, at) = (RangeCell::default(), self.timestamp());
+        let reservation = node.value.fill(Reservation { start, end, at, numbers });
+        Ok(Attempt { shard, reservation, epoch: shard.board.reservations.push(node) })
+    }
+
+    /// Whether only a pass may number the messages of a source. The caller has read the tail: the marks and changes
+    /// that came before a message take effect before it.
+    fn needs_pass_before(&self, source: &LaneState) -> bool {
+        let board = &self.board;
+        // No change concerns the messages of a lane with a bell.
+        let waits_for_change = || {
+            board.topology.is_pass_due() || board.description.needs_pass() || source.id().is_none()
+        };
+        board.marks.has_pending()
+            || source.is_closed()
+            || source.published().1
+            || !source.has_bell() && waits_for_change()
+    }
+
+    /// Requests a pass if numbers may be reserved. True if it has requested one.
     pub(crate) fn request_pass_for_reserved(&self) -> bool {
         let is_open = self.live().board.reservations.is_open();
         if is_open {
@@ -46,31 +166,32 @@ impl Shard {
         }
         is_open
     }
+}
 
-    /// Reads the lane. None if each message has its number, or a pass is due for another reason.
-    fn plan_reservation(&self, source: &LaneState) -> Option<Reservation> {
-        let (start, (end, has_ended)) = (source.numbered(), source.published());
-        // Marks and changes after the tail: those that came before a message take effect before it.
-        let is_pass_due = self.board.marks.has_pending() || self.board.topology.is_pass_due();
-        if end <= start || is_pass_due || has_ended || source.is_closed() {
+impl Attempt<'_> {
+    /// Claims the numbers. None if the caller has to try again. `look_up_rival` notes what another claimer has won.
+    fn claim(&self, source: &LaneState, look_up_rival: impl Fn()) -> Option<Reserved> {
+        let Self { shard, reservation, epoch } = self;
+        let (board, clock) = (&shard.board, shard.clock());
+        if !board.lock.is_free_or_request() {
+            return (!board.lock.is_retired()).then_some(Reserved::Left);
+        }
+        if shard.needs_pass_before(source) {
+            return Some(Reserved::NeedsPass);
+        }
+
+        let is_next = || {
+            look_up_rival();
+            source.numbered() == reservation.start
+        };
+        if !(is_next() && board.reservations.lower(*epoch, clock.now())) {
             return None;
         }
-        let (numbers, at) = (RangeCell::new(end - start), self.timestamp());
-        Some(Reservation { source: source.id()?, end, at, numbers })
-    }
-
-    /// Announces a sweep to the shard or its successor. Returns that if it is free. Otherwise its holder runs a pass.
-    fn open_reservations(&self) -> Option<&Self> {
-        let mut shard = self.live();
-        loop {
-            shard.board.reservations.open();
-            if shard.board.lock.is_free_or_request() {
-                return Some(shard);
-            }
-            if !shard.board.lock.is_retired() {
-                return None;
-            }
-            shard = shard.live();
-        }
+        let len = reservation.end - reservation.start;
+        let Some(last) = reservation.numbers.claim(clock, len, is_next) else {
+            return clock.is_closed().then_some(Reserved::NeedsPass);
+        };
+        source.note_reserved(reservation, last.get());
+        Some(Reserved::Claimed(shard.finish_claim(Some(last))))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll};
 
-use super::{Condition, Shard, TaskWait, Unfinished, WaitFor};
+use super::{Condition, Numbering, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::clock::Seq;
 use crate::engine::error::StampedError;
 use crate::engine::lane::LaneState;
@@ -26,9 +26,23 @@ impl Condition for ClockReached<'_> {
         self.now = Seq::new(self.shard.now());
         self.now >= self.seq
     }
+
+    fn numbering(&self) -> Numbering<'_> {
+        self.shard.numbering_of_reader()
+    }
 }
 
 impl Shard {
+    /// Whether a writer may be told the number of its message. Without a bell, the run has to be handed out first.
+    pub(crate) fn may_tell_writer(&self, lane: &LaneState, seq: u64) -> bool {
+        lane.has_bell() || self.handed_out() >= seq
+    }
+
+    /// Returns how a thread that waits for the clock, or for the progress of a receiver, has messages numbered.
+    pub(crate) fn numbering_of_reader(&self) -> Numbering<'static> {
+        if self.has_only_senders() { Numbering::Sweeps } else { Numbering::Passes }
+    }
+
     /// Blocks the thread until the clock has reached `seq`. Returns the clock.
     pub(crate) fn wait_for_clock(
         &self,
@@ -59,11 +73,12 @@ impl Shard {
 
 /// The last message of a lane, or of an outbox, has its sequence number, or never gets one.
 ///
-/// The pass that assigns the number publishes it, and wakes the lane's parker. So do a receiver that leaves, and the
+/// The thread that claims the number publishes it, and wakes the lane's parker. So do a receiver that leaves, and the
 /// end of the engine.
 pub(crate) struct LastSeq<'a> {
     shard: &'a Arc<Shard>,
     lane: &'a LaneState,
+    numbering: Numbering<'a>,
     /// The position after the last message that was published.
     published: u64,
     /// The position after the last message that has not come back to the sender.
@@ -73,12 +88,19 @@ pub(crate) struct LastSeq<'a> {
 
 impl<'a> LastSeq<'a> {
     pub(crate) fn new(shard: &'a Arc<Shard>, lane: &'a LaneState, tail: u64) -> Self {
-        Self { shard, lane, published: tail, tail, found: Err(StampedError::Closed) }
+        let (numbering, found) = (Numbering::Passes, Err(StampedError::Closed));
+        Self { shard, lane, numbering, published: tail, tail, found }
     }
 
-    /// Passes over the last `count` messages, which have come back because the receiver had left.
-    pub(crate) fn without_returned(self, count: u64) -> Self {
-        Self { tail: self.tail - count, ..self }
+    /// Makes the wait of a lane's writer. The last `returned` messages have come back, because the receiver had left.
+    pub(crate) fn of_writer(
+        shard: &'a Arc<Shard>,
+        lane: &'a Arc<LaneState>,
+        tail: u64,
+        returned: u64,
+    ) -> Self {
+        let numbering = Numbering::of_writer(lane);
+        Self { numbering, tail: tail - returned, ..Self::new(shard, lane, tail) }
     }
 
     /// Blocks the thread until the result is known.
@@ -113,12 +135,14 @@ impl Condition for LastSeq<'_> {
         // First the end, then the number, which is final then.
         let has_ended = self.lane.is_disconnected();
         // A later message can have got a number just before it returned to the sender. Then the lane has only that.
-        let seq = self
-            .lane
-            .seq_of_last(self.tail)
-            .filter(|_| self.tail > 0 && self.lane.assigned() == self.tail);
+        let is_last = || self.tail > 0 && self.lane.numbered() == self.tail;
+        let seq = self.lane.seq_for_writer(self.tail).filter(|_| is_last());
         self.found = seq.map(Seq::new).ok_or(StampedError::Closed);
-        has_ended || seq.is_some_and(|seq| self.shard.handed_out() >= seq)
+        has_ended || seq.is_some_and(|seq| self.shard.may_tell_writer(self.lane, seq))
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        self.numbering
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {

@@ -2,7 +2,7 @@
 //!
 //! A pass serves one shard. But a caller that waits for the clock has to learn of all messages, and a busy receiver
 //! moves the clock over them now and then. So the sweeper keeps a list of the sources whose wake-up flag may be clear.
-//! Each other source requests a pass itself after its next message, or adds itself to the list.
+//! Each other source requests a pass after its next message, or adds itself to the list.
 //!
 //! ```text
 //!   pass ──has served a source──▶ list ──sweep: a message without a number?──▶ a reservation in its shard
@@ -37,7 +37,7 @@ use super::Shard;
 use super::reserve::Reserved;
 use crate::engine::board::Origin;
 use crate::engine::dispatcher::ActivityLimits;
-use crate::engine::lane::LaneState;
+use crate::engine::lane::{LaneState, ShownNode};
 use crate::engine::wait::{CombiningLock, Node, Stack};
 use crate::sync::{self, Cleanup, Count, shrink_list};
 
@@ -80,6 +80,8 @@ struct List {
     /// The round that is under way has read the sources before this index.
     next: usize,
     limits: ActivityLimits,
+    /// Memory by which a sweep shows its reservation to the writer of a lane.
+    shown: Option<ShownNode>,
 }
 
 struct Listed {
@@ -111,7 +113,7 @@ impl Sweeper {
     /// With memory for a few sources, so that the first need not allocate.
     pub(super) fn new(limits: ActivityLimits) -> Self {
         let sources = Vec::with_capacity(LISTINGS_MAX as usize);
-        let list = List { sources, rounds: 0, next: 0, limits };
+        let list = List { sources, rounds: 0, next: 0, limits, shown: Some(Node::new(None)) };
         Self {
             added: Stack::default(),
             listings: Count::default(),
@@ -151,16 +153,21 @@ impl Shard {
     }
 
     /// Spares a sender with a bell the pass that its lane's flag asks for. The sweeper learns of the lane instead, in
-    /// case the receiver is not reading. False if a waiter for the clock needs the pass.
+    /// case the receiver is not reading. Beside a waiter for the clock, the sender reserves its numbers.
     #[cold]
-    pub(super) fn leave_pass_to_receiver(&self, source: &Arc<LaneState>) -> bool {
-        if !source.has_bell() {
-            return false;
+    pub(super) fn leave_pass_to_receiver(&self, source: &Arc<LaneState>) {
+        self.list_lane(source);
+        if self.has_waiter_after_listing() {
+            self.reserve_own(source);
+            self.ask_for_watcher();
         }
-        if source.set_listed() {
-            self.add_to_list(Origin::Lane(source.clone()), self.spins());
+    }
+
+    /// Adds a lane with a bell to the sweeper's list, unless it is there. That allocates.
+    pub(crate) fn list_lane(&self, lane: &Arc<LaneState>) {
+        if lane.set_listed() {
+            self.add_to_list(Origin::Lane(lane.clone()), self.spins());
         }
-        !self.has_waiter_after_listing()
     }
 
     /// Notes that a lane of this shard has had its first message.
@@ -237,7 +244,7 @@ impl Shard {
                 list.set_flags(part.clone(), needs_flags);
                 forgotten = list.check(part, occasion, &mut due);
             }
-            let follow_ups = self.reserve_all(&due, occasion);
+            let follow_ups = self.reserve_all(&due, occasion, &mut list.shown);
             let mut is_requested = list.release();
 
             drop((due, forgotten));
@@ -268,22 +275,24 @@ impl Shard {
         did_something
     }
 
-    /// Reserves numbers in the other shards. A thread may hold its own.
-    fn reserve_all(&self, due: &Due, occasion: Occasion) -> FollowUps {
+    /// Reserves numbers, unless the user has asked for passes. A thread may hold its own shard for a lane without a
+    /// bell.
+    fn reserve_all(
+        &self,
+        due: &Due,
+        occasion: Occasion,
+        shown: &mut Option<ShownNode>,
+    ) -> FollowUps {
         let reserve = |(origin, shard): &(Origin, Weak<Self>)| {
             let shard = shard.upgrade()?;
-            let locks = occasion == Occasion::Asked || std::ptr::eq(shard.live(), self.live());
-            let reserved = if locks { Reserved::NeedsPass } else { shard.reserve(origin.state()) };
+            let is_own = std::ptr::eq(shard.live(), self.live());
+            let locks = occasion == Occasion::Asked || is_own && !origin.state().has_bell();
+            let reserved =
+                if locks { Reserved::NeedsPass } else { shard.reserve_as_sweeper(origin, shown) };
             Some((shard, reserved))
         };
-        due.iter().filter(|(origin, _)| is_behind(origin)).filter_map(reserve).collect()
+        due.iter().filter(|(origin, _)| origin.state().is_behind()).filter_map(reserve).collect()
     }
-}
-
-/// Whether a source has a message without a number.
-fn is_behind(origin: &Origin) -> bool {
-    let state = origin.state();
-    state.published().0 > state.numbered()
 }
 
 impl List {
@@ -373,7 +382,7 @@ impl Listed {
     /// Whether the sweep has to see to the source's messages.
     fn check(&mut self, occasion: Occasion, round: u64) -> bool {
         let state = self.origin.state();
-        let (assigned, is_behind) = (state.numbered(), is_behind(&self.origin));
+        let (assigned, is_behind) = (state.numbered(), state.is_behind());
         let has_moved = assigned > self.assigned;
         if has_moved || is_behind {
             self.active_round = round;
@@ -389,7 +398,12 @@ impl Listed {
 
     fn has_ended(&self) -> bool {
         let state = self.origin.state();
-        state.is_released() || state.has_receiver_left() || self.shard.strong_count() == 0
+        // A dropped sender runs no pass, which would release its lane.
+        let is_done = state.has_bell() && state.published().1 && !state.is_behind();
+        is_done
+            || state.is_released()
+            || state.has_receiver_left()
+            || self.shard.strong_count() == 0
     }
 
     fn is_forgotten(&mut self) -> bool {

@@ -35,7 +35,7 @@ pub(super) struct OneShot<R> {
     pub(super) shard: Arc<Shard>,
     inner: Mutex<Inner<R>>,
     /// The waker of the `Answer`, which waits for the reply.
-    asker: WakerCell<Waker>,
+    asker: WakerCell,
 }
 
 struct Inner<R> {

@@ -94,8 +94,8 @@ impl Clock {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until then, and runs passes as the [`Drive`](crate::Drive) allows, also for receivers that
-    /// are not reading. Beside traffic, it learns of their messages
+    /// Blocks the thread until then, and has messages numbered as the [`Drive`](crate::Drive) allows, also for
+    /// receivers that are not reading. Beside traffic, it learns of their messages
     /// [within about a millisecond](crate::how_it_works#waiting-for-the-clock). In a task, use
     /// [`reached`](Self::reached).
     ///
@@ -110,7 +110,7 @@ impl Clock {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until then, and runs passes as the [`Drive`](crate::Drive) allows.
+    /// Blocks the thread until then, and has messages numbered as the [`Drive`](crate::Drive) allows.
     ///
     /// # Errors
     ///

@@ -211,6 +211,10 @@ fn drain_end(shard: &Shard, deadline: Option<Deadline>) -> Option<DrainEnd> {
 /// Sets the flag CLOSING on every lane, so that nothing more is sent.
 fn stop_senders(shard: &Shard) {
     shard.global.start_closing();
+    for receiver in shard.engine.receivers.all() {
+        // The shards know only the lanes that have joined. The sender of another one is not parked: its lane is empty.
+        receiver.for_lanes_with_bell(&LaneState::begin_closing);
+    }
     // A shard that is added after this finds the flag, through the lock of the list.
     shard.shards().iter().for_each(|shard| stop_senders_of(shard));
 }

@@ -4,6 +4,7 @@
 //! | flag | set by | cleared by | the sender that finds it |
 //! |---|---|---|---|
 //! | `NEEDS_PASS` | a receiver that parks; a pass; a sweep; a new lane has it | a pass | sees to a pass |
+//! | `UNJOINED` | a new lane with a bell has it | the thread that posts its join | posts its join |
 //! | `IS_NEW` | a new lane with a bell has it | the sender | tells the sweeper |
 //! | `NEEDS_RING` | a receiver that parks; a new lane has it | the same, in a stream | rings the doorbell |
 //! | `NEEDS_FENCE` | a receiver that parks | the same, in a stream | passes a fence, reads the flags again |
@@ -63,6 +64,8 @@ pub(super) const TAKEN_BACK: u32 = 1 << 11;
 pub(crate) const NEEDS_RING: u32 = 1 << 12;
 /// The lane has a bell, and this is its first publication.
 pub(crate) const IS_NEW: u32 = 1 << 13;
+/// The lane has a bell, and its join was not posted yet: see `board/posts.rs`.
+pub(crate) const UNJOINED: u32 = 1 << 14;
 /// One receiver has asked the sender to pass a fence after each publication.
 pub(super) const FENCE_REQUEST: u32 = 1 << 16;
 /// The bits that count these requests.

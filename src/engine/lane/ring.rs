@@ -16,6 +16,7 @@ use std::any::Any;
 use std::mem::{MaybeUninit, needs_drop};
 use std::ops::Deref;
 
+use super::inbox::Inbox;
 use super::state::LaneState;
 use super::subscriber::Subscribers;
 use super::target_log::TargetLog;
@@ -33,6 +34,8 @@ pub(crate) struct Lane<T> {
     /// Empty until the first message. The producer writes it once, before its first publication.
     pub(super) slots: UnsafeCell<Box<[Slot<T>]>>,
     pub(crate) capacity: usize,
+    /// Of a `Sender`'s lane: the inbox of its receiver.
+    inbox: Option<Arc<Inbox>>,
     /// Of an outbox's lane: the log of the outbox.
     pub(super) target_log: Option<Arc<TargetLog>>,
     /// Of a broadcaster's lane.
@@ -54,6 +57,9 @@ pub(crate) trait AnyLane: Any + Send + Sync {
 
     /// Returns the subscribers of a broadcaster's lane.
     fn subscribers(&self) -> Option<&Subscribers>;
+
+    /// Returns the inbox of a `Sender`'s receiver.
+    fn inbox(&self) -> Option<&Arc<Inbox>>;
 }
 
 impl<T: Send + 'static> AnyLane for Lane<T> {
@@ -72,6 +78,10 @@ impl<T: Send + 'static> AnyLane for Lane<T> {
     fn subscribers(&self) -> Option<&Subscribers> {
         self.subscribers.as_ref()
     }
+
+    fn inbox(&self) -> Option<&Arc<Inbox>> {
+        self.inbox.as_ref()
+    }
 }
 
 impl<T: Send + 'static> Lane<T> {
@@ -80,8 +90,7 @@ impl<T: Send + 'static> Lane<T> {
     /// # Panics
     ///
     /// If they are of another type. The public handles rule that out.
-    pub(crate) fn of(lane: Arc<dyn AnyLane>) -> Arc<Self> {
-        let lane: Arc<dyn Any + Send + Sync> = lane;
+    pub(crate) fn of(lane: Arc<dyn Any + Send + Sync>) -> Arc<Self> {
         let Ok(lane) = lane.downcast() else {
             unreachable!("a receiver has lanes of its own type")
         };
@@ -107,15 +116,16 @@ impl<T> Lane<T> {
         parker: Arc<Parker>,
         target_log: Option<Arc<TargetLog>>,
     ) -> Arc<Self> {
-        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, None)
+        Self::create(capacity, Arc::new(LaneState::new(parker)), None, target_log, None)
     }
 
     /// The same for a `Sender`. `place` allocates the lane's state.
     pub(crate) fn placed(
         capacity: usize,
+        inbox: Arc<Inbox>,
         place: impl FnOnce(LaneState) -> Arc<LaneState>,
     ) -> Arc<Self> {
-        Self::create(capacity, place(LaneState::new(Arc::default())), None, None)
+        Self::create(capacity, place(LaneState::new(Arc::default())), Some(inbox), None, None)
     }
 
     /// Makes a lane that any number of subscribers can read.
@@ -131,18 +141,20 @@ impl<T> Lane<T> {
     where
         T: Clone + Sync,
     {
-        Self::create(capacity, Arc::new(LaneState::new(parker)), target_log, Some(T::clone))
+        Self::create(capacity, Arc::new(LaneState::new(parker)), None, target_log, Some(T::clone))
     }
 
     fn create(
         capacity: usize,
         state: Arc<LaneState>,
+        inbox: Option<Arc<Inbox>>,
         target_log: Option<Arc<TargetLog>>,
         clone: Option<fn(&T) -> T>,
     ) -> Arc<Self> {
         assert!((1..=CAPACITY_MAX).contains(&capacity), "lane of {capacity} slots");
         Arc::new(Self {
             state,
+            inbox,
             slots: UnsafeCell::new(Box::default()),
             capacity: capacity.next_power_of_two(),
             target_log,
@@ -154,7 +166,7 @@ impl<T> Lane<T> {
     /// Makes an empty lane of the same kind and capacity. None if this lane cannot have subscribers.
     pub(crate) fn new_like(&self) -> Option<Arc<Self>> {
         let (clone, state) = (self.clone?, Arc::new(LaneState::new(Arc::default())));
-        Some(Self::create(self.capacity, state, None, Some(clone)))
+        Some(Self::create(self.capacity, state, None, None, Some(clone)))
     }
 
     /// Returns the indices and flags.

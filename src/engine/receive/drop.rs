@@ -61,7 +61,11 @@ impl<T: Send + 'static> Receiver<T> {
             });
             if are_discarded { drained - received } else { 0 }
         };
-        leave(&self.shard, &self.endpoint, self.events.dependencies.as_deref(), &mut take_unread);
+        let Self { shard, endpoint, events, has_left, .. } = self;
+        *has_left = true;
+        // A merge drops an input that has closed. That must not wait for the table, which has nothing left to take.
+        let is_finished = events.runs.has_finished_all() && endpoint.is_plain();
+        leave(shard, endpoint, events.dependencies.as_deref(), is_finished, &mut take_unread);
     }
 }
 
@@ -71,10 +75,11 @@ fn leave(
     shard: &Shard,
     endpoint: &Endpoint,
     dependencies: Option<&Dependencies>,
+    is_finished: bool,
     take_unread: &mut dyn FnMut(Arc<dyn AnyLane>) -> u64,
 ) {
-    let handed_out = shard.handed_out_to(|| endpoint.has_unassigned());
-    let (incoming, held) = endpoint.leave();
+    let handed_out = shard.handed_out_to(|| !is_finished && endpoint.has_unassigned());
+    let (incoming, held) = endpoint.leave(is_finished);
     let depth = |incoming: &IncomingLane| incoming.counts().depth();
     let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
     let mut discarded = held + of_groups.map(depth).sum::<u64>();
@@ -123,7 +128,7 @@ fn leave(
 
 impl<T: Send + 'static> Drop for Receiver<T> {
     fn drop(&mut self) {
-        if self.endpoint.has_left() {
+        if self.has_left {
             return; // by `into_unread`
         }
         let mut panic = None;

@@ -11,10 +11,12 @@
 
 use std::task::{Context, Poll};
 
-use crate::engine::driver::{Backpressure, Condition, Shard, TaskWait, Unfinished, WaitFor};
+use crate::engine::driver::{
+    Backpressure, Condition, Numbering, Shard, TaskWait, Unfinished, WaitFor,
+};
 use crate::engine::error::Reason;
 use crate::engine::lane::{
-    CLOSED, CLOSING, LaneState, POISONED, Producer, RECEIVER_GONE, REVOKED, SUSPENDED,
+    CLOSED, CLOSING, LaneState, POISONED, Producer, RECEIVER_GONE, REVOKED, SUSPENDED, UNJOINED,
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::{Deadline, Parker};
@@ -38,9 +40,23 @@ pub(super) fn closed_reason<T>(producer: &Producer<T>) -> Reason {
     if producer.is_revoked() { Reason::Fenced } else { Reason::Closed }
 }
 
+/// Has the lane join if the publication that has found these flags was its first. Returns the flags after that.
+pub(super) fn join_if_new<T: Send + 'static>(
+    shard: &Shard,
+    producer: &Producer<T>,
+    flags: u32,
+) -> u32 {
+    if flags & UNJOINED == 0 {
+        return flags;
+    }
+    shard.post_join(producer.lane().clone());
+    // The engine may have ended.
+    flags & !UNJOINED | producer.state().first_flags() & (POISONED | CLOSED)
+}
+
 /// Acts on the flags that the publication of `count` values has found. Returns the values that were not sent, in order.
 #[cold]
-pub(crate) fn finish_publish<T>(
+pub(crate) fn finish_publish<T: Send + 'static>(
     shard: &Shard,
     producer: &mut Producer<T>,
     flags: u32,
@@ -54,13 +70,14 @@ pub(crate) fn finish_publish<T>(
 /// Values that were sent earlier and never read go to `unread`. The caller drops them after it has released the lock,
 /// since that runs user code.
 #[cold]
-pub(crate) fn finish_publish_locked<T>(
+pub(crate) fn finish_publish_locked<T: Send + 'static>(
     shard: &Shard,
     producer: &mut Producer<T>,
     flags: u32,
     count: usize,
     unread: &mut Vec<T>,
 ) -> Vec<T> {
+    let flags = join_if_new(shard, producer, flags);
     shard.notify_published(producer.lane().state(), flags);
     if flags & (RECEIVER_GONE | POISONED | CLOSING | REVOKED | SUSPENDED) == 0 {
         return Vec::new();
@@ -98,10 +115,13 @@ pub(super) fn find_free_slot_and_pace<T>(producer: &mut Producer<T>) -> bool {
     is_free
 }
 
-/// Runs the pass of a `try_` method that has found the lane full: the receiver may be waiting for these messages.
+/// Has the messages numbered for a `try_` method that has found the lane full: the receiver may be waiting for them.
 ///
-/// A loop that tries a plain lane again and again runs only one, and leaves the shard to the receiver.
-pub(super) fn pass_for_full_lane<T>(shard: &Shard, producer: &Producer<T>) {
+/// A loop that tries a plain lane again and again does that once, and leaves the shard to the receiver.
+pub(super) fn number_full_lane<T>(shard: &Shard, producer: &Producer<T>) {
+    if producer.state().has_bell() {
+        return shard.try_reserve_own(producer.lane().state());
+    }
     let is_handed_out =
         producer.lane().is_plain() && producer.state().assigned() == producer.tail();
     if !(is_handed_out && shard.may_skip_pass()) {
@@ -183,6 +203,10 @@ impl<T> Condition for FreeSlots<'_, T> {
         let looks_for_half = if self.has_time() { YIELD_ROUNDS } else { LOOKS_FOR_HALF };
         let free_min = if nth > looks_for_half { 1 } else { self.0.lane().capacity() as u64 / 2 };
         self.look() && (self.0.is_closed() || self.0.free_slots() >= free_min)
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::of_writer(self.0.lane().state())
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {

@@ -4,9 +4,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
-use super::lane_protocol::{
-    detect_close, pass_for_full_lane, poll_free_slots, wait_for_free_slots,
-};
+use super::lane_protocol::{detect_close, number_full_lane, poll_free_slots, wait_for_free_slots};
 use super::writer::Writer;
 use crate::engine::driver::TaskWait;
 use crate::engine::error::{SendError, TrySendError};
@@ -78,7 +76,7 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(super) fn try_reserve(&mut self) -> Result<Permit<'_, T>, TrySendError<()>> {
         if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
-            pass_for_full_lane(&self.shard, &self.producer);
+            number_full_lane(&self.shard, &self.producer);
             if !self.producer.has_free_slot() && !detect_close(&mut self.producer) {
                 return Err(TrySendError::Full(()));
             }

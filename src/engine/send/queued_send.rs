@@ -2,14 +2,14 @@
 
 use super::lane_protocol::LOOKS_FOR_HALF;
 use super::shared_queue::{Place, SharedQueue};
-use crate::engine::driver::{Backpressure, Condition, WaitFor};
+use crate::engine::driver::{Backpressure, Condition, Numbering, WaitFor};
 use crate::engine::lane::LaneState;
 use crate::engine::wait::Parker;
 use crate::sync::Arc;
 
 /// A queued call has its outcome. The thread that flushes the queue publishes it, and wakes the call.
 pub(super) struct QueuedSend<'a, T: Send + 'static> {
-    pub(super) queue: &'a SharedQueue<T>,
+    pub(super) queue: &'a Arc<SharedQueue<T>>,
     pub(super) place: &'a Place,
 }
 
@@ -24,9 +24,13 @@ impl<T: Send + 'static> Condition for QueuedSend<'_, T> {
 
     /// At first, half of the lane must be free, too. Otherwise the caller's next value would be queued again.
     fn look_while_spinning(&mut self, nth: u32) -> bool {
-        let SharedQueue { lane, capacity, .. } = self.queue;
+        let SharedQueue { lane, capacity, .. } = &**self.queue;
         let lingers = nth <= LOOKS_FOR_HALF && self.place.is_lane_full;
         self.look() && !(lingers && lane.depth() > capacity.div_ceil(2))
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::of_writer(&self.queue.lane)
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {

@@ -7,14 +7,14 @@ use super::batch_future::SendingBatch;
 use super::future::{Sending, Stamping};
 use super::permit::Permit;
 use super::writer::Writer;
-use crate::engine::board::{Change, Mark};
+use crate::engine::board::{Change, Mark, Origin};
 use crate::engine::clock::Seq;
 use crate::engine::driver::Shard;
 use crate::engine::error::{
     AddressError, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
 use crate::engine::event::Source;
-use crate::engine::lane::{Lane, Notice};
+use crate::engine::lane::{AnyLane, Lane, Notice};
 use crate::engine::receive::{Address, Endpoint, OutgoingLane};
 use crate::engine::trace::{self, Participant};
 use crate::sync::Arc;
@@ -69,7 +69,8 @@ pub struct Sender<T: Send + 'static> {
 impl<T: Send + 'static> Sender<T> {
     /// Opens a lane to a receiver.
     pub(crate) fn join(shard: Arc<Shard>, endpoint: Arc<Endpoint>) -> Result<Self, AddressError> {
-        let lane = Lane::placed(endpoint.capacity, |state| shard.engine.place_lane(state));
+        let place = |state| shard.engine.place_lane(state);
+        let lane = Lane::placed(endpoint.capacity, endpoint.inbox.clone(), place);
         let outgoing = endpoint.open_lane(&shard, lane, |lane, key| Change::AddLane {
             lane,
             inbox: endpoint.inbox.clone(),
@@ -155,9 +156,9 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for the receiver. If the lane is full, the call may run a pass, and the passes that are
-    /// requested meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass. If
-    /// the lane is nearly full, the call may pause for a few spin-loop hints.
+    /// Does not wait for the receiver. If the lane is full, the call has its messages numbered. With a dispatcher
+    /// thread and in a follower, it may run passes for that, or wait for the end of the next one. If the lane is nearly
+    /// full, the call may pause for a few spin-loop hints.
     ///
     /// # Errors
     ///
@@ -342,7 +343,8 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane is full, and until a pass has assigned the number.
+    /// Blocks the thread while the lane is full. In the default drive, the call then claims the number itself, unless
+    /// another thread holds its shard. Otherwise it waits for a pass.
     ///
     /// # Errors
     ///
@@ -368,7 +370,8 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread until a pass has assigned the number.
+    /// In the default drive, the call claims the number itself, unless another thread holds its shard. Otherwise it
+    /// blocks the thread until a pass has assigned the number.
     ///
     /// # Errors
     ///
@@ -409,7 +412,7 @@ impl<T: Send + 'static> Sender<T> {
 
     /// Returns a handle that names this sender, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
     pub fn source(&self) -> Source {
-        self.writer.source()
+        source_of(&self.writer.shard, self.writer.producer.lane().clone())
     }
 
     /// Returns whether nothing more can be sent. True is final, and false may be outdated on return.
@@ -433,10 +436,22 @@ impl<T: Send + 'static> Sender<T> {
     }
 }
 
+/// Returns a handle that names the lane of a sender. The lane joins, so that a gate or a fence finds it.
+pub(super) fn source_of(shard: &Arc<Shard>, lane: Arc<dyn AnyLane>) -> Source {
+    let state = lane.state().clone();
+    if state.is_unjoined() {
+        shard.post_join(lane);
+        // So the posts of senders that never send do not pile up.
+        shard.request_pass();
+    }
+    Source::new(shard.clone(), Origin::Lane(state))
+}
+
 impl<T: Send + 'static> Clone for Sender<T> {
     /// Creates a sender to the same receiver, on a lane of its own.
     ///
-    /// The call runs the pass that adds the lane, unless another thread runs one. A pass can call wakers and callbacks.
+    /// The clone joins with its first message, so the call runs no pass. A channel with
+    /// [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin) is the exception.
     fn clone(&self) -> Self {
         Self::join_or_closed(&self.address())
     }
@@ -444,8 +459,19 @@ impl<T: Send + 'static> Clone for Sender<T> {
 
 impl<T: Send + 'static> Drop for Sender<T> {
     fn drop(&mut self) {
-        self.endpoint.end_lane(&mut self.writer.producer, self.key);
-        self.writer.announce_end();
+        let Self { writer, key, endpoint } = self;
+        let lane = writer.producer.lane().state().clone();
+        if lane.has_bell() {
+            // So the messages of senders that follow each other keep their order.
+            writer.shard.reserve_own(&lane);
+        }
+        endpoint.end_lane(&mut writer.producer, *key);
+        if lane.has_bell() {
+            writer.shard.post_end(&lane, &endpoint.inbox);
+            writer.shard.note_end();
+        } else {
+            writer.announce_end();
+        }
         // A sender that never joined has no label.
         if let Some(label) = self.writer.producer.state().receiver_label.get() {
             trace::left(Participant::Sender(&label));

@@ -117,8 +117,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for the receiver. If the value cannot be sent, the call runs one pass, and the passes that are
-    /// requested meanwhile; if another thread holds the same shard, the call may wait for the end of the next pass.
+    /// Does not wait for the receiver. If the value cannot be sent, the call has the lane's messages numbered, as
+    /// [`Sender::try_send`] does.
     ///
     /// # Errors
     ///
@@ -127,8 +127,7 @@ impl<T: Send + 'static> SharedSender<T> {
     pub fn try_send(&self, value: T) -> Result<(), TrySendError<T>> {
         match self.queue.try_send(value) {
             Err(TrySendError::Full(value)) => {
-                // The receiver may be waiting for the messages that fill the lane, which a pass hands out.
-                self.queue.shard().pass_for_try(|| self.queue.awaits_seq());
+                self.queue.number_full_lane();
                 self.queue.try_send(value)
             }
             result => result,
@@ -169,7 +168,7 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane is full or earlier calls wait, and until a pass has assigned the number.
+    /// Blocks the thread while the lane is full or earlier calls wait, and until the value has its number.
     /// Later calls on this lane wait meanwhile.
     ///
     /// # Errors
@@ -246,7 +245,7 @@ impl<T: Send + 'static> SharedSender<T> {
 
     /// Returns a handle that names this lane, for a [gate](crate::Marker::gate) or a [fence](crate::Marker::fence).
     pub fn source(&self) -> Source {
-        self.queue.with_sender(Sender::source)
+        self.queue.source()
     }
 
     /// Returns the address of the receiver.

@@ -12,11 +12,11 @@ use std::time::Duration;
 use super::batch::{BatchTarget, send_batch};
 use super::lane_protocol::{
     CapacityError, closed_reason, detect_close, find_free_slot_and_pace, finish_publish,
-    pass_for_full_lane, wait_for_free_slots,
+    join_if_new, number_full_lane, wait_for_free_slots,
 };
 use crate::engine::board::{Change, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, LastSeq, Shard, WaitFor};
+use crate::engine::driver::{Condition, LastSeq, Numbering, Shard, WaitFor};
 use crate::engine::error::{
     Reason, SendBatchError, SendError, SendTimeoutError, StampedError, TrySendError,
 };
@@ -76,7 +76,7 @@ impl<T: Send + 'static> Writer<T> {
         if detect_close(&mut self.producer) {
             return Err(self.send_error(value).into());
         }
-        pass_for_full_lane(&self.shard, &self.producer);
+        number_full_lane(&self.shard, &self.producer);
         match self.producer.push(value) {
             Ok(()) => self.publish().map_err(TrySendError::from),
             Err(value) if detect_close(&mut self.producer) => Err(self.send_error(value).into()),
@@ -143,7 +143,7 @@ impl<T: Send + 'static> Writer<T> {
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
     pub(crate) fn publish_for_seq(&self) -> u32 {
         self.producer.state().keep_last();
-        let flags = self.producer.publish();
+        let flags = join_if_new(&self.shard, &self.producer, self.producer.publish());
         if flags & SUSPENDED != 0 {
             // A pass is deciding whether the value counts as sent. The sender must not go on before that.
             self.producer.state().wait_until_resumed();
@@ -172,7 +172,7 @@ impl<T: Send + 'static> Writer<T> {
         let mut unread = Vec::new();
         let result = match outcome {
             Some(SeqOutcome::Assigned(seq)) => {
-                if producer.state().is_disconnected() {
+                if self.shard.is_poisoned() || producer.state().release_last() {
                     // The leaving receiver may have kept the value in the lane.
                     producer.take_back(0, &mut unread);
                     producer.close();
@@ -193,9 +193,9 @@ impl<T: Send + 'static> Writer<T> {
                     producer.take_back_revoked(end, 1, &mut unread).and_then(|mut last| last.pop());
                 Err(last.expect("`SeqDecided` has claimed the values from the end on"))
             }
-            None => producer.state().seq_of_last(tail).ok_or_else(|| producer.take_back_last()),
+            None => producer.state().seq_for_writer(tail).ok_or_else(|| producer.take_back_last()),
         };
-        if !self.shard.is_poisoned() {
+        if !(self.shard.is_poisoned() || matches!(outcome, Some(SeqOutcome::Assigned(_)))) {
             self.producer.state().release_last();
         }
         (result.map(Seq::new).map_err(|value| self.send_error(value)), unread)
@@ -212,7 +212,7 @@ impl<T: Send + 'static> Writer<T> {
 
     fn last_seq(&self) -> LastSeq<'_> {
         let Self { shard, producer, .. } = self;
-        LastSeq::new(shard, producer.state(), producer.tail()).without_returned(producer.returned())
+        LastSeq::of_writer(shard, producer.lane().state(), producer.tail(), producer.returned())
     }
 
     /// Publishes the one value that was pushed. Returns it in the error if the lane is closed.
@@ -290,11 +290,11 @@ pub(crate) enum SeqOutcome {
 
 /// It is decided what becomes of the value that [`Writer::publish_for_seq`] has published.
 ///
-/// The pass that assigns its number or revokes the sender publishes that, and wakes the lane's parker. So does a
+/// The thread that claims its number or revokes the sender publishes that, and wakes the lane's parker. So does a
 /// receiver that has drained the lane.
 pub(super) struct SeqDecided<'a> {
     shard: &'a Shard,
-    lane: &'a LaneState,
+    lane: &'a Arc<LaneState>,
     /// The position after the value.
     tail: u64,
     pub(super) outcome: Option<SeqOutcome>,
@@ -302,7 +302,7 @@ pub(super) struct SeqDecided<'a> {
 
 impl<'a> SeqDecided<'a> {
     pub(super) fn new<T>(shard: &'a Shard, producer: &'a Producer<T>) -> Self {
-        Self { shard, lane: producer.state(), tail: producer.tail(), outcome: None }
+        Self { shard, lane: producer.lane().state(), tail: producer.tail(), outcome: None }
     }
 }
 
@@ -313,7 +313,7 @@ impl Condition for SeqDecided<'_> {
 
     fn look(&mut self) -> bool {
         let Self { shard, lane, tail, .. } = *self;
-        let seq = lane.seq_of_last(tail).filter(|&seq| shard.handed_out() >= seq);
+        let seq = lane.seq_for_writer(tail).filter(|&seq| shard.may_tell_writer(lane, seq));
         // If the receiver leaves before the value is taken back, `drained` decides.
         let revoked = || lane.revoked_at().filter(|&end| end < tail && lane.claim_from(end));
         let drained = || lane.drained_up_to().map(SeqOutcome::Drained);
@@ -321,6 +321,10 @@ impl Condition for SeqDecided<'_> {
             .or_else(drained)
             .or_else(|| revoked().map(SeqOutcome::Revoked));
         self.outcome.is_some()
+    }
+
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::of_writer(self.lane)
     }
 
     fn parker(&self) -> Option<&Arc<Parker>> {
@@ -339,7 +343,7 @@ struct LaneBatch<'a, T> {
     producer: &'a mut Producer<T>,
 }
 
-impl<T> BatchTarget<T> for LaneBatch<'_, T> {
+impl<T: Send + 'static> BatchTarget<T> for LaneBatch<'_, T> {
     fn tail(&self) -> u64 {
         self.producer.tail()
     }

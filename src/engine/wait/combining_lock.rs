@@ -68,9 +68,8 @@ impl<C> CombiningLock<C> {
     /// Locks the value if it is free.
     #[inline]
     pub fn try_lock(&self) -> Option<CombiningGuard<'_, C>> {
-        // Read first: a failing CAS would take the cache line from the holder. Relaxed: the CAS decides.
-        let seems_held = READS_BEFORE_LOCKING && self.word.load(Relaxed) != FREE;
-        if seems_held { None } else { self.try_lock_at_once() }
+        // Read first: a failing CAS would take the cache line from the holder.
+        if self.seems_held() { None } else { self.try_lock_at_once() }
     }
 
     /// Locks the value if it is free, for a caller that expects so: the cache line comes in one step, not in two.
@@ -94,6 +93,13 @@ impl<C> CombiningLock<C> {
     /// After true, the caller sees what earlier holders have written. Later holders see what the caller wrote before.
     pub fn is_free_or_request(&self) -> bool {
         self.replace_free_or_request(FREE)
+    }
+
+    /// Whether another thread holds the value, as far as a load tells.
+    #[inline]
+    pub(crate) fn seems_held(&self) -> bool {
+        // Relaxed: a hint.
+        READS_BEFORE_LOCKING && self.word.load(Relaxed) != FREE
     }
 
     /// Replaces FREE with `if_free`, and returns true. Or writes AGAIN.

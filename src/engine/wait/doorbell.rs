@@ -13,13 +13,13 @@
 //! The first lanes have their bits in one word. The last bit of that word stands for all other lanes, whose own bits
 //! are in a [`ReadySet`].
 //!
-//! A merge has a doorbell, too, with a bit for each input. The doorbell of an input *relays* each ring to it.
+//! A merge has a doorbell, too, with a bit for each input. The parker of an input relays each ring to it.
 
 use once_cell::race::OnceBox;
 
 use super::ready_set::ReadySet;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, DOORBELL_KEYS, Ordering::Relaxed};
+use crate::sync::{DOORBELL_KEYS, Ordering::Relaxed};
 
 /// The bit that stands for all keys from [`DOORBELL_KEYS`] on.
 const HIGH_KEYS: u64 = 1 << DOORBELL_KEYS;
@@ -29,15 +29,6 @@ const HIGH_KEYS: u64 = 1 << DOORBELL_KEYS;
 pub(crate) struct Doorbell {
     word: AtomicU64,
     high_keys: OnceBox<ReadySet>,
-    relay: OnceBox<Relay>,
-}
-
-/// The merge of which a receiver is an input, and its key there.
-struct Relay {
-    merge: Arc<dyn AsRef<Doorbell> + Send + Sync>,
-    key: u32,
-    /// Replaces this relay when the input has moved to another merge.
-    next: OnceBox<Self>,
 }
 
 /// The keys that a receiver has taken from its doorbell, and has yet to look at.
@@ -56,15 +47,9 @@ impl Doorbell {
         key < DOORBELL_KEYS || self.high_keys.get_or_init(Box::default).reserve(key as usize)
     }
 
-    /// Sets the bit of a key that was reserved, and passes a fence. So does the doorbell of the receiver's merge.
+    /// Sets the bit of a key that was reserved, and passes a fence.
     #[inline(always)]
-    pub(crate) fn ring(&self, key: u32) {
-        self.set_bit(key);
-        self.ring_relay();
-    }
-
-    #[inline(always)]
-    fn set_bit(&self, key: u32) {
+    pub(super) fn ring(&self, key: u32) {
         if key >= DOORBELL_KEYS {
             self.high_keys.get().inspect(|keys| keys.set_ready(key as usize));
         }
@@ -73,21 +58,6 @@ impl Doorbell {
         // Pairs with the fence of a receiver that parks: it sees the tail and the bit, or this thread sees its waiter.
         // The same holds for a new relay.
         fence_after_write!("doorbell.fence");
-    }
-
-    /// Rings the doorbell of the merge of which the receiver is an input, if there is one.
-    #[inline(always)]
-    pub(crate) fn ring_relay(&self) {
-        self.relay.get().inspect(|relay| relay.ring());
-    }
-
-    /// Relays each ring to a merge from now on. The caller owns the receiver, and has to pass a fence next.
-    pub(crate) fn relay_to(&self, merge: Arc<dyn AsRef<Self> + Send + Sync>, key: u32) {
-        let mut place = &self.relay;
-        while let Some(relay) = place.get() {
-            place = &relay.next;
-        }
-        place.get_or_init(|| Box::new(Relay { merge, key, next: OnceBox::new() }));
     }
 
     /// Whether a bit is set here, or in `taken`. The bit of a [watched](RungKeys::watch) lane may be ignored.
@@ -113,17 +83,6 @@ impl Doorbell {
         if keys.high.is_empty() {
             keys.word &= !HIGH_KEYS;
         }
-    }
-}
-
-impl Relay {
-    #[inline(never)]
-    fn ring(&self) {
-        let mut last = self;
-        while let Some(next) = last.next.get() {
-            last = next;
-        }
-        (*last.merge).as_ref().set_bit(last.key);
     }
 }
 

@@ -6,6 +6,8 @@
 //!
 //! No thread reads a node that is in the list. So a node can be freed as soon as it is taken, without epochs.
 //!
+//! The thread that takes the values can *seal* the list. A sealed list is empty, and refuses each value.
+//!
 //! Source: Treiber's stack (1986), with a swap in place of its pop.
 
 use std::marker::PhantomData;
@@ -37,6 +39,9 @@ pub(crate) struct Taken<T> {
     first: *mut Node<T>,
 }
 
+// SAFETY: it owns its nodes, as a box does.
+unsafe impl<T: Send> Send for Taken<T> {}
+
 impl<T> Node<T> {
     pub(crate) fn new(value: T) -> Box<Self> {
         Box::new(Self { value, next: UnsafeCell::new(ptr::null_mut()) })
@@ -62,49 +67,73 @@ impl<T> Default for Stack<T> {
 }
 
 impl<T> Stack<T> {
-    /// Adds a node. Lock-free.
+    /// In `top`: the list is sealed. No node has this address.
+    const SEALED: *mut Node<T> = ptr::without_provenance_mut(1);
+
+    /// Adds a node to a list that is never sealed. Lock-free.
     pub(crate) fn push(&self, node: Box<Node<T>>) {
+        assert!(self.try_push(node).is_ok(), "the list is sealed");
+    }
+
+    /// Adds a node, or returns it if the list is sealed. Lock-free.
+    pub(crate) fn try_push(&self, node: Box<Node<T>>) -> Result<(), Box<Node<T>>> {
         let node = NonNull::from(Box::leak(node));
-        // Relaxed: only a guess for the exchange.
+        // Relaxed: only a guess for the exchange. A caller that finds the list sealed tries again, or learns elsewhere
+        // why it is.
         let mut top = self.top.load(Relaxed);
-        loop {
+        while top != Self::SEALED {
             // SAFETY: this thread owns the node until the exchange succeeds.
             unsafe { Node::replace_next(node, top) };
-            // Release: pairs with `take`. Relaxed on failure: the pointer is only stored.
-            match self.top.compare_exchange(
-                top,
-                node.as_ptr(),
-                ord!("stack.push", Release),
-                Relaxed,
-            ) {
-                Ok(_) => return,
+            // Release: pairs with `replace_top`. Relaxed on failure: the pointer is only stored.
+            let push = ord!("stack.push", Release);
+            match self.top.compare_exchange(top, node.as_ptr(), push, Relaxed) {
+                Ok(_) => return Ok(()),
                 Err(now) => top = now,
             }
         }
+        // SAFETY: the pointer came from the box above, and no link leads to the node.
+        Err(unsafe { Box::from_raw(node.as_ptr()) })
     }
 
     /// Whether each value has been taken that was pushed before something that the caller has seen.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         // Relaxed: the caller has synchronised with the pushes that it relies on.
-        self.top.load(Relaxed).is_null()
+        self.top.load(Relaxed).addr() <= Self::SEALED.addr()
     }
 
     /// Takes all values that were pushed before something that the caller has seen, and perhaps more.
     pub(crate) fn take(&self) -> Taken<T> {
-        let mut taken = Taken { first: ptr::null_mut() };
-        if self.is_empty() {
-            return taken;
-        }
+        if self.is_empty() { Taken::default() } else { self.replace_top(ptr::null_mut()) }
+    }
 
-        // Acquire: pairs with every `push`, since each continues the release sequence of the one before.
-        let mut rest = self.top.swap(ptr::null_mut(), ord!("stack.take", Acquire));
-        while let Some(node) = NonNull::new(rest) {
+    /// Takes all values, and seals the list. No other thread takes values meanwhile.
+    pub(crate) fn seal(&self) -> Taken<T> {
+        self.replace_top(Self::SEALED)
+    }
+
+    /// Lets a sealed list have values again.
+    pub(crate) fn unseal(&self) {
+        debug_assert!(self.is_empty(), "the list is not sealed");
+        self.replace_top(ptr::null_mut());
+    }
+
+    fn replace_top(&self, top: *mut Node<T>) -> Taken<T> {
+        let mut taken = Taken::default();
+        // Acquire: pairs with every push, since each continues the release sequence of the one before.
+        let mut rest = self.top.swap(top, ord!("stack.take", Acquire));
+        while let Some(node) = NonNull::new(rest).filter(|_| rest != Self::SEALED) {
             // SAFETY: the swap has given all linked nodes to this thread.
             rest = unsafe { Node::replace_next(node, taken.first) };
             taken.first = node.as_ptr();
         }
         taken
+    }
+}
+
+impl<T> Default for Taken<T> {
+    fn default() -> Self {
+        Self { first: ptr::null_mut() }
     }
 }
 
@@ -120,7 +149,7 @@ impl<T> Taken<T> {
         let node = NonNull::new(self.first)?;
         // SAFETY: this owns its first node.
         self.first = unsafe { Node::replace_next(node, ptr::null_mut()) };
-        // SAFETY: the pointer came from a box in `push`, and no link leads to the node any more.
+        // SAFETY: the pointer came from a box in `try_push`, and no link leads to the node any more.
         Some(unsafe { Box::from_raw(node.as_ptr()) })
     }
 }
@@ -156,5 +185,17 @@ mod tests {
         stack.push(Node::new((4, owners.clone())));
         drop(stack);
         assert_eq!(Arc::strong_count(&owners), 1);
+    }
+
+    #[test]
+    fn a_sealed_stack_returns_each_value() {
+        let stack = Stack::default();
+        stack.push(Node::new(1));
+        assert!(stack.seal().eq([1]));
+        assert_eq!(stack.try_push(Node::new(2)).map_err(|node| node.value), Err(2));
+        assert_eq!(stack.take().chain(stack.seal()).count(), 0);
+        stack.unseal();
+        stack.push(Node::new(3));
+        assert!(stack.take().eq([3]));
     }
 }

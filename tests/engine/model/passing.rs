@@ -63,6 +63,7 @@ impl World {
         let passes = parts::passes(engine).expect("no other thread uses the engine");
         let short_ways = parts::short_ways(engine);
         let is_short = std::mem::replace(&mut self.short_ways, short_ways) < short_ways;
+        let may_reserve = std::mem::take(&mut self.may_reserve) && !self.is_manual;
         if passes == self.passes {
             let claimed = if self.is_manual { 0 } else { self.marks_with_new_numbers() };
             self.seen += claimed;
@@ -70,12 +71,15 @@ impl World {
                 assert!(self.now() > self.seen, "the fast path has claimed no number");
                 self.seen = self.now();
             }
+            if may_reserve {
+                self.seen = self.seen.max(self.now());
+            }
             assert_eq!(
                 self.now(),
                 self.seen,
-                "the clock moves in passes, on the fast path, and for marks"
+                "the clock moves in passes, on the fast path, for marks, and by reservations"
             );
-            if claimed > 0 || is_short {
+            if claimed > 0 || is_short || may_reserve {
                 self.settle_marks();
                 self.stamp_words();
                 self.history.check_clock(self.seen);

@@ -14,6 +14,7 @@ impl World {
         let (lane, handle) = (self.senders[tx].lane, self.senders[tx].handle);
         let gone = self.is_gone(lane);
         let waits = !gone && self.room(lane) == 0;
+        self.may_reserve = waits;
         let above = self.now();
         let parcel = self.ledger.parcel();
         let id = parcel.id;
@@ -138,6 +139,8 @@ impl World {
         if !gone && !self.lanes[lane].unread.is_empty() {
             return;
         }
+        // The call sweeps the first messages of other lanes.
+        self.may_reserve = true;
         let result = self.senders[tx].end.as_mut().unwrap().stamped();
         let refused = self.lanes[lane].refused;
         match (self.lanes[lane].last, result) {

@@ -21,6 +21,8 @@ pub(crate) struct World {
     pub(crate) passes: u64,
     /// How often receivers had taken the fast path when the model last looked.
     pub(crate) short_ways: u64,
+    /// Since the last look, a sender has found its lane full, has asked for a number, or was dropped.
+    pub(crate) may_reserve: bool,
     /// Whether only the schedule runs passes.
     pub(crate) is_manual: bool,
     pub(crate) seen: u64,
@@ -144,6 +146,7 @@ impl World {
             history,
             passes: 0,
             short_ways: 0,
+            may_reserve: false,
             is_manual: !setup.callers,
             seen: setup.start,
             receivers: Vec::new(),
@@ -317,7 +320,10 @@ impl World {
     fn drop_sender(&mut self, tx: usize) {
         let Some(tx) = self.live_sender(tx) else { return };
         drop(self.senders[tx].end.take());
-        self.lanes[self.senders[tx].lane].ended = true;
+        let lane = &mut self.lanes[self.senders[tx].lane];
+        (lane.ended, self.may_reserve) = (true, true);
+        // The last sender leaves its pass to the receiver, which runs it when it is asked.
+        self.receivers[lane.rx].end.as_ref().inspect(|end| _ = end.is_closed());
     }
 
     fn remove_target(&mut self, out: usize, target: usize) {

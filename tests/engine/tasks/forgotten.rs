@@ -37,12 +37,9 @@ fn a_receiver_is_used_again() {
                 // The same task, with the same waker.
                 let mut same = rx.recv_event_async();
                 poll_until_asleep(&mut same, &waker);
-                let kicks = parts::pass_requests(&engine);
                 tx.send(1).unwrap();
-                assert!(
-                    count.count() > before && parts::pass_requests(&engine) > kicks,
-                    "no pass was requested"
-                );
+                assert!(count.count() > before, "the task was not woken");
+                assert_eq!(engine.clock().now(), Seq::new(1), "the message has no number");
                 assert!(poll_once(&mut same, &waker).is_ready());
                 drop(same);
 

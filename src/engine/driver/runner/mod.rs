@@ -8,7 +8,8 @@
 //!   └──── spinning ────┘   └───────────────── the parking steps ──────────────────┘
 //! ```
 //!
-//! A receiver that waits for its messages has a pass run only if its look needs one.
+//! A receiver that waits for its messages has a pass run only if its look needs one. A sender, and a waiter for the
+//! clock, have their messages [numbered](Numbering) without one.
 //!
 //! Only the runner spins for a condition, parks, passes the waiter's barrier, counts stalls and traces backpressure.
 //! (A short lock has a back-off of its own.) The runner knows no message type, so it is compiled once. A call that
@@ -43,6 +44,7 @@ use std::task::{Context, Poll};
 
 use super::Shard;
 use crate::engine::error::WaitTimeoutError;
+use crate::engine::lane::LaneState;
 use crate::engine::wait::{Deadline, Parker};
 use crate::sync::Arc;
 
@@ -69,6 +71,17 @@ pub(crate) trait Condition {
         self.backpressure().is_none_or(Backpressure::needs_pass)
     }
 
+    /// How the waiter has messages numbered.
+    fn numbering(&self) -> Numbering<'_> {
+        Numbering::Passes
+    }
+
+    /// Whether the clock has reached the awaited number, and only a receiver's next call can end the wait. If that has
+    /// changed by the last look, the look wakes `parker`.
+    fn is_held_by_receiver(&mut self, _parker: &Arc<Parker>) -> bool {
+        false
+    }
+
     /// Whether a receiver that is behind others has to be woken by any claim, and by the end of any pass. Called before
     /// each park.
     fn needs_clock(&mut self) -> bool {
@@ -93,6 +106,23 @@ pub(crate) trait Condition {
     /// What is full, if this is the wait of a sender for free slots.
     fn backpressure(&self) -> Option<&dyn Backpressure> {
         None
+    }
+}
+
+/// How a waiter has messages numbered. Only passes hold the shard, and so can stop its receivers.
+#[derive(Clone, Copy)]
+pub(crate) enum Numbering<'a> {
+    Passes,
+    /// The writer of a lane with a bell reserves the numbers of that lane.
+    OwnLane(&'a Arc<LaneState>),
+    /// A waiter for the clock, or for a progress, reserves numbers by its sweeps.
+    Sweeps,
+}
+
+impl<'a> Numbering<'a> {
+    /// Returns how the writer of this lane has its messages numbered.
+    pub(crate) fn of_writer(lane: &'a Arc<LaneState>) -> Self {
+        if lane.has_bell() { Self::OwnLane(lane) } else { Self::Passes }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::task::Waker;
 
-use super::{Caller, Condition, Unfinished, WaitFor};
+use super::{Caller, Condition, Numbering, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::wait::{Parker, WaiterId};
 use crate::sync::Arc;
@@ -25,16 +25,24 @@ impl Shard {
         let is_on_clock = self.register_for_clock(clock_id, parker, condition, kind);
         pass_barrier(kind, condition.announce(parker));
         let skips_pass = caller == Caller::Task && self.task_skips_passes(kind);
-        if !(skips_pass || kind.is_locked() || kind.passes_in_look()) {
-            if self.is_pass_worthwhile(condition, kind) {
-                self.request_pass();
-            } else {
-                // The statistics count each park, also if the receiver's look has served its request.
+        // The statistics count each park as a request, also if the waiter has needed no pass.
+        match condition.numbering() {
+            _ if skips_pass => {}
+            Numbering::OwnLane(lane) => {
                 self.board.requests.add(1);
+                self.reserve_own(lane);
             }
-            // The timer of a watch may have woken this waiter for a sweep.
-            if !self.sweep_for(kind) && is_on_clock && !self.global.watch.is_off() {
-                self.sweep_for_waiter();
+            _ if kind.is_locked() || kind.passes_in_look() => {}
+            _ => {
+                if self.is_pass_worthwhile(condition, kind) {
+                    self.request_pass();
+                } else {
+                    self.board.requests.add(1);
+                }
+                // The timer of a watch may have woken this waiter for a sweep.
+                if !self.sweep_for(kind) && is_on_clock && !self.global.watch.is_off() {
+                    self.sweep_for_waiter();
+                }
             }
         }
         self.look_for_the_last_time(condition, kind)
@@ -43,22 +51,13 @@ impl Shard {
     /// Parks a waker that does the waiter's work itself, on the thread that wakes it. The caller then requests a pass,
     /// if it needs one, and looks once more. `is_heavy` is the result of its [announcement](Condition::announce).
     pub(crate) fn park_waker(parker: &Parker, waker: Waker, kind: WaitFor, is_heavy: bool) {
-        parker.register_waker(waker);
+        parker.renew_waker(waker);
         pass_barrier(kind, is_heavy);
-    }
-
-    /// Has `parker` pass its next wake-up on to `waker`. The waiter has registered at another parker, and calls this as
-    /// part of its announcement. A waker that is not new may still be there from the last time.
-    pub(crate) fn forward_wake_ups(parker: &Parker, waker: &Waker, is_new: bool) {
-        // A thread that is taking the waker out has yet to wake the waiter.
-        if is_new || !parker.has_waiter() {
-            parker.register_waker(waker.clone());
-        }
     }
 
     /// Drops the waker that [`park_waker`](Self::park_waker) or a forgotten future has left at a parker.
     pub(crate) fn remove_waker(parker: &Parker) {
-        parker.unregister();
+        parker.unregister_waker();
     }
 
     /// The last look before the waiter sleeps. Fails if the shard's lock is poisoned, because then nothing would wake
@@ -104,6 +103,7 @@ impl Shard {
             | WaitFor::Drain => return false,
             WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
             _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
+            WaitFor::Seq(_) if condition.is_held_by_receiver(parker) => THE_END,
             WaitFor::Seq(seq) | WaitFor::DependentSeq(seq) if seq > self.keep_handed_out() => seq,
             // These wait for something else than the clock. But the engine may close, or a stage may end.
             WaitFor::Seq(_)
@@ -135,7 +135,7 @@ impl Shard {
     }
 
     /// Whether a task or a waker runs no passes in its wait. The receiver that ends the wait numbers the messages of
-    /// all its senders at once. (A thread has nothing better to do meanwhile.)
+    /// all its senders at once.
     pub(crate) fn task_skips_passes(&self, kind: WaitFor) -> bool {
         kind.is_left_to_receiver() && self.is_sharded()
     }
@@ -143,7 +143,21 @@ impl Shard {
     /// Whether a waiter has a pass run before it looks. A receiver has its own messages numbered without one.
     #[inline]
     pub(super) fn is_pass_worthwhile(&self, condition: &mut dyn Condition, kind: WaitFor) -> bool {
-        !(kind.is_for_own_lanes() && self.is_sharded()) || condition.needs_pass()
+        if kind.is_for_own_lanes() && self.is_sharded() {
+            return condition.needs_pass();
+        }
+        matches!(condition.numbering(), Numbering::Passes)
+    }
+
+    /// Has messages numbered for a waiter that will look again before it parks. Leaves a held shard alone.
+    pub(super) fn try_numbering(&self, condition: &mut dyn Condition, kind: WaitFor) {
+        if self.is_pass_worthwhile(condition, kind) {
+            self.try_pass_for(kind);
+        } else if kind == WaitFor::OwnSeq
+            && let Numbering::OwnLane(lane) = condition.numbering()
+        {
+            self.try_reserve_own(lane);
+        }
     }
 
     /// Runs a pass for a waiter, if the drive allows that.

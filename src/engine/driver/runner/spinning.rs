@@ -2,7 +2,7 @@
 //!
 //! It announces nothing, so no publisher has to wake it, and no barrier is needed. It neither yields nor sweeps.
 
-use super::{Condition, Unfinished, WaitFor};
+use super::{Condition, Numbering, Unfinished, WaitFor};
 use crate::engine::driver::Shard;
 use crate::engine::wait::Deadline;
 use crate::sync::{SLOT_PAUSES, pause};
@@ -32,7 +32,9 @@ impl Shard {
         let pauses = if matches!(kind, WaitFor::FreeSlots { .. }) { SLOT_PAUSES } else { 1 };
         let mut looks = 0_u32;
         loop {
-            if condition.needs_pass() {
+            if !matches!(condition.numbering(), Numbering::Passes) {
+                self.try_numbering(condition, kind);
+            } else if condition.needs_pass() {
                 self.try_pass_for(kind);
             }
             looks = looks.saturating_add(1);

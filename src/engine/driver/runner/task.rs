@@ -166,8 +166,8 @@ impl Shard {
             condition.backpressure().inspect(|full| full.count_stall());
         }
 
-        if !self.task_skips_passes(kind) && self.is_pass_worthwhile(condition, kind) {
-            self.try_pass_for(kind);
+        if !self.task_skips_passes(kind) {
+            self.try_numbering(condition, kind);
         }
         let mut look = || match stage {
             PARKED => condition.look(),
@@ -278,10 +278,7 @@ impl TaskWait {
         if clock_id.is_some() {
             shard.unregister_from_clock(clock_id);
         }
-        // A thread that has woken the task has taken the waker, too.
-        if parker.has_waiter() {
-            parker.unregister();
-        }
+        parker.unregister_waker();
         if trace::ENABLED
             && let Some(trace) = trace.take()
         {

@@ -101,9 +101,7 @@ impl Shard {
         }
         let first = if kind.only_yields() { SPIN_ROUNDS } else { 0 };
         for round in first..SPIN_ROUNDS + YIELD_ROUNDS {
-            if self.is_pass_worthwhile(spinning.condition, kind) {
-                self.try_pass_for(kind);
-            }
+            self.try_numbering(spinning.condition, kind);
             if spinning.look() {
                 return true;
             }
@@ -210,12 +208,11 @@ impl Shard {
         let result =
             self.take_parking_steps(condition, Caller::Thread, kind, parker, &mut clock_id);
 
-        let wake_at =
-            || Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after));
-        let was_woken = result.is_none() && parker.park(wake_at());
-        if !was_woken {
-            parker.unregister();
+        if result.is_none() {
+            parker
+                .park(Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after)));
         }
+        parker.unregister_thread();
         self.unregister_from_clock(&mut clock_id);
         result
     }

@@ -25,24 +25,27 @@
 //! which is older. Then it takes a few runs of the queue at a time, and reads these before it looks at the ring again.
 //!
 //! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] and
-//! [`skippable_lanes`] bound the queue of a skipping member. [`notices`] has the queue of notices, and [`stats`] what
-//! reports say.
+//! [`skippable_lanes`] bound the queue of a skipping member. [`notices`] has the queue of notices, [`sources`] the
+//! count of sources, and [`stats`] what reports say.
 
 mod notices;
 mod overflow;
 mod run;
 mod skippable_lanes;
 mod skipping;
+mod sources;
 mod stats;
 mod taken;
 
 use super::subscriber::SubscriberCursor;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
-use crate::sync::{Arc, LineAligned, Mutex, Ordering::Relaxed, prefetch};
+use crate::sync::{Arc, Count, LineAligned, Mutex, Ordering::Relaxed, prefetch};
 use notices::NoticeQueue;
+pub(crate) use overflow::NewLane;
 use overflow::Overflow;
 pub(crate) use run::{Lost, Peeked, Queued, Run};
+pub use sources::SourceCount;
 pub(crate) use taken::TakenRuns;
 
 /// The largest number of entries of an inbox.
@@ -60,8 +63,10 @@ const LEN_MASK: u64 = u32::MAX as u64;
 
 /// In `joined_at`: the dispatcher has not added the inbox yet.
 const NOT_JOINED: u64 = u64::MAX;
-/// In `destination_id`: the dispatcher does not know this inbox, or no longer.
-const NO_DESTINATION: u32 = u32::MAX;
+/// In `destination_id`: the dispatcher does not know this inbox yet.
+const UNKNOWN: u32 = u32::MAX;
+/// In `destination_id`: the dispatcher has forgotten this inbox.
+const FORGOTTEN: u32 = u32::MAX - 1;
 
 /// What the dispatcher and one receiver share. The first cache line has what the fast path needs. Its writers, and the
 /// readers that ask for the receiver's progress, would disturb the other fields.
@@ -77,6 +82,9 @@ pub(crate) struct Inbox {
     entries: Arc<[Entry]>,
     /// How many entries `overflow` has. Written under its lock.
     overflow_len: AtomicUsize,
+    /// For reports: the number of the first message in `overflow`, or 0. Written under its lock.
+    overflow_first_seq: Count,
+    pub(crate) sources: SourceCount,
     /// Whether the receiver is a skipping member.
     skips: bool,
     closed: AtomicBool,
@@ -133,6 +141,8 @@ impl Inbox {
             entries: (0..capacity.next_power_of_two()).map(|_| Entry::default()).collect(),
             head: LineAligned(AtomicU64::new(0)),
             overflow_len: AtomicUsize::new(0),
+            overflow_first_seq: Count::default(),
+            sources: SourceCount::default(),
             overflow: Mutex::new(Overflow::new(skips)),
             skips,
             notices: NoticeQueue::default(),
@@ -140,7 +150,7 @@ impl Inbox {
             serves_spinning: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
             joined_at: AtomicU64::new(NOT_JOINED),
-            destination_id: AtomicU32::new(NO_DESTINATION),
+            destination_id: AtomicU32::new(UNKNOWN),
             parker: Arc::new(Parker::default()),
             last_seq: AtomicU64::new(0),
             has_had_two_lanes: AtomicBool::new(false),
@@ -170,7 +180,7 @@ impl Inbox {
         self.notices.close();
         // Release: pairs with `is_closed`: all entries and notices were written before.
         self.closed.store(true, ord!("inbox.close", Release));
-        self.parker.doorbell.ring_relay();
+        self.parker.ring_relay();
     }
 
     /// Whether nothing more will be handed out. The receiver reads this *before* the look that finds nothing.
@@ -203,14 +213,20 @@ impl Inbox {
     /// Notes that the dispatcher has forgotten the inbox.
     pub(crate) fn clear_destination(&self) {
         // Relaxed: see `set_destination`.
-        self.destination_id.store(NO_DESTINATION, Relaxed);
+        self.destination_id.store(FORGOTTEN, Relaxed);
     }
 
     /// Returns the dispatcher's index for the inbox, if there is one.
     pub(crate) fn destination_id(&self) -> Option<usize> {
         // Relaxed: see `set_destination`.
         let id = self.destination_id.load(Relaxed);
-        (id != NO_DESTINATION).then_some(id as usize)
+        (id < FORGOTTEN).then_some(id as usize)
+    }
+
+    /// Whether the dispatcher has never had the inbox.
+    pub(crate) fn is_unknown(&self) -> bool {
+        // Relaxed: see `set_destination`.
+        self.destination_id.load(Relaxed) == UNKNOWN
     }
 
     /// Returns the clock when the dispatcher added the inbox, if it has.
@@ -326,6 +342,9 @@ impl InboxWriter {
             lanes.compact_if_due(queue, &self.inbox.notices);
         }
         queue.push_back(queued);
+        if self.inbox.overflow_first_seq.get() == 0 {
+            self.inbox.overflow_first_seq.set(queued.first_seq().unwrap_or(0));
+        }
         // Release: pairs with `InboxReader::has_overflow`: the look at the ring that follows finds what is older. (The
         // lock passes on the slots of the run.)
         self.inbox.overflow_len.store(queue.len(), ord!("inbox.overflow.publish", Release));

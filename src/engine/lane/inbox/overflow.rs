@@ -4,19 +4,35 @@
 //!
 //! The queue grows when it has to, and the receiver decides what remains of that (`taken.rs`). An inbox that must not
 //! allocate has the memory for all runs of a lane from the moment at which that lane joins.
+//!
+//! Under the same lock, the dispatcher hands a lane with a bell to the receiver, just before that lane's first run. So
+//! the receiver needs no lock that a thread holds while it clones a sender.
 
+use std::any::Any;
 use std::collections::VecDeque;
+use std::sync::Weak;
 
 use super::run::{Lost, Queued};
 use super::skippable_lanes::SkippableLanes;
 use super::{Inbox, SubscriberCursor};
 use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_spinning};
 
+/// A lane with a bell that has had no run.
+pub(crate) struct NewLane {
+    pub(crate) key: u32,
+    pub(crate) capacity: usize,
+    /// The receiver's table owns it. The dispatcher must not: the last owner of a lane drops its messages.
+    pub(crate) lane: Weak<dyn Any + Send + Sync>,
+}
+
 /// What the lock of an inbox protects.
 #[derive(Default)]
 pub(super) struct Overflow {
     /// The oldest entry first.
     pub(super) queue: VecDeque<Queued>,
+    /// The lanes whose first run the receiver has not begun, in the order of these runs.
+    new_lanes: VecDeque<NewLane>,
+    lane_count: usize,
     /// How many runs the receiver's lanes can have together.
     runs_max: usize,
     is_preallocated: bool,
@@ -38,6 +54,9 @@ impl Overflow {
 
     /// Allocates that memory, and touches it.
     fn reserve(&mut self) {
+        if self.is_preallocated {
+            self.new_lanes.reserve(self.lane_count.saturating_sub(self.new_lanes.len()));
+        }
         let (len, needed) = (self.queue.len(), self.capacity_min());
         if self.queue.capacity() < needed {
             self.queue.reserve(needed - len);
@@ -90,25 +109,48 @@ impl Inbox {
     ) {
         let mut overflow = self.lock_overflow();
         overflow.runs_max += capacity + 1;
+        overflow.lane_count += 1;
         overflow.reserve();
         if let (Some(lanes), Some(cursor)) = (&mut overflow.skippable, cursor) {
             lanes.add(key, capacity, cursor.clone());
         }
     }
 
-    /// The inbox has no run of this lane any more.
-    pub(crate) fn remove_lane(&self, key: u32, capacity: usize) {
+    /// Returns how many runs the receiver's lanes can have together.
+    pub(crate) fn runs_max(&self) -> usize {
+        self.lock_overflow().runs_max
+    }
+
+    /// Hands a lane to the receiver. Its first run follows.
+    pub(crate) fn push_new_lane(&self, lane: NewLane) {
+        self.lock_overflow().new_lanes.push_back(lane);
+    }
+
+    /// Takes the lane whose first run the receiver begins. None if that has no bell.
+    pub(crate) fn take_new_lane(&self, key: u32) -> Option<Arc<dyn Any + Send + Sync>> {
+        let Overflow { new_lanes, is_preallocated, .. } = &mut *self.lock_overflow();
+        let next = new_lanes.pop_front_if(|next| next.key == key)?;
+        if new_lanes.is_empty() && !*is_preallocated {
+            *new_lanes = VecDeque::new();
+        }
+        next.lane.upgrade()
+    }
+
+    /// The inbox has no run of this lane any more. A lane with a bell gives no `key`, since that may have a new lane.
+    pub(crate) fn remove_lane(&self, key: Option<u32>, capacity: usize) {
         let mut overflow = self.lock_overflow();
         overflow.runs_max -= capacity + 1;
+        overflow.lane_count -= 1;
         if overflow.is_preallocated {
             overflow.shrink();
         }
-        overflow.skippable.iter_mut().for_each(|lanes| lanes.remove(key));
+        overflow.skippable.iter_mut().zip(key).for_each(|(lanes, key)| lanes.remove(key));
     }
 
     /// Frees the memory of the queue, after the receiver was dropped. Senders can keep the inbox for long.
     pub(crate) fn clear_overflow(&self) {
         let mut overflow = self.lock_overflow();
         (overflow.queue, overflow.is_preallocated) = (VecDeque::new(), false);
+        overflow.new_lanes = VecDeque::new();
     }
 }

@@ -1,6 +1,6 @@
 //! What reports say about an inbox, read from the words that the dispatcher and the receiver share anyway.
 
-use super::{Inbox, LAP, LEN_MASK, MASKED, Queued, entry_at};
+use super::{Inbox, LAP, LEN_MASK, MASKED, entry_at};
 use crate::sync::Ordering::Relaxed;
 
 impl Inbox {
@@ -26,7 +26,7 @@ impl Inbox {
     /// Returns the sequence number of the first message in an entry that was not read.
     pub(crate) fn first_unread_seq(&self) -> Option<u64> {
         self.first_seq_in_ring()
-            .or_else(|| self.lock_overflow().queue.iter().find_map(Queued::first_seq))
+            .or_else(|| Some(self.overflow_first_seq.get()).filter(|&it| it > 0))
     }
 
     fn first_seq_in_ring(&self) -> Option<u64> {

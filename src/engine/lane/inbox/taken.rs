@@ -75,6 +75,11 @@ impl TakenRuns {
         // The dispatcher has to see the runs that a skipping member has not begun.
         let count = len.min(if inbox.skips() { 1 } else { BATCH_LEN });
         self.runs.extend(overflow.queue.drain(..count));
+        // Otherwise these were only ends of lanes, and the first message is the same.
+        if self.runs.iter().any(|taken| taken.first_seq().is_some()) {
+            let first = overflow.queue.iter().find_map(Queued::first_seq);
+            inbox.overflow_first_seq.set(first.unwrap_or(0));
+        }
         // Relaxed: under the lock. A writer that misses the 0 goes on with the queue, which is in order, too.
         inbox.overflow_len.store(len - count, Relaxed);
 

@@ -1,7 +1,8 @@
-//! The bell of a lane: its bit in the doorbell of its receiver (`wait/doorbell.rs`).
+//! The bell of a lane: its bit in the doorbell of its receiver (`wait/doorbell.rs`). Only a lane with a bell joins
+//! and ends by a post (`board/posts.rs`).
 
 use super::LaneState;
-use crate::engine::lane::flags::{IS_NEW, NEEDS_RING};
+use crate::engine::lane::flags::{IS_NEW, NEEDS_RING, UNJOINED};
 use crate::engine::wait::Parker;
 use crate::sync::{Arc, Ordering::Relaxed};
 
@@ -10,8 +11,50 @@ impl LaneState {
     pub(crate) fn connect_bell(&self, receiver: &Arc<Parker>, key: u32) {
         if receiver.doorbell.reserve(key) && self.sender.bell.set((receiver.clone(), key)).is_ok() {
             // Relaxed: no other thread knows the lane yet.
-            self.sender.flags.fetch_or(NEEDS_RING, Relaxed);
+            self.sender.flags.fetch_or(NEEDS_RING | UNJOINED, Relaxed);
         }
+    }
+
+    /// Whether the lane has a bell, and its join may not have been posted.
+    pub(crate) fn is_unjoined(&self) -> bool {
+        // Acquire: pairs with `set_joined`, so that the caller's next pass finds the post.
+        self.sender.flags.load(ord!("lane.joined.read", Acquire)) & UNJOINED != 0
+    }
+
+    /// Notes that the lane's join was posted.
+    pub(crate) fn set_joined(&self) {
+        // Release: pairs with `is_unjoined`.
+        self.sender.flags.fetch_and(!UNJOINED, ord!("lane.joined.publish", Release));
+    }
+
+    /// Notes that the receiver of a lane with a bell counts it as a source.
+    pub(crate) fn start_counting(&self) {
+        // Relaxed: the lane's post publishes it.
+        self.is_counted.store(true, Relaxed);
+    }
+
+    /// Whether that has happened, and the lane has not ended.
+    pub(crate) fn is_counted(&self) -> bool {
+        // Relaxed: a lane that is overlooked joins with its first message.
+        self.is_counted.load(Relaxed)
+    }
+
+    /// Notes that a lane with a bell is no source of its receiver any more. True for the first call.
+    pub(crate) fn stop_counting(&self) -> bool {
+        // Relaxed: it only chooses one of two callers.
+        self.is_counted.swap(false, Relaxed)
+    }
+
+    /// Notes that a gate waits for the lane's end. A fence and another look at the tail have to follow.
+    pub(crate) fn set_gate(&self) {
+        // Relaxed: the fence orders it.
+        self.has_gate.store(true, Relaxed);
+    }
+
+    /// Whether a gate waits for the lane's end. Meaningful after a fence.
+    pub(crate) fn has_gate(&self) -> bool {
+        // Relaxed: the fences of both sides order it.
+        self.has_gate.load(Relaxed)
     }
 
     /// Asks the sender of a new lane to tell the sweeper of its first publication.
@@ -26,6 +69,11 @@ impl LaneState {
         self.sender.flags.fetch_and(!IS_NEW, Relaxed);
     }
 
+    /// Returns the lane's key at its receiver, if it has a bell.
+    pub(crate) fn bell_key(&self) -> Option<u32> {
+        self.sender.bell.get().map(|(_, key)| *key)
+    }
+
     /// Whether the lane has a bit in the doorbell of its receiver.
     #[inline]
     pub(crate) fn has_bell(&self) -> bool {
@@ -35,13 +83,13 @@ impl LaneState {
     /// Sets the lane's bit in the doorbell, if it has one. Runs no user code.
     #[inline]
     pub(crate) fn ring(&self) {
-        self.sender.bell.get().inspect(|(receiver, key)| receiver.doorbell.ring(*key));
+        self.sender.bell.get().inspect(|(receiver, key)| receiver.ring(*key));
     }
 
     /// Rings the doorbell of the merge of which the lane's receiver is an input, if there is one.
     #[inline]
     pub(crate) fn ring_merge(&self) {
-        self.sender.bell.get().inspect(|(receiver, _)| receiver.doorbell.ring_relay());
+        self.sender.bell.get().inspect(|(receiver, _)| receiver.ring_relay());
     }
 
     /// Wakes the receiver if it is parked. The caller has [rung](Self::ring), which is a fence.

@@ -13,9 +13,11 @@
 //!
 //! `assigned` can pass a message that is never read, since its receiver has left. `head` never passes `tail`.
 //!
-//! [`stall`] has what the sender may wait for, and wakes it. [`bell`] wakes the receiver.
+//! [`stall`] has what the sender may wait for, and wakes it. [`bell`] wakes the receiver. [`reserved`] has the
+//! numbers that were claimed without the shard's lock.
 
 mod bell;
+pub(super) mod reserved;
 pub(super) mod stall;
 
 use std::sync::OnceLock;
@@ -30,6 +32,7 @@ use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Count, Ordering::Relaxed, count_read, prefetch};
+use reserved::Reserved;
 use stall::SenderWaits;
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
@@ -54,8 +57,10 @@ pub(crate) struct LaneState {
     id: AtomicU32,
     /// Whether the sweeper has this source in its list: see `driver/sweep.rs`.
     is_listed: AtomicBool,
-    /// Sweeps have reserved numbers up to this position. Written by the holder of the sweeper's list.
-    reserved: AtomicU64,
+    /// Whether a lane with a bell counts among the sources of its receiver.
+    is_counted: AtomicBool,
+    /// Whether a gate waits for the end of this source.
+    has_gate: AtomicBool,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
     pub(super) end: AtomicU64,
     /// How often the sender had to wait for a free slot. Only reports read it.
@@ -71,6 +76,7 @@ pub(crate) struct LaneState {
     pub(super) keys: OnceLock<Keys>,
     /// The messages below this position were begun or recalled: see `consumer/recall.rs`.
     pub(super) decided: AtomicU64,
+    reserved: Reserved,
 }
 
 /// The words that a sender writes and reads for each message.
@@ -128,7 +134,9 @@ impl LaneState {
             parker,
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
-            reserved: AtomicU64::new(0),
+            is_counted: AtomicBool::new(false),
+            has_gate: AtomicBool::new(false),
+            reserved: Reserved::default(),
             end: AtomicU64::new(NO_POSITION),
             stalls: Count::default(),
             receiver: ReceiverLine::default(),
@@ -213,11 +221,11 @@ impl LaneState {
         self.sender.flags.fetch_or(KEEP_LAST, Relaxed);
     }
 
-    /// Revokes [`keep_last`](Self::keep_last).
-    pub(crate) fn release_last(&self) {
+    /// Revokes [`keep_last`](Self::keep_last). True if the receiver has left before, or no pass runs any more.
+    pub(crate) fn release_last(&self) -> bool {
         // Relaxed: no other data depends on it. A drain that still sees the flag leaves a message, and `head` shows
         // that.
-        self.sender.flags.fetch_and(!KEEP_LAST, Relaxed);
+        self.sender.flags.fetch_and(!KEEP_LAST, Relaxed) & (RECEIVER_GONE | POISONED) != 0
     }
 
     /// Returns how many messages have their sequence numbers.
@@ -331,6 +339,12 @@ impl LaneState {
         Some(self.id.load(Relaxed)).filter(|&id| id < RELEASED)
     }
 
+    /// For the dispatcher: whether it has applied the change or the post by which the writer has joined.
+    pub(crate) fn is_known(&self) -> bool {
+        // Relaxed: see `id`.
+        self.id.load(Relaxed) != UNKNOWN
+    }
+
     /// Whether the dispatcher has forgotten this lane for good.
     pub(crate) fn is_released(&self) -> bool {
         // Relaxed: a change that the caller announces after this read is applied by a later pass than the one that has
@@ -350,18 +364,6 @@ impl LaneState {
     pub(crate) fn clear_listed(&self) {
         // Relaxed: see `set_listed`. By swap, since passes swap it, too.
         self.is_listed.swap(false, Relaxed);
-    }
-
-    /// For the sweeper: returns how many messages have numbers, assigned or reserved.
-    pub(crate) fn numbered(&self) -> u64 {
-        // Relaxed: the lock of the sweeper's list orders it.
-        self.assigned().max(self.reserved.load(Relaxed))
-    }
-
-    /// Notes that a sweep has reserved the numbers of the messages before `position`.
-    pub(crate) fn set_reserved(&self, position: u64) {
-        // Relaxed: see `numbered`.
-        self.reserved.store(position, Relaxed);
     }
 
     // ── the receiver's side ────────────────────────────────────────────────────────────────────────────────
@@ -451,7 +453,7 @@ impl LaneState {
     pub(crate) fn counts(&self) -> LaneCounts {
         // Relaxed, all: a report. From the last to the first, so no count is behind the next.
         let received = self.receiver.head.load(Relaxed);
-        let assigned = self.receiver.assigned.load(Relaxed).max(self.reserved.load(Relaxed));
+        let assigned = self.receiver.assigned.load(Relaxed).max(self.reserved_end());
         let sent = self.sender.tail.load(Relaxed) & !ENDED;
         // A revoked sender takes back what lies beyond its end.
         let sent = self.revoked_at().map_or(sent, |end| sent.min(end));

@@ -156,10 +156,11 @@ impl LaneState {
     }
 
     /// Whether the sender may wait for a sequence number. Meaningful after a fence.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn has_seq_waiter(&self) -> bool {
         // Relaxed: the fences of both sides order it.
-        self.has_sender_waited() && self.waits().for_seq.load(Relaxed) && self.parker.has_waiter()
+        let may_wait = self.has_sender_waited() && self.waits().for_seq.load(Relaxed);
+        may_wait && self.parker.has_own_waiter()
     }
 
     /// Wakes a sender that waits for free slots, after a head has moved.

@@ -9,16 +9,20 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 //!
-//! [`incoming`] is an entry of the table. [`report`] has what the endpoint says about the receiver, and [`jobs`] what
-//! the workers of a shared one are doing. [`watch`] is its list of the lanes without a bell.
+//! [`table`] has the table, [`incoming`] an entry, and [`joins`] how lanes come and go. [`report`] has what the
+//! endpoint says about the receiver, and [`jobs`] what the workers of a shared one are doing. [`watch`] is its list of
+//! the lanes without a bell.
 
 mod incoming;
 mod jobs;
+mod joins;
 mod report;
+mod table;
 mod watch;
 
 pub(crate) use incoming::IncomingLane;
 pub(super) use jobs::{Jobs, Worker};
+pub(crate) use joins::OutgoingLane;
 pub(super) use watch::Watch;
 
 use std::sync::{OnceLock, Weak};
@@ -26,16 +30,16 @@ use std::sync::{OnceLock, Weak};
 use slab::Slab;
 
 use super::progress::ProgressCell;
-use crate::engine::board::Change;
 use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError};
 use crate::engine::lane::{
-    ForwardedSeqs, Inbox, LANES_MAX, Lane, LaneState, Notice, NoticeKeys, PendingNotice, Producer,
+    Consumer, ForwardedSeqs, Inbox, LANES_MAX, Lane, Notice, NoticeKeys, PendingNotice,
 };
 use crate::engine::trace::Label;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, ENTRIES_KEPT, Mutex, Ordering::Relaxed, shrink_table, unique_id};
+use crate::sync::{Arc, Count, ENTRIES_KEPT, Mutex, Ordering::Relaxed, shrink_table, unique_id};
+use table::{Table, TableState, Update};
 
 /// What a receiver is made with. A group keeps that for its subscribers.
 #[derive(Clone, Copy, Debug)]
@@ -73,9 +77,15 @@ pub(crate) struct Endpoint {
     pub(crate) forwarded: ForwardedSeqs,
     /// For reports. The receiver owns it.
     shard: Weak<Shard>,
-    state: Mutex<EndpointState>,
-    /// How often a lane or a notice has come or gone. Written under the lock.
+    table: Table,
+    /// A thread that also needs the table locks that first.
+    notices: Mutex<Slab<Arc<PendingNotice>>>,
+    /// The groups that the receiver has joined.
+    groups: Mutex<Vec<Weak<dyn AnyGroup>>>,
+    /// How often a lane or a notice has come or gone.
     generation: AtomicU64,
+    /// How many lanes without a bell the receiver has ever had.
+    had_without_bell: Count,
     /// Messages that the receiver lost by skipping, in gaps, or because it was removed from a group.
     missed: AtomicU64,
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
@@ -93,58 +103,12 @@ pub(crate) trait AnyGroup: Send + Sync {
 /// In `passed_on`: each message reaches its caller when it is received.
 const NOT_SHARED: u64 = u64::MAX;
 
-struct EndpointState {
-    /// The receiver was dropped and has taken the lanes.
-    has_left: bool,
-    /// The messages that the dropped receiver left unread are counted.
-    discards_counted: bool,
-    lanes: Slab<IncomingLane>,
-    /// How many of the lanes have no bit in the doorbell.
-    lanes_without_bell: usize,
-    notices: Slab<Arc<PendingNotice>>,
-    /// Messages received through lanes that were removed.
-    past_received: u64,
-    /// How often the senders of removed lanes had to wait.
-    past_stalls: u64,
-    /// Where the receiver publishes its progress, if it does.
-    progress: Option<Arc<ProgressCell>>,
-    /// The program has asked for that progress, and not only the engine or a node.
-    is_progress_public: bool,
-    /// The groups that the receiver has joined.
-    groups: Vec<Weak<dyn AnyGroup>>,
-    /// The receiver is a stage, which ends early if a group removes it.
-    is_stage: bool,
-    /// The receiver belongs to a node, and its unread messages are no backlog of the program.
-    is_internal: bool,
-}
-
-impl EndpointState {
-    /// How many messages the receiver has taken out of its lanes.
-    fn received(&self) -> u64 {
-        self.past_received + self.lanes.iter().map(|(_, it)| it.counts().received).sum::<u64>()
-    }
-}
-
 impl Endpoint {
     pub(crate) fn new(
         shard: &Arc<Shard>,
         name: Option<Box<str>>,
         ReceiverSpec { capacity, inbox, prefaults, skips }: ReceiverSpec,
     ) -> Arc<Self> {
-        let state = Mutex::new(EndpointState {
-            has_left: false,
-            discards_counted: false,
-            lanes: Slab::new(),
-            lanes_without_bell: 0,
-            notices: Slab::new(),
-            past_received: 0,
-            past_stalls: 0,
-            progress: None,
-            is_progress_public: false,
-            groups: Vec::new(),
-            is_stage: false,
-            is_internal: false,
-        });
         let inbox = shard.engine.place_inbox(Inbox::new(inbox, skips));
         if prefaults {
             inbox.preallocate();
@@ -162,8 +126,11 @@ impl Endpoint {
             prefaults,
             forwarded,
             shard,
-            state,
+            table: Table::default(),
+            notices: Mutex::default(),
+            groups: Mutex::default(),
             generation: AtomicU64::new(0),
+            had_without_bell: Count::default(),
             missed,
             passed_on,
             jobs: OnceLock::new(),
@@ -172,17 +139,17 @@ impl Endpoint {
 
     /// From now on, the receiver publishes its progress in `cell`.
     pub(super) fn set_progress(&self, cell: &Arc<ProgressCell>) {
-        self.state.lock().progress = Some(cell.clone());
+        self.table.lock().progress = Some(cell.clone());
     }
 
     /// From now on, a close reports it if the receiver has not handled all that it has received.
     pub(super) fn set_progress_public(&self) {
-        self.state.lock().is_progress_public = true;
+        self.table.lock().is_progress_public = true;
     }
 
     /// The receiver joins a group, which it has to tell of its drop.
     pub(crate) fn add_group(&self, group: Weak<dyn AnyGroup>) {
-        let groups = &mut self.state.lock().groups;
+        let mut groups = self.groups.lock();
         groups.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&group));
         groups.reserve_exact(1);
         groups.push(group);
@@ -190,114 +157,34 @@ impl Endpoint {
 
     /// Tells the groups that the receiver was dropped.
     pub(super) fn leave_groups(&self) {
-        let groups = std::mem::take(&mut self.state.lock().groups);
+        let groups = std::mem::take(&mut *self.groups.lock());
         groups.iter().filter_map(Weak::upgrade).for_each(|group| group.note_dropped_member());
     }
 
     /// From now on, the receiver is a stage.
     pub(super) fn set_stage(&self) {
-        self.state.lock().is_stage = true;
+        self.table.lock().is_stage = true;
     }
 
     /// A group is about to remove the receiver. If that is a stage, its progress stays at `clock`, and the caller has
     /// to wake it afterwards. Returns whether it is one.
     pub(crate) fn stop_stage_at(&self, clock: u64) -> bool {
-        let state = self.state.lock();
+        let state = self.table.lock();
         let stage = state.progress.as_ref().filter(|_| state.is_stage);
         stage.inspect(|cell| cell.set_removed_at(clock)).is_some()
     }
 
-    /// Adds a lane to this receiver, and announces it by the change that `joining` makes of its key.
-    pub(crate) fn open_lane<T: Send + 'static>(
-        &self,
-        shard: &Shard,
-        lane: Arc<Lane<T>>,
-        joining: impl FnOnce(Arc<LaneState>, u32) -> Change,
-    ) -> Result<OutgoingLane<T>, AddressError> {
-        lane.state().receiver_label.set(&self.label);
-        let wants_bell = shard.is_sharded() && lane.is_plain();
-        let key =
-            self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, wants_bell)?;
-        if !shard.submit_join(joining(lane.state().clone(), key), &self.inbox) {
-            self.remove_lane(key);
-            return Err(AddressError::Closed);
+    /// Makes the read end of a lane, at its first run.
+    pub(super) fn lane<T: Send + 'static>(&self, key: u32) -> Consumer<T> {
+        if let Some(lane) = self.inbox.take_new_lane(key) {
+            return Consumer::new(Lane::of(lane), None);
         }
-        Ok(OutgoingLane { producer: Producer::new(lane).prefaulted_if(self.prefaults), key })
-    }
-
-    pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
-        self.insert_lane(incoming, false)
-    }
-
-    fn insert_lane(&self, incoming: IncomingLane, wants_bell: bool) -> Result<u32, AddressError> {
-        let mut state = self.state.lock();
-        if state.has_left {
-            return Err(AddressError::Closed);
-        }
-        if state.lanes.len() >= LANES_MAX {
-            return Err(AddressError::TooMany);
-        }
-        self.increment_generation();
-        let key = u32::try_from(state.lanes.vacant_key()).expect("fewer keys than LANES_MAX");
-        if state.lanes.len() == 1 {
-            self.inbox.note_second_lane();
-        }
-        if wants_bell {
-            incoming.lane.state().connect_bell(self.inbox.parker(), key);
-        }
-        // The sweeper's note of a first message is an allocation.
-        if incoming.has_bell() && !self.prefaults {
-            incoming.lane.state().set_new();
-        }
-        state.lanes_without_bell += usize::from(!incoming.has_bell());
-        self.inbox.add_lane(key, incoming.lane.capacity(), incoming.cursor.as_ref());
-        state.lanes.insert(incoming);
-        Ok(key)
-    }
-
-    /// Frees the key of a lane. No run of the lane is in the inbox, or ever will be.
-    pub(crate) fn remove_lane(&self, key: u32) {
-        let mut state = self.state.lock();
-        let lane = state.lanes.try_remove(key as usize);
-        if let Some(incoming) = &lane {
-            state.past_received += incoming.counts().received;
-            state.past_stalls += incoming.lane.state().stalls.get();
-            state.lanes_without_bell -= usize::from(!incoming.has_bell());
-            self.inbox.remove_lane(key, incoming.lane.capacity());
-        }
-        shrink_table(&mut state.lanes);
-        self.increment_generation();
-        drop(state);
-        // Outside the lock: this may be the last owner, and drop messages.
-        drop(lane);
-    }
-
-    /// Frees the ended lanes of which a skipping member has lost each message. That can drop messages.
-    pub(crate) fn release_lost_lanes(&self) {
-        for key in self.inbox.take_lost_lanes() {
-            // The caller has not asked for these messages, so a panic of their destructors is not its own.
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.remove_lane(key))).ok();
-        }
-    }
-
-    /// Ends a lane; the caller announces it. The receiver does not know a lane without messages, so its key is freed
-    /// here.
-    pub(crate) fn end_lane<T>(&self, producer: &mut Producer<T>, key: u32) {
-        producer.end();
-        if producer.tail() == 0 {
-            self.remove_lane(key);
-        } else {
-            producer.state().ring();
-        }
-    }
-
-    /// The lane of a run.
-    pub(crate) fn lane(&self, key: u32) -> IncomingLane {
-        self.state.lock().lanes[key as usize].clone()
+        let IncomingLane { lane, cursor } = self.table.lock().lanes[key as usize].clone();
+        Consumer::new(Lane::of(lane), cursor)
     }
 
     pub(crate) fn lanes(&self) -> Vec<IncomingLane> {
-        self.state.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
+        self.table.lock().lanes.iter().map(|(_, incoming)| incoming.clone()).collect()
     }
 
     /// Adds a notice. It stays in the table until the receiver takes it, or it is withdrawn.
@@ -305,19 +192,19 @@ impl Endpoint {
         self: &Arc<Self>,
         notice: Notice,
     ) -> Result<Arc<PendingNotice>, NotifyError> {
-        let mut state = self.state.lock();
-        let reason = if state.has_left || self.inbox.is_closed() {
+        let (table, mut notices) = (self.table.lock(), self.notices.lock());
+        let reason = if table.has_left || self.inbox.takes_no_source() {
             AddressError::Closed
-        } else if state.notices.len() >= LANES_MAX {
+        } else if notices.len() >= LANES_MAX {
             AddressError::TooMany
         } else {
-            let entry = state.notices.vacant_entry();
+            let entry = notices.vacant_entry();
             let key = u32::try_from(entry.key()).expect("fewer keys than LANES_MAX");
             let pending_notice =
                 Arc::new(PendingNotice::new(self.inbox.clone(), key, notice, self.clone()));
             entry.insert(pending_notice.clone());
             self.increment_generation();
-            self.inbox.notices.set_capacity(state.notices.len(), ENTRIES_KEPT);
+            self.inbox.notices.set_capacity(notices.len(), ENTRIES_KEPT);
             return Ok(pending_notice);
         };
         Err(NotifyError { notice, reason })
@@ -325,18 +212,21 @@ impl Endpoint {
 
     /// The notice that an inbox entry names.
     pub(super) fn pending_notice(&self, key: u32) -> Arc<PendingNotice> {
-        self.state.lock().notices[key as usize].clone()
+        self.notices.lock()[key as usize].clone()
     }
 
     /// The notices that the dropped receiver has not taken. The caller drops them where it holds no lock.
     pub(super) fn take_notices(&self) -> Vec<Arc<PendingNotice>> {
-        self.state.lock().notices.drain().collect()
+        self.notices.lock().drain().collect()
     }
 
     /// The receiver is dropped: takes all its lanes, and refuses any further lane. Also returns how many messages a
     /// shared receiver has taken out of them, and has not passed on.
-    pub(crate) fn leave(&self) -> (Vec<IncomingLane>, u64) {
-        let mut state = self.state.lock();
+    ///
+    /// A receiver that has closed and [is finished](Self::is_plain) has nothing to take, and waits for no other thread.
+    pub(crate) fn leave(&self, is_finished: bool) -> (Vec<IncomingLane>, u64) {
+        let table = if is_finished { self.table.try_lock() } else { Some(self.table.lock()) };
+        let Some(mut state) = table else { return (Vec::new(), 0) };
         state.has_left = true;
         let held = self.held(&state);
         let lanes = std::mem::take(&mut state.lanes).into_iter().map(|(_, lane)| lane).collect();
@@ -347,7 +237,7 @@ impl Endpoint {
 
     /// The receiver is shared from now on. A message counts as unread until it is [passed on](Self::pass_on).
     pub(super) fn share(&self) {
-        let state = self.state.lock();
+        let state = self.table.lock();
         let received = state.received();
         // Relaxed: a count.
         self.passed_on.store(received, Relaxed);
@@ -369,7 +259,7 @@ impl Endpoint {
     }
 
     /// How many messages a shared receiver has taken out of its lanes, and has not passed on.
-    fn held(&self, state: &EndpointState) -> u64 {
+    fn held(&self, state: &TableState) -> u64 {
         // Relaxed: a count. An old value is too low, so no message is overlooked.
         match self.passed_on.load(Relaxed) {
             NOT_SHARED => 0,
@@ -379,7 +269,7 @@ impl Endpoint {
 
     /// The messages that the dropped receiver left unread are counted.
     pub(super) fn set_discards_counted(&self) {
-        self.state.lock().discards_counted = true;
+        self.table.update(Update::Left);
     }
 
     pub(crate) fn missed(&self) -> u64 {
@@ -393,28 +283,43 @@ impl Endpoint {
         self.missed.fetch_add(count, Relaxed);
     }
 
+    /// Whether the table is empty once the receiver has finished its lanes: each had a bell, and no work queue holds
+    /// their messages.
+    pub(super) fn is_plain(&self) -> bool {
+        // Relaxed: the receiver has written it.
+        self.had_without_bell.get() == 0 && self.passed_on.load(Relaxed) == NOT_SHARED
+    }
+
     /// Whether the receiver was dropped.
     pub(crate) fn has_left(&self) -> bool {
-        self.state.lock().has_left
+        self.table.lock().has_left
     }
 
-    /// Whether a pass can find something for the receiver: a message, a notice, or the end of a source.
+    /// Whether a pass may find something for the receiver: a message, a notice, or the end of a source.
     pub(super) fn needs_pass(&self) -> bool {
-        let state = self.state.lock();
-        self.has_other_news(&state) || state.lanes.iter().any(|(_, incoming)| incoming.has_news())
+        self.table.try_lock().is_none_or(|table| {
+            self.has_other_news(&table) || table.lanes.iter().any(|(_, lane)| lane.has_news())
+        })
     }
 
-    /// Whether there is a lane with this key, which has ended or has an unread message.
+    /// Whether a lane may have a message that no pass has handed out. Never waits.
+    #[cold]
+    pub(super) fn may_have_unassigned(&self) -> bool {
+        self.table.try_lock().is_none_or(|table| table.has_unassigned())
+    }
+
+    /// Whether there may be a lane with this key, which has ended or has an unread message.
     #[cold]
     pub(super) fn has_news(&self, key: u32) -> bool {
-        self.state.lock().lanes.get(key as usize).is_some_and(IncomingLane::has_news)
+        let Some(table) = self.table.try_lock() else { return true };
+        table.lanes.get(key as usize).is_some_and(IncomingLane::has_news)
     }
 
     /// Whether a pass can find something that no lane shows.
-    fn has_other_news(&self, state: &EndpointState) -> bool {
+    fn has_other_news(&self, state: &TableState) -> bool {
         // The lane of a sender that has left without a message is not in the table any more.
         let may_close = state.lanes.is_empty() && self.generation() > 0;
-        may_close || !state.notices.is_empty()
+        may_close || !self.notices.lock().is_empty()
     }
 
     /// How often a lane or a notice has come or gone.
@@ -425,31 +330,32 @@ impl Endpoint {
         self.generation.load(Relaxed)
     }
 
-    /// The caller holds the lock.
+    /// The caller holds the lock of the lanes or of the notices.
     fn increment_generation(&self) {
         // Relaxed: see `generation`.
-        self.generation.store(self.generation() + 1, Relaxed);
-        self.inbox.parker().doorbell.ring_relay();
+        self.generation.fetch_add(1, Relaxed);
+        self.inbox.parker().ring_relay();
     }
 
-    /// Has the receiver's doorbell ring that of a merge from now on, with this key.
-    pub(super) fn relay_to(&self, merge: &Arc<Parker>, key: u32) {
+    /// Has the receiver wake a merge from now on; with a key, it also rings the doorbell of the merge.
+    pub(super) fn relay_to(&self, merge: &Arc<Parker>, key: Option<u32>) {
         // A change of the table comes before this, or finds the relay.
-        let _table = self.state.lock();
-        self.inbox.parker().doorbell.relay_to(merge.clone(), key);
+        let _table = self.table.lock();
+        self.inbox.parker().relay_to(merge, key);
     }
 
     /// Whether a pass has to find out which messages of a group are for the receiver.
     pub(super) fn is_joining(&self) -> bool {
-        self.state.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining())
+        self.table.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining())
     }
 
     /// How many messages were published for the receiver and not received. A poll that follows finds them.
     pub(crate) fn depth(&self) -> u64 {
-        let state = self.state.lock();
+        let state = self.table.lock();
         // The lanes first: a message that leaves one meanwhile is counted twice, and not overlooked.
         let mut in_lanes = 0;
-        for (_, incoming) in &state.lanes {
+        // The first message of a lane counts when the lane has joined.
+        for (_, incoming) in state.lanes.iter().filter(|(_, it)| !it.lane.state().is_unjoined()) {
             let depth = incoming.counts().depth();
             if depth > 0 {
                 // Its sender may be about to ring.
@@ -463,34 +369,19 @@ impl Endpoint {
 
 impl NoticeKeys for Endpoint {
     fn release_notice_key(&self, key: u32) {
-        let mut state = self.state.lock();
-        let pending_notice = state.notices.try_remove(key as usize);
-        shrink_table(&mut state.notices);
+        let mut notices = self.notices.lock();
+        let pending_notice = notices.try_remove(key as usize);
+        shrink_table(&mut notices);
         self.increment_generation();
-        if state.notices.is_empty() {
+        if notices.is_empty() {
             self.inbox.notices.set_capacity(0, ENTRIES_KEPT);
         }
-        drop(state);
+        drop(notices);
         // Outside the lock: this may be the last owner, and drop the notice.
         drop(pending_notice);
     }
 
     fn has_left(&self) -> bool {
-        self.state.lock().has_left
-    }
-}
-
-/// The write end of a lane, and the lane's key at its receiver.
-pub(crate) struct OutgoingLane<T> {
-    pub(crate) producer: Producer<T>,
-    pub(crate) key: u32,
-}
-
-impl<T: Send + 'static> OutgoingLane<T> {
-    /// A lane without a receiver, closed from the beginning.
-    pub(crate) fn closed(capacity: usize) -> Self {
-        let mut producer = Producer::new(Lane::new(capacity, Arc::default(), None));
-        producer.close();
-        Self { producer, key: u32::MAX }
+        self.table.lock().has_left
     }
 }

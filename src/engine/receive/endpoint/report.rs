@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use super::{Endpoint, EndpointState};
+use super::{Endpoint, TableState};
 use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::lane::TargetLog;
+use crate::engine::lane::{LaneState, TargetLog};
 use crate::engine::receive::progress::ProgressCell;
 use crate::sync::{Arc, Ordering::Relaxed};
 
 impl Endpoint {
     /// From now on, the unread messages count neither in the statistics nor for a close.
     pub(crate) fn set_internal(&self) {
-        self.state.lock().is_internal = true;
+        self.table.lock().is_internal = true;
     }
 
     pub(crate) fn is_internal(&self) -> bool {
-        self.state.lock().is_internal
+        self.table.lock().is_internal
     }
 
     /// Whether a worker of a shared receiver has not finished its job. None if the receiver counts no jobs: then its
@@ -27,7 +27,7 @@ impl Endpoint {
     }
 }
 
-impl EndpointState {
+impl TableState {
     /// Returns the receiver's progress if there is a `Progress` of it. Then a message counts only when it is handled.
     fn watched_progress(&self) -> Option<&Arc<ProgressCell>> {
         // The endpoint and the receiver own one reference each.
@@ -37,7 +37,7 @@ impl EndpointState {
 
 impl AnyReceiver for Endpoint {
     fn is_drained(&self) -> bool {
-        let state = self.state.lock();
+        let state = self.table.lock();
         if state.has_left {
             return state.discards_counted;
         }
@@ -52,7 +52,7 @@ impl AnyReceiver for Endpoint {
     }
 
     fn unfinished_id(&self) -> Option<u64> {
-        let state = self.state.lock();
+        let state = self.table.lock();
         let cell =
             state.watched_progress().filter(|_| state.is_progress_public && !state.has_left)?;
         self.has_open_job().unwrap_or_else(|| cell.has_unhandled_message()).then_some(self.id)
@@ -60,8 +60,11 @@ impl AnyReceiver for Endpoint {
 
     #[cold]
     fn has_unassigned(&self) -> bool {
-        let state = self.state.lock();
-        state.has_left || state.lanes.iter().any(|(_, incoming)| incoming.has_unassigned())
+        self.table.lock().has_unassigned()
+    }
+
+    fn for_lanes_with_bell(&self, each: &dyn Fn(&LaneState)) {
+        self.lanes().iter().filter(|it| it.has_bell()).for_each(|it| each(it.lane.state()));
     }
 
     fn report(
@@ -70,14 +73,14 @@ impl AnyReceiver for Endpoint {
         outbox_index: &dyn Fn(&TargetLog) -> Option<usize>,
     ) -> Option<ReceiverStats> {
         let shard = self.shard.upgrade()?;
-        if asks_shard && shard.time_origin().is_some() {
-            // A message has an age only when it is handed out.
+        if asks_shard && shard.time_origin().is_some() && !shard.has_only_senders() {
+            // A broadcast, or a message of an outbox, has an age only when it is handed out.
             shard.request_pass_for_reserved();
         }
         // Read before the receiver reports. If it has handled everything that it was given, it has reached this clock.
         let clock = shard.handed_out_to(|| self.has_unassigned());
         let (inbox_len, inbox_capacity) = self.inbox.occupancy();
-        let state = self.state.lock();
+        let state = self.table.lock();
         if state.has_left {
             return None;
         }
@@ -87,7 +90,7 @@ impl AnyReceiver for Endpoint {
         let mut stats = ReceiverStats {
             name: self.name.clone(),
             id: self.id,
-            closed: self.inbox.is_closed(),
+            closed: self.inbox.takes_no_source(),
             received: state.past_received,
             missed: self.missed(),
             stalls: state.past_stalls,
@@ -111,6 +114,8 @@ impl AnyReceiver for Endpoint {
             });
         }
         let is_internal = state.is_internal;
+        let with_bell = state.lanes.iter().filter(|(_, it)| it.has_bell() && !is_internal);
+        let reserved_at = with_bell.filter_map(|(_, it)| it.lane.state().reserved_at()).min();
         drop(state);
         // Relaxed: a count.
         stats.hold_back_above(self.passed_on.load(Relaxed));
@@ -120,10 +125,10 @@ impl AnyReceiver for Endpoint {
             (stats.depth, stats.lag) = (0, 0);
         }
 
-        let age = |seq| shard.elapsed_since(shard.query(|it| it.assigned_at(seq))??);
+        let age = |seq| shard.elapsed_since(shard.assigned_at(seq)?);
         stats.lag_time = shard.time_origin().and_then(|_| match oldest.filter(|_| !is_internal) {
             Some(seq) => asks_shard.then(|| age(seq))?,
-            None => Some(Duration::ZERO),
+            None => reserved_at.map_or(Some(Duration::ZERO), |at| shard.elapsed_since(at)),
         });
         Some(stats)
     }

@@ -91,7 +91,11 @@ impl Watch {
     fn copy(&mut self, endpoint: &Endpoint) {
         // Outside the lock: a lane may be the last owner of a waker.
         self.lanes.clear();
-        let table = endpoint.state.lock();
+        let Some(table) = endpoint.table.try_lock() else {
+            // The next look tries again.
+            (self.needs_pass, self.has_work) = (true, true);
+            return;
+        };
         self.generation = endpoint.generation();
         let has_any = table.lanes_without_bell > 0;
         self.needs_pass =

@@ -118,7 +118,7 @@ impl<T: Send + 'static, M, F> MappedReceiver<T, M, F> {
     #[inline(never)]
     fn peek_with_last(&mut self, watermark: u64) -> Option<u64> {
         // First the flag, then the look: see `event_reader.rs`.
-        let is_closed = self.receiver.is_closed();
+        let is_closed = self.receiver.events.is_closed();
         self.receiver.events.peek().or_else(|| {
             // No pass wakes the merge for this message, so the next watermark has to cover it.
             let Receiver { shard, events, .. } = &self.receiver;
@@ -145,10 +145,13 @@ where
     fn move_to(&mut self, shard: &Arc<Shard>) {
         self.receiver.events.shard = shard.clone();
         self.receiver.events.runs.move_to(shard);
+        if shard.spins() {
+            self.receiver.endpoint.join_all(shard);
+        }
     }
 
     fn is_closed(&self) -> bool {
-        self.last.is_none() && self.receiver.is_closed()
+        self.last.is_none() && self.receiver.events.is_closed()
     }
 
     fn dependencies(&mut self) -> Option<&mut Dependencies> {

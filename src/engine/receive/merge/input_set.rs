@@ -21,7 +21,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::task::Waker;
 
 use slab::Slab;
 
@@ -60,8 +59,8 @@ struct InputState<M> {
     /// The input's key in the doorbell of the merge. Without one, it is never silent.
     key: Option<u32>,
     is_silent: bool,
-    /// Wakes the merge. It waits at the input's parker while the merge is parked. None before the merge's first park.
-    waker: Option<Waker>,
+    /// Whether the input relays its wake-ups to this merge.
+    has_relay: bool,
 }
 
 impl<M> InputState<M> {
@@ -72,11 +71,10 @@ impl<M> InputState<M> {
 
     /// Has the input's senders wake the merge. True if a heavy barrier has to follow.
     fn request_wakeups(&mut self, silent: &SilentInputs) -> bool {
-        let is_heavy = self.input.request_wakeups();
-        let is_new = self.waker.is_none();
-        let waker = self.waker.get_or_insert_with(|| silent.waker(self.key));
-        Shard::forward_wake_ups(self.input.endpoint().inbox.parker(), waker, is_new);
-        is_heavy
+        if !std::mem::replace(&mut self.has_relay, true) {
+            self.input.endpoint().inbox.parker().relay_to(&silent.parker, None);
+        }
+        self.input.request_wakeups()
     }
 }
 
@@ -119,7 +117,7 @@ impl<M: 'static> InputSet<M> {
         let has_dependencies = input.dependencies().is_some();
         let is_behind = input.is_behind();
         let state =
-            InputState { input, has_dependencies, key: None, is_silent: false, waker: None };
+            InputState { input, has_dependencies, key: None, is_silent: false, has_relay: false };
         let index = self.inputs.insert(state);
         self.idle.push(index);
         self.unconnected.push(index);
@@ -154,11 +152,10 @@ impl<M: 'static> InputSet<M> {
         for index in std::mem::take(&mut self.unconnected) {
             let Some(state) = self.inputs.get_mut(index) else { continue };
             state.input.move_to(shard);
-            // An earlier waker does not ring.
-            state.waker = None;
             state.key =
                 (rings && !state.input.is_behind()).then(|| self.silent.reserve(index)).flatten();
-            state.key.inspect(|&key| state.input.endpoint().relay_to(&self.silent.parker, key));
+            state.input.endpoint().relay_to(&self.silent.parker, state.key);
+            state.has_relay = true;
         }
         if rings {
             // Each later pass knows the relays. The fence of this one pairs with that of a sender which rings.
@@ -183,8 +180,11 @@ impl<M: 'static> InputSet<M> {
     }
 
     /// Whether no input has a source left.
-    pub(super) fn is_closed(&self) -> bool {
-        self.states().all(|state| state.input.is_closed())
+    pub(super) fn is_closed(&self, shard: &Shard) -> bool {
+        self.states().all(|InputState { input, .. }| {
+            input.endpoint().close_if_due(shard);
+            input.is_closed()
+        })
     }
 
     /// Finds the input that has the next message, and makes it the current one.
@@ -423,14 +423,14 @@ impl<M: 'static> InputSet<M> {
 
     /// Makes sure that every input wakes the merge, before that parks. True if a heavy barrier has to follow.
     pub(super) fn request_wakeups(&mut self) -> bool {
-        // An input that has rung may have lost its waker.
+        // The lane of an input that has rung may stream by now.
         self.take_rung();
         let Self { inputs, current, heads, idle, silent, .. } = self;
         let mut is_heavy = false;
         for index in active(*current, heads, idle) {
             is_heavy |= inputs[index].request_wakeups(silent);
         }
-        while let Some(index) = silent.pop_without_waker() {
+        while let Some(index) = silent.pop_since_park() {
             let state = inputs.get_mut(index).filter(|state| state.is_silent);
             is_heavy |= state.is_some_and(|state| state.request_wakeups(silent));
         }

@@ -1,18 +1,15 @@
 //! The doorbell of a merge: its *silent* inputs cost a look nothing.
 //!
-//! An input is silent if it has nothing to read, and each of its senders rings. The doorbell of such an input relays
-//! each ring to that of the merge (`wait/doorbell.rs`), where the input's index is its key. These ring, too:
+//! An input is silent if it has nothing to read, and each of its senders rings. The parker of such an input relays
+//! each ring to the doorbell of the merge (`wait/parker.rs`), where the input's index is its key. These ring, too:
 //!
 //! - A pass that hands out a run, before it lifts the floor. The message's sender may not have rung yet.
 //! - A thread that adds or removes a lane or a notice of the input, or closes it.
-//! - The waker that the merge leaves with the input when it parks.
 //!
 //! So a merge that has read the clock, and then its doorbell, knows that no silent input has anything up to that clock.
 //!
 //! An input with a lane that streams is *polled*, as is one with a lane without a bell. If the merge has checked many
 //! polled inputs in vain, it asks their senders to ring.
-
-use std::task::{Wake, Waker};
 
 use crate::engine::receive::key_set::KeySet;
 use crate::engine::wait::{Parker, RungKeys};
@@ -24,8 +21,8 @@ pub(super) struct SilentInputs {
     /// Where the merge waits. It has the doorbell.
     pub(super) parker: Arc<Parker>,
     rung: RungKeys,
-    /// The inputs that have become silent since the merge last parked. Their wakers may be missing.
-    without_waker: KeySet,
+    /// The inputs that have become silent since the merge last parked.
+    since_park: KeySet,
     /// How many polled inputs were checked in vain, beyond the first few of each look.
     vain_checks: usize,
 }
@@ -34,14 +31,14 @@ impl SilentInputs {
     /// Allocates what the input with this index needs. None if the index is too high to have a bit.
     pub(super) fn reserve(&mut self, index: usize) -> Option<u32> {
         let key = u32::try_from(index).ok().filter(|&key| self.parker.doorbell.reserve(key))?;
-        self.without_waker.reserve(key);
+        self.since_park.reserve(key);
         Some(key)
     }
 
     /// Notes that an input has become silent.
     #[inline]
     pub(super) fn add(&mut self, key: u32) {
-        self.without_waker.insert(key);
+        self.since_park.insert(key);
     }
 
     #[inline]
@@ -61,9 +58,9 @@ impl SilentInputs {
         }
     }
 
-    /// Takes the index of an input whose waker may be missing.
-    pub(super) fn pop_without_waker(&mut self) -> Option<usize> {
-        self.without_waker.pop().map(|key| key as usize)
+    /// Takes the index of an input that has become silent since the merge last parked.
+    pub(super) fn pop_since_park(&mut self) -> Option<usize> {
+        self.since_park.pop().map(|key| key as usize)
     }
 
     /// Counts the polled inputs that had nothing. True if it is time to ask their senders to ring.
@@ -75,23 +72,5 @@ impl SilentInputs {
             self.vain_checks = 0;
         }
         is_due
-    }
-
-    /// Returns the waker that the merge leaves with an input. The input has a `key` if it can become silent.
-    pub(super) fn waker(&self, key: Option<u32>) -> Waker {
-        Arc::new(InputWaker { merge: self.parker.clone(), key }).into()
-    }
-}
-
-struct InputWaker {
-    merge: Arc<Parker>,
-    key: Option<u32>,
-}
-
-impl Wake for InputWaker {
-    fn wake(self: Arc<Self>) {
-        // The merge has to leave a new waker with the input.
-        self.key.inspect(|&key| self.merge.doorbell.ring(key));
-        self.merge.wake();
     }
 }

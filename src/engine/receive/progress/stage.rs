@@ -82,7 +82,7 @@ impl<T: Send + 'static> Receiver<T> {
             return;
         }
         // First the flag and the clock, then the look.
-        let has_sources = !(self.endpoint.inbox.is_closed() || self.shard.is_poisoned());
+        let has_sources = !(self.endpoint.inbox.takes_no_source() || self.shard.is_poisoned());
         let clock = self.shard.handed_out_to(|| self.endpoint.has_unassigned());
         // The depth does not count what a removed member has yet to find lost.
         let has_unread = self.events.runs.find_run() || self.endpoint.depth() > 0;

@@ -1,9 +1,8 @@
-//! The read ends of a receiver's lanes. The reader fetches a lane from the endpoint's table at the lane's first run,
+//! The read ends of a receiver's lanes. The reader fetches a lane from the endpoint at the lane's first run,
 //! and drops it after the last.
 
 use super::{CurrentLane, RunReader, RunSeqs};
-use crate::engine::lane::{Consumer, Lane, SenderFences};
-use crate::engine::receive::endpoint::IncomingLane;
+use crate::engine::lane::{Consumer, SenderFences};
 use crate::sync::{is_sparse, shrink_list};
 
 /// A receiver that prefaults has the memory for so many lanes from the beginning.
@@ -28,6 +27,15 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline]
     pub(in crate::engine::receive) fn has_one_lane(&self) -> bool {
         self.other_lane_count == 0
+    }
+
+    /// Whether the receiver has closed because its last source has ended, and has finished each lane.
+    pub(in crate::engine::receive) fn has_finished_all(&self) -> bool {
+        self.inbox().sources.have_ended()
+            && self.inbox().is_closed()
+            && self.current.is_none()
+            && self.has_one_lane()
+            && !self.has_pending()
     }
 
     /// The lane with this key, if it has had a run.
@@ -88,8 +96,7 @@ impl<T: Send + 'static> RunReader<T> {
             let highest = self.current.as_ref().map_or(key, |current| current.key.max(key));
             self.other_lanes.resize_with(self.other_lanes.len().max(highest as usize + 1), || None);
         }
-        let IncomingLane { lane, cursor } = self.endpoint.lane(key);
-        let mut lane = Consumer::new(Lane::of(lane), cursor);
+        let mut lane = self.endpoint.lane(key);
         self.polled.reserve(key);
         self.has_had_bell |= lane.fences.has_bell;
 
@@ -108,9 +115,14 @@ impl<T: Send + 'static> RunReader<T> {
         self.rung.watch(None);
         self.pacer.end_lane();
         // First the lane, then its key, which another lane can get.
-        let key = current.key;
+        let (key, has_bell) = (current.key, current.lane.fences.has_bell);
+        let capacity = current.lane.capacity() as usize;
         drop(current);
-        self.endpoint.remove_lane(key);
+        if has_bell {
+            self.endpoint.finish_lane(key, capacity);
+        } else {
+            self.endpoint.remove_lane(key);
+        }
 
         if is_sparse(self.other_lane_count, self.other_lanes.capacity()) {
             let len = self.other_lanes.iter().rposition(Option::is_some).map_or(0, |last| last + 1);

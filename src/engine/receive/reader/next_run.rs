@@ -1,7 +1,6 @@
 //! Which run or notice comes next: the receiver merges the inbox's ring, its overflow queue and its notices.
 
 use super::{NextNotice, RunReader};
-use crate::engine::board::AnyReceiver;
 use crate::engine::clock::Seq;
 use crate::engine::lane::{Notice, NoticeKeys, Queued, Run};
 
@@ -135,7 +134,7 @@ impl<T: Send + 'static> RunReader<T> {
     /// Returns the number up to which everything for the receiver is handed out, and no less than before. The
     /// look that follows finds each run and each notice up to there.
     pub(in crate::engine::receive) fn handed_out(&mut self) -> u64 {
-        self.note_handed_out(self.shard.handed_out_to(|| self.endpoint.has_unassigned()));
+        self.note_handed_out(self.shard.handed_out_to(|| self.endpoint.may_have_unassigned()));
         self.handed_out
     }
 

@@ -191,6 +191,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// Returns whether no source is left, so that only messages that were already sent can still come.
     pub fn is_closed(&self) -> bool {
         let Address { shard, endpoint, .. } = &self.queue.address;
+        endpoint.close_if_due(shard);
         endpoint.inbox.is_closed() || shard.is_poisoned()
     }
 

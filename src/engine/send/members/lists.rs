@@ -87,7 +87,7 @@ impl MemberLists {
     /// Removes members whose receivers were dropped or have closed. A closed receiver stays closed.
     pub(super) fn remove_closed(&mut self) {
         let is_closed =
-            |member: &Member| member.endpoint.has_left() || member.endpoint.inbox.is_closed();
+            |member: &Member| member.endpoint.has_left() || member.endpoint.inbox.takes_no_source();
         self.members.retain(|member| !is_closed(member));
     }
 

@@ -127,7 +127,7 @@ impl GroupState {
     pub(super) fn join(self: &Arc<Self>, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
-        if endpoint.has_left() || endpoint.inbox.is_closed() {
+        if endpoint.has_left() || endpoint.inbox.takes_no_source() {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {

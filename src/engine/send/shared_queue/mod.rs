@@ -11,6 +11,9 @@
 //! frees a slot, or that assigns the awaited sequence number, flushes at once. It does not matter when the thread of
 //! the call runs again, or whether its future is ever polled again.
 //!
+//! **A waker never waits for the queue**, since that thread can be the receiver. If it finds the queue locked, it
+//! leaves the flush to the holder: see [`locked`].
+//!
 //! **Outcomes.** Each queued call has a *place*, which counts these calls. At any moment, under the queue's lock, a
 //! value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
 //!
@@ -21,6 +24,7 @@
 //! **Sequence numbers.** A lane tells the sequence number of its last message only. So if a call waits for the number
 //! of its value, the values behind it stay in the queue until the number is assigned.
 
+mod locked;
 mod state;
 
 pub(super) use state::Outcome;
@@ -28,13 +32,17 @@ pub(super) use state::Outcome;
 use std::mem;
 use std::task::{Wake, Waker};
 
-use super::sender::Sender;
-use crate::engine::driver::{Shard, WaitFor};
+use super::sender::{Sender, source_of};
+use crate::engine::driver::{Numbering, Shard, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
+use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
 use crate::engine::receive::Address;
-use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Guard, Mutex, Ordering::Relaxed, drop_catching, resume_panic, wake_task};
+use crate::engine::wait::CombiningLock;
+use crate::sync::Ordering::Relaxed;
+use crate::sync::atomic::{AtomicBool, AtomicU64};
+use crate::sync::{Arc, Mutex, back_off, drop_catching, resume_panic, wake_task};
+use locked::Locked;
 use state::{Effects, QueueState};
 
 /// The lane of a shared sender and its queue. See the module's documentation.
@@ -42,13 +50,14 @@ pub(super) struct SharedQueue<T: Send + 'static> {
     address: Address<T>,
     pub(super) lane: Arc<LaneState>,
     pub(super) capacity: u64,
-    /// A spin lock would unlock faster, with a plain store, but its waiters can starve.
     state: Mutex<QueueState<T>>,
+    /// Held by the thread that flushes the queue, also while it has released `state`.
+    flusher: CombiningLock<()>,
+    /// A thread has found `state` locked, and has left its flush to the holder.
+    is_flush_left: AtomicBool,
     /// A copy of [`QueueState::served`] as of the last flush, so that a call need not lock to look.
     served: AtomicU64,
 }
-
-type Locked<'a, T> = Guard<'a, QueueState<T>>;
 
 /// What [`SharedQueue::submit`] did with a value.
 pub(super) enum Submitted<T> {
@@ -68,12 +77,18 @@ pub(super) struct Place {
 impl<T: Send + 'static> SharedQueue<T> {
     pub(super) fn new(sender: Sender<T>) -> Arc<Self> {
         let (address, lane) = (sender.address(), sender.writer.producer.lane().state().clone());
-        // A forgotten future can have left its waker, which is dropped here, where no lock is held.
-        Shard::remove_waker(lane.parker());
+        // A forgotten future can have left its waker, which is dropped here, where no lock is held. A thread that is
+        // still taking it out would not wake the queue.
+        for attempt in (0..).take_while(|_| lane.parker().has_own_waiter()) {
+            Shard::remove_waker(lane.parker());
+            back_off(attempt);
+        }
         lane.waits().announce_lock();
         let capacity = sender.capacity() as u64;
         let state = Mutex::new(QueueState::new(sender));
-        Arc::new(Self { address, lane, capacity, state, served: AtomicU64::new(0) })
+        let (flusher, is_flush_left) = (CombiningLock::new(()), AtomicBool::new(false));
+        let served = AtomicU64::new(0);
+        Arc::new(Self { address, lane, capacity, state, flusher, is_flush_left, served })
     }
 
     #[inline]
@@ -85,14 +100,25 @@ impl<T: Send + 'static> SharedQueue<T> {
         &self.address
     }
 
-    /// Whether a call waits for a sequence number, and all others wait for that call.
-    pub(super) fn awaits_seq(&self) -> bool {
-        self.state.lock().waits_for() == Some(WaitFor::OwnSeq)
+    /// Has the messages numbered for a `try_` method that has found no place: the receiver may be waiting for them.
+    pub(super) fn number_full_lane(self: &Arc<Self>) {
+        if self.lane.has_bell() {
+            self.shard().try_reserve_own(&self.lane);
+        } else {
+            self.shard().pass_for_try(|| self.lock().waits_for() == Some(WaitFor::OwnSeq));
+        }
+    }
+
+    /// Returns a handle that names the lane.
+    pub(super) fn source(self: &Arc<Self>) -> Source {
+        // Not under the lock: a join runs a pass.
+        let lane = self.with_sender(|sender| sender.writer.producer.lane().clone());
+        source_of(self.shard(), lane)
     }
 
     /// Calls `read` with the sender of the lane.
-    pub(super) fn with_sender<R>(&self, read: impl FnOnce(&Sender<T>) -> R) -> R {
-        let state = self.state.lock();
+    pub(super) fn with_sender<R>(self: &Arc<Self>, read: impl FnOnce(&Sender<T>) -> R) -> R {
+        let state = self.lock();
         read(state.sender.as_ref().expect("a handle keeps the lane open"))
     }
 
@@ -102,7 +128,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         if needs_seq {
             self.shard().sweep_first_messages();
         }
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         match if !needs_seq && state.is_idle() { state.publish(value) } else { Err(value) } {
             Ok(flags) => {
                 self.finish_send(state, flags).map_or_else(Submitted::Refused, |()| Submitted::Sent)
@@ -127,15 +153,15 @@ impl<T: Send + 'static> SharedQueue<T> {
         let number = state.enqueue(value, needs_seq);
         // The flush for an earlier call goes on with this one.
         if is_first {
-            self.flush(state);
+            self.flush(Some(state));
         }
         Submitted::Queued(Place { number, needs_seq, is_lane_full })
     }
 
     /// Sends a value if the lane has a free slot and no other value waits.
     #[inline]
-    pub(super) fn try_send(&self, value: T) -> Result<(), TrySendError<T>> {
-        let mut state = self.state.lock();
+    pub(super) fn try_send(self: &Arc<Self>, value: T) -> Result<(), TrySendError<T>> {
+        let mut state = self.lock();
         match if state.is_idle() { state.publish(value) } else { Err(value) } {
             Ok(flags) => self.finish_send(state, flags).map_err(TrySendError::from),
             Err(value) if state.detect_close() => Err(state.send_error(value).into()),
@@ -169,37 +195,46 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Moves queued values into the lane until it is full. Then the lane's parker wakes the queue for the next flush.
-    fn flush<'a>(self: &'a Arc<Self>, mut state: Locked<'a, T>) {
-        if state.is_flushing {
-            state.flush_again = true;
-            return;
-        }
+    /// Never waits for the lock, which the caller may hold.
+    fn flush<'a>(self: &'a Arc<Self>, mut state: Option<Locked<'a, T>>) {
         let mut has_requested_pass = false;
-        loop {
-            let mut effects = Effects::new();
-            let (has_moved, parked_for) = self.move_and_park(&mut state, &mut effects);
-            // The last pass may have missed what was published since then.
-            has_requested_pass &= !has_moved;
-            let requests_pass = !has_requested_pass
-                && parked_for.is_some_and(|kind| !self.shard().task_skips_passes(kind));
-            if !has_moved && !requests_pass {
-                return;
-            }
-
-            state.is_flushing = true;
-            state.flush_again = parked_for.is_none() && !state.is_idle();
-            self.run_effects(state, effects);
-            if requests_pass {
-                has_requested_pass = true;
-                self.shard().request_pass();
-            }
-
-            state = self.state.lock();
-            state.is_flushing = false;
-            if !state.flush_again {
+        while let Some(flusher) = self.flusher.lock_or_request() {
+            let state = state.take().or_else(|| self.lock_or_leave_flush());
+            let goes_on =
+                state.is_some_and(|state| self.flush_once(state, &mut has_requested_pass));
+            if !(flusher.release() | goes_on) {
                 return;
             }
         }
+    }
+
+    /// True if another flush has to follow.
+    fn flush_once(
+        self: &Arc<Self>,
+        mut state: Locked<'_, T>,
+        has_requested_pass: &mut bool,
+    ) -> bool {
+        let mut effects = Effects::new();
+        let (has_moved, parked_for) = self.move_and_park(&mut state, &mut effects);
+        // The last pass may have missed what was published since then.
+        *has_requested_pass &= !has_moved;
+        let requests_pass = !*has_requested_pass
+            && parked_for.is_some_and(|kind| !self.shard().task_skips_passes(kind));
+        if !has_moved && !requests_pass {
+            return false;
+        }
+
+        // A sweep that has claimed the number meanwhile wakes no queue, so another look follows the request.
+        let goes_on = requests_pass || parked_for.is_none() && !state.is_idle();
+        self.run_effects(state, effects);
+        if requests_pass {
+            *has_requested_pass = true;
+            match Numbering::of_writer(&self.lane) {
+                Numbering::OwnLane(lane) => self.shard().reserve_own(lane),
+                _ => self.shard().request_pass(),
+            }
+        }
+        goes_on
     }
 
     /// Moves values into the lane, and parks the queue if calls still wait. Returns whether anything has changed, and
@@ -225,10 +260,8 @@ impl<T: Send + 'static> SharedQueue<T> {
             }
             has_moved = true;
         }
-        if parker.has_waiter() {
-            // The waker would keep the queue alive.
-            Shard::remove_waker(parker);
-        }
+        // The waker would keep the queue alive.
+        Shard::remove_waker(parker);
         (has_moved, None)
     }
 
@@ -248,7 +281,9 @@ impl<T: Send + 'static> SharedQueue<T> {
         if wake_flags != 0 {
             self.shard().wake_after_bits(&self.lane, wake_flags);
         }
-        if run_pass {
+        if run_pass && self.lane.has_bell() {
+            self.shard().try_reserve_own(&self.lane);
+        } else if run_pass {
             self.shard().try_pass_for(WaitFor::OwnSeq);
         }
         if !unread.is_empty() {
@@ -257,9 +292,9 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Has the outcome of a call wake this waker. False if the call has its outcome already.
-    pub(super) fn register(&self, place: &Place, waker: Waker) -> bool {
+    pub(super) fn register(self: &Arc<Self>, place: &Place, waker: Waker) -> bool {
         let mut other = Some(waker);
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let waits = state.waker_of(place.number).map(|own| mem::swap(own, &mut other)).is_some();
         drop(state);
         drop(other);
@@ -267,8 +302,12 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Calls `end` under the lock, for a call that needs its waker no more.
-    fn end_call<R>(&self, place: &Place, end: impl FnOnce(&mut QueueState<T>, u64) -> R) -> R {
-        let mut state = self.state.lock();
+    fn end_call<R>(
+        self: &Arc<Self>,
+        place: &Place,
+        end: impl FnOnce(&mut QueueState<T>, u64) -> R,
+    ) -> R {
+        let mut state = self.lock();
         let waker = state.waker_of(place.number).and_then(Option::take);
         let result = end(&mut state, place.number);
         drop(state);
@@ -278,32 +317,32 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Whether a call has its outcome.
     #[inline]
-    pub(super) fn has_outcome(&self, place: &Place) -> bool {
+    pub(super) fn has_outcome(self: &Arc<Self>, place: &Place) -> bool {
         // Relaxed: the outcome itself is taken under the lock. A call that was woken, or has registered too late, has
         // synchronised with the flush.
         let is_served = self.served.load(Relaxed) >= place.number;
-        is_served && !(place.needs_seq && self.state.lock().awaits_seq(place.number))
+        is_served && !(place.needs_seq && self.lock().awaits_seq(place.number))
     }
 
     /// Cancels a call. Returns its value if that was not sent.
-    pub(super) fn cancel(&self, place: &Place) -> Option<T> {
+    pub(super) fn cancel(self: &Arc<Self>, place: &Place) -> Option<T> {
         self.end_call(place, QueueState::cancel)
     }
 
     /// Takes the value of a call out of the queue, if it is there.
-    pub(super) fn dequeue(&self, place: &Place) -> Option<T> {
+    pub(super) fn dequeue(self: &Arc<Self>, place: &Place) -> Option<T> {
         self.end_call(place, QueueState::dequeue)
     }
 
     /// Returns the outcome of a call whose wait has ended, and whose value has left the queue unless the engine is
     /// closed.
-    pub(super) fn final_outcome(&self, place: &Place) -> Outcome<T> {
+    pub(super) fn final_outcome(self: &Arc<Self>, place: &Place) -> Outcome<T> {
         if !self.has_outcome(place)
             && let Some(value) = self.dequeue(place)
         {
-            return Err(self.state.lock().send_error(value));
+            return Err(self.lock().send_error(value));
         }
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         if !state.awaits_seq(place.number) {
             return state.take_outcome(place.number);
         }
@@ -316,8 +355,8 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Ends the lane, after the last handle was dropped. Only forgotten calls have left values in the queue.
-    pub(super) fn close(&self) {
-        let mut state = self.state.lock();
+    pub(super) fn close(self: &Arc<Self>) {
+        let mut state = self.lock();
         let (sender, (values, outcomes, calls)) = (state.sender.take(), state.forget_calls());
         drop(state);
         Shard::remove_waker(self.lane.parker());
@@ -342,6 +381,6 @@ impl<T: Send + 'static> Wake for SharedQueue<T> {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.flush(self.state.lock());
+        self.flush(None);
     }
 }

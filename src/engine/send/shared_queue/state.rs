@@ -24,10 +24,6 @@ pub(super) struct QueueState<T: Send + 'static> {
     pub(super) queued: VecDeque<(Call, T)>,
     /// The call whose value is the last in the lane, and has no sequence number yet.
     awaits_seq: Option<Call>,
-    /// A thread is flushing the queue.
-    pub(super) is_flushing: bool,
-    /// That thread must flush once more.
-    pub(super) flush_again: bool,
     /// The place of the last call that was queued.
     last_place: u64,
     /// By place, the outcomes that calls have yet to take. A call that was sent and needs no number has no entry.
@@ -68,8 +64,6 @@ impl<T: Send + 'static> QueueState<T> {
             sender: Some(sender),
             queued: VecDeque::new(),
             awaits_seq: None,
-            is_flushing: false,
-            flush_again: false,
             last_place: 0,
             outcomes: BTreeMap::new(),
         }

@@ -1,12 +1,8 @@
 //! The sequencer: claims a shard's sequence numbers from the clock, and tells when their runs are handed out.
-//!
-//! With timestamps, [`seq_times`] keeps when they were claimed.
 
-mod seq_times;
-
-use crate::engine::board::{Board, Global, Mark, Reservation};
+use crate::engine::board::{Board, Global, Mark};
+use crate::engine::lane::{ListedReservation, ReservationNode};
 use crate::sync::Arc;
-use seq_times::SeqTimes;
 
 /// See the module's documentation.
 pub(super) struct Sequencer {
@@ -18,14 +14,14 @@ pub(super) struct Sequencer {
     unpublished: Option<u64>,
     /// The numbers after `last` are those of a reservation, and need no claim.
     is_reserved: bool,
-    /// When sequence numbers were assigned, if the engine keeps timestamps.
-    times: Option<Box<SeqTimes>>,
+    /// How often the shard has taken reservations. Wraps.
+    epoch: u32,
 }
 
 impl Sequencer {
-    pub(super) fn new(board: Arc<Board>, global: Arc<Global>, timestamps: bool) -> Self {
-        let (last, times) = (global.clock.now(), timestamps.then(|| Box::new(SeqTimes::new())));
-        Self { last, unpublished: None, is_reserved: false, board, global, times }
+    pub(super) fn new(board: Arc<Board>, global: Arc<Global>) -> Self {
+        let last = global.clock.now();
+        Self { last, unpublished: None, is_reserved: false, epoch: 0, board, global }
     }
 
     /// The last number that the shard has claimed, or a later one of the clock.
@@ -60,7 +56,7 @@ impl Sequencer {
 
     /// Claims a sequence number for a mark, unless the mark was withdrawn or the engine is closed.
     pub(super) fn assign_mark(&mut self, mark: &Arc<Mark>) -> Option<u64> {
-        assert!(!self.is_reserved, "a sweep reserves nothing while a mark waits");
+        assert!(!self.is_reserved, "no thread reserves while a mark waits");
         if mark.withdrawal().is_some() {
             return None;
         }
@@ -86,20 +82,27 @@ impl Sequencer {
         self.last = last;
     }
 
-    /// Calls `hand_out` for each reservation that has its numbers. Meanwhile [`assign`](Self::assign) returns these.
-    pub(super) fn use_reservations(&mut self, mut hand_out: impl FnMut(&mut Self, &Reservation)) {
-        let (board, global) = (self.board.clone(), self.global.clone());
-        // The clock first: a claim that it covers was committed before.
-        board.floor.begin_claims(board.reservations.cap(self.now()));
-        self.is_reserved = true;
-        board.reservations.take(&global.spare_reservations, |reservation| {
-            let Some(first) = reservation.numbers.settle(&global.clock) else { return };
-            self.last = first - 1;
-            hand_out(self, reservation);
-            self.publish_time(first, reservation.at);
-        });
+    /// Moves the reservations to `taken`, and puts the floor below their numbers.
+    pub(super) fn take_reservations(&mut self, taken: &mut Vec<ReservationNode>) {
+        // The clock first: a claim that it covers has lowered the cap before.
+        self.board.floor.begin_claims(self.board.reservations.cap(self.now()));
+        self.epoch = self.epoch.wrapping_add(1);
+        self.board.reservations.take(self.epoch, taken);
+    }
+
+    /// Calls `hand_out` if a reservation has numbers. Meanwhile [`assign`](Self::assign) returns these, and those of
+    /// the reservations that continue it.
+    pub(super) fn use_reservation(
+        &mut self,
+        ListedReservation { reservation, last, .. }: &ListedReservation,
+        hand_out: impl FnOnce(&mut Self),
+    ) {
+        let Some(last) = *last else { return };
+        let before = last - (reservation.end - reservation.start);
+        (self.last, self.is_reserved) = (before, true);
+        hand_out(self);
         self.is_reserved = false;
-        board.floor.end_claims();
+        self.publish_time(before + 1, reservation.at);
     }
 
     /// In a follower: moves the clock, since everything up to `seq` was handed out.
@@ -124,9 +127,9 @@ impl Sequencer {
 
     /// Notes when the numbers from `first` to the last were claimed.
     #[inline]
-    fn publish_time(&mut self, first: u64, now: u64) {
+    fn publish_time(&self, first: u64, now: u64) {
         if now > 0
-            && let Some(times) = &mut self.times
+            && let Some(times) = &self.board.times
         {
             times.add(first, now);
             self.global.record.publish(self.last, now);
@@ -136,13 +139,8 @@ impl Sequencer {
     /// Takes over the numbers of another shard, between two passes of both.
     pub(super) fn absorb(&mut self, other: &Self) {
         self.last = self.last.max(other.last);
-        if let (Some(times), Some(other)) = (&mut self.times, &other.times) {
+        if let (Some(times), Some(other)) = (&self.board.times, &other.board.times) {
             times.absorb(other);
         }
-    }
-
-    /// When the shard claimed a number, or somewhat earlier. None if that is not known.
-    pub(super) fn assigned_at(&self, seq: u64) -> Option<u64> {
-        self.times.as_ref()?.assigned_at(seq)
     }
 }

@@ -1,0 +1,61 @@
+//! The sources of a receiver: one word decides whether a source joins, or the receiver closes.
+//!
+//! ```text
+//!   word   [ how many sources there are | one of them has ended ]
+//! ```
+//!
+//! A source counts from the call that makes it. A `Sender` with a bell counts until it is dropped or fenced, any other
+//! source until the dispatcher has handed out its end. When the last one has ended, no source can join any more. The
+//! dispatcher [closes](Inbox::close) the inbox when it has handed out all that these have sent.
+
+use super::Inbox;
+use crate::sync::Ordering::Relaxed;
+use crate::sync::atomic::AtomicU64;
+
+/// A source has ended. With nothing else in the word, the receiver takes no further source.
+const HAD_SOURCE: u64 = 1;
+const ONE_SOURCE: u64 = 2;
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct SourceCount(AtomicU64);
+
+impl SourceCount {
+    /// Counts a source. False if the last one has ended.
+    pub fn add(&self) -> bool {
+        let add = |word| (word != HAD_SOURCE).then_some(word + ONE_SOURCE);
+        // Relaxed, both: this publishes nothing.
+        self.0.fetch_update(Relaxed, Relaxed, add).is_ok()
+    }
+
+    /// A source has ended. True if it was the last.
+    pub fn end(&self) -> bool {
+        // Relaxed: it means nothing while this source counts.
+        self.0.fetch_or(HAD_SOURCE, Relaxed);
+        self.withdraw()
+    }
+
+    /// A source was counted, and could not join. True if it was the last, and another one has ended before.
+    pub(crate) fn withdraw(&self) -> bool {
+        // Release: pairs with `have_ended`.
+        self.0.fetch_sub(ONE_SOURCE, ord!("inbox.sources.end", Release)) == ONE_SOURCE | HAD_SOURCE
+    }
+
+    /// Whether the last source has ended. If so, the caller finds the posts of all that have joined.
+    pub fn have_ended(&self) -> bool {
+        // Acquire: pairs with `withdraw`.
+        self.0.load(ord!("inbox.sources.read", Acquire)) == HAD_SOURCE
+    }
+}
+
+impl Inbox {
+    /// Counts a source. False if the last one has ended, or the engine has.
+    pub(crate) fn add_source(&self) -> bool {
+        !self.is_closed() && self.sources.add()
+    }
+
+    /// Whether the inbox is closed, or will be by the next pass.
+    pub(crate) fn takes_no_source(&self) -> bool {
+        self.sources.have_ended() || self.is_closed()
+    }
+}

@@ -1,0 +1,241 @@
+//! A lane's side of reservations: numbers that a thread claims for messages without the lock of their shard.
+//!
+//! `board/reservations.rs` has the protocol with the holder of the shard. Here, the two threads that can reserve for
+//! one lane keep clear of each other: the sweeper, and the writer of a lane with a bell. Neither waits.
+//!
+//! ```text
+//!   sweeper                                        writer
+//!     shows its reservation in `swept`               takes the writer's lock
+//!     finds the writer's lock free, or gives up      takes what is in `swept`, and cancels it: its *rival*
+//!     claims                                         looks the rival up before each attempt to claim
+//! ```
+//!
+//! **The writer overrules the sweeper.** If the writer's claim is first, the sweeper finds its own cancelled. If the
+//! sweeper's claim is first, the writer finds it, also if the sweeper is suspended before it could note it here.
+
+use super::LaneState;
+use crate::engine::clock::{ClockCell, RangeCell, SeqState};
+use crate::engine::wait::{CombiningGuard, CombiningLock, Node, Stack, Taken};
+use crate::sync::atomic::AtomicU64;
+use crate::sync::{Arc, Count, Ordering::Relaxed};
+
+/// The numbers for the messages of one source from the position `start` on, and before `end`.
+#[derive(Debug, Default)]
+pub(crate) struct Reservation {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    /// The time of the claim, or 0 without timestamps.
+    pub(crate) at: u64,
+    pub(crate) numbers: RangeCell,
+}
+
+/// A reservation, as the list of a shard has it.
+#[derive(Default)]
+pub(crate) struct ListedReservation {
+    pub(crate) reservation: Arc<Reservation>,
+    /// The source, if it is a lane with a bell. The dispatcher may not know it yet.
+    pub(crate) lane: Option<Arc<LaneState>>,
+    /// The id of any other source.
+    pub(crate) id: u32,
+    /// The last number, once the holder of the shard knows it.
+    pub(crate) last: Option<u64>,
+    pub(crate) owner: SpareOwner,
+}
+
+/// Who gets the memory of a reservation back.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum SpareOwner {
+    #[default]
+    Sweeper,
+    Writer,
+    /// A writer that must not allocate.
+    PreparedWriter,
+}
+
+/// A reservation with the memory for its place in a list.
+pub(crate) type ReservationNode = Box<Node<ListedReservation>>;
+
+/// The node by which the sweeper shows a reservation to the writer.
+pub(crate) type ShownNode = Box<Node<Option<Arc<Reservation>>>>;
+
+/// See the module's documentation.
+pub(super) struct Reserved {
+    /// Numbers were reserved up to this position.
+    end: AtomicU64,
+    /// The number of the last message before it.
+    last_seq: AtomicU64,
+    /// With timestamps: when the oldest reservation was made that is not handed out.
+    first_at: Count,
+    swept: Stack<Option<Arc<Reservation>>>,
+    /// The writer's reservations that were handed out.
+    returned: Stack<ListedReservation>,
+    /// The clones of a `SharedSender` take turns here.
+    writer: CombiningLock<Reserver>,
+}
+
+/// What a writer keeps between its reservations.
+#[derive(Default)]
+pub(crate) struct Reserver {
+    /// The sweeper's last reservation, until its claim is decided.
+    rival: Option<Arc<Reservation>>,
+    spares: Taken<ListedReservation>,
+}
+
+impl Default for Reserved {
+    fn default() -> Self {
+        Self {
+            end: AtomicU64::new(0),
+            last_seq: AtomicU64::new(0),
+            first_at: Count::default(),
+            swept: Stack::default(),
+            returned: Stack::default(),
+            writer: CombiningLock::new(Reserver::default()),
+        }
+    }
+}
+
+impl LaneState {
+    /// Returns how many messages have numbers, assigned or reserved.
+    #[inline]
+    pub(crate) fn numbered(&self) -> u64 {
+        // Acquire: pairs with `note_reserved`, for the number.
+        self.assigned().max(self.reserved.end.load(ord!("lane.reserved.read", Acquire)))
+    }
+
+    /// For reports: returns up to which position numbers were reserved.
+    pub(super) fn reserved_end(&self) -> u64 {
+        // Relaxed: a report.
+        self.reserved.end.load(Relaxed)
+    }
+
+    /// Whether a message has no number.
+    #[inline]
+    pub(crate) fn is_behind(&self) -> bool {
+        self.published().0 > self.numbered()
+    }
+
+    /// Returns the number of the last message before `tail`, if it has one. Only with a bell does a reservation count.
+    pub(crate) fn seq_for_writer(&self, tail: u64) -> Option<u64> {
+        let is_reserved = || self.has_bell() && self.numbered() >= tail;
+        // Relaxed: `numbered` has acquired it. If that has found the message assigned, the second look does, too.
+        let reserved = || self.reserved.last_seq.load(Relaxed);
+        self.seq_of_last(tail)
+            .or_else(|| is_reserved().then(|| self.seq_of_last(tail).unwrap_or_else(reserved)))
+    }
+
+    /// Notes that a reservation has got the numbers up to `last`. Several threads can note the same one.
+    pub(crate) fn note_reserved(&self, reservation: &Reservation, last: u64) {
+        let Reserved { end, last_seq, first_at, .. } = &self.reserved;
+        if reservation.at > 0 && reservation.start == self.assigned_relaxed() {
+            first_at.raise(reservation.at);
+        }
+        // Relaxed: released below.
+        last_seq.fetch_max(last, Relaxed);
+        // Release: pairs with `numbered`.
+        end.fetch_max(reservation.end, ord!("lane.reserved.publish", Release));
+    }
+
+    /// With timestamps: when the oldest message got its number that is reserved, and not handed out.
+    pub(crate) fn reserved_at(&self) -> Option<u64> {
+        let at = self.reserved.first_at.get();
+        (at > 0 && self.reserved_end() > self.assigned_relaxed()).then_some(at)
+    }
+
+    // ── the sweeper's side ─────────────────────────────────────────────────────────────────────────────────
+
+    /// Whether the writer is not reserving. Otherwise it does so once more, for all that it has published by then.
+    pub(crate) fn is_left_to_sweeper(&self) -> bool {
+        self.reserved.writer.is_free_or_request()
+    }
+
+    /// Shows a reservation to the writer. The sweeper may claim it if the lane [is left](Self::is_left_to_sweeper) to
+    /// it afterwards.
+    pub(crate) fn show(&self, node: ShownNode) {
+        self.reserved.swept.push(node);
+    }
+
+    /// Takes back what was [shown](Self::show), after its claim was decided and noted.
+    pub(crate) fn take_shown(&self) -> Option<ShownNode> {
+        // The lock passes the note on to the writer, which would not find the reservation any more.
+        self.is_left_to_sweeper().then(|| self.reserved.swept.take().next_node())?
+    }
+
+    // ── the writer's side ──────────────────────────────────────────────────────────────────────────────────
+
+    /// Takes the writer's lock, and cancels the sweeper's claim. None if a clone has the lock, and reserves once more.
+    pub(crate) fn lock_reserver(&self) -> Option<CombiningGuard<'_, Reserver>> {
+        let mut reserver = self.reserved.writer.lock_or_request()?;
+        // One thread sweeps at a time, so the earlier ones are decided and noted.
+        if let Some(rival) = self.reserved.swept.take().last().flatten() {
+            rival.numbers.cancel();
+            reserver.rival = Some(rival);
+        }
+        Some(reserver)
+    }
+
+    /// Allocates all reservations that a writer can need: one for each slot, and one for an attempt that fails.
+    pub(crate) fn prepare_reservations(&self, capacity: usize) {
+        let spare =
+            || ListedReservation { owner: SpareOwner::PreparedWriter, ..Default::default() };
+        (0..capacity + 2).for_each(|_| self.return_spare(Node::new(spare())));
+    }
+
+    /// Gives the writer the memory of a reservation, which names no lane.
+    pub(crate) fn return_spare(&self, node: ReservationNode) {
+        self.reserved.returned.push(node);
+    }
+}
+
+impl Reserver {
+    /// Notes the numbers of the rival, if it has got them. False while it still can.
+    pub(crate) fn look_up_rival(&self, lane: &LaneState, clock: &ClockCell) -> bool {
+        let Some(rival) = &self.rival else { return true };
+        let state = rival.numbers.get(clock);
+        state.seq().inspect(|last| lane.note_reserved(rival, last.get()));
+        state != SeqState::Pending
+    }
+
+    /// Forgets the rival, if its claim is decided.
+    pub(crate) fn settle_rival(&mut self, lane: &LaneState, clock: &ClockCell) {
+        if self.look_up_rival(lane, clock) {
+            self.rival = None;
+        }
+    }
+
+    /// Returns memory for a reservation of this lane.
+    pub(crate) fn take_spare(&mut self, lane: &LaneState) -> ReservationNode {
+        let refill = |spares: &mut Taken<_>| {
+            *spares = lane.reserved.returned.take();
+            spares.next_node()
+        };
+        let new =
+            || Node::new(ListedReservation { owner: SpareOwner::Writer, ..Default::default() });
+        self.spares.next_node().or_else(|| refill(&mut self.spares)).unwrap_or_else(new)
+    }
+}
+
+impl ListedReservation {
+    /// Puts a reservation into this memory. Returns the claimer's reference to it.
+    pub(crate) fn fill(&mut self, reservation: Reservation) -> Arc<Reservation> {
+        match Arc::get_mut(&mut self.reservation) {
+            Some(place) => *place = reservation,
+            None => self.reservation = Arc::new(reservation),
+        }
+        self.last = None;
+        self.reservation.clone()
+    }
+
+    /// Whether the numbers directly follow those of `before`, for the same source and time. Then both are one run.
+    pub(crate) fn continues(&self, before: &Self) -> bool {
+        let Reservation { start, end, at, .. } = *self.reservation;
+        before.last.is_some_and(|last| self.last == Some(last + (end - start)))
+            && at == before.reservation.at
+            && self.source_id() == before.source_id()
+    }
+
+    /// Returns the dispatcher's id of the source. The reservation's claim has begun.
+    pub(crate) fn source_id(&self) -> usize {
+        let of_lane = |lane: &Arc<LaneState>| lane.id().expect("a lane joins before it reserves");
+        self.lane.as_ref().map_or(self.id, of_lane) as usize
+    }
+}

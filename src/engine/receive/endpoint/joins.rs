@@ -1,0 +1,149 @@
+//! How lanes join a receiver's table, and leave it.
+
+use super::Endpoint;
+use super::incoming::IncomingLane;
+use super::table::Update;
+use crate::engine::board::Change;
+use crate::engine::driver::Shard;
+use crate::engine::error::AddressError;
+use crate::engine::lane::{LANES_MAX, Lane, LaneState, Producer};
+use crate::sync::Arc;
+
+impl Endpoint {
+    /// Adds a lane to this receiver. Unless it gets a bell, this announces it by the change that `joining` makes.
+    pub(crate) fn open_lane<T: Send + 'static>(
+        &self,
+        shard: &Shard,
+        lane: Arc<Lane<T>>,
+        joining: impl FnOnce(Arc<LaneState>, u32) -> Change,
+    ) -> Result<OutgoingLane<T>, AddressError> {
+        let (state, is_first) = (lane.state(), self.generation() == 0);
+        state.receiver_label.set(&self.label);
+        let wants_bell = shard.is_sharded() && lane.is_plain();
+        let key =
+            self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, wants_bell)?;
+        let has_joined = match state.has_bell() {
+            true => shard.admit_sender(&self.inbox),
+            false => shard.submit_join(joining(state.clone(), key), &self.inbox),
+        };
+        if !has_joined {
+            self.remove_lane(key);
+            return Err(AddressError::Closed);
+        }
+
+        if state.has_bell() {
+            self.prepare_lane(shard, &lane, is_first);
+        }
+        Ok(OutgoingLane { producer: Producer::new(lane).prefaulted_if(self.prefaults), key })
+    }
+
+    /// Does now what the first message of a lane with a bell should not have to do.
+    fn prepare_lane<T: Send + 'static>(&self, shard: &Shard, lane: &Arc<Lane<T>>, is_first: bool) {
+        lane.state().start_counting();
+        if self.prefaults {
+            lane.state().prepare_reservations(lane.capacity());
+            shard.list_lane(lane.state());
+        }
+        // The first lane has no other sender to stop. And a receiver that must not allocate cannot add a lane itself.
+        if is_first || self.prefaults || self.inbox.serves_spinning() {
+            shard.post_join(lane.clone());
+            shard.request_pass();
+        }
+    }
+
+    /// Has the lanes join that have had no message, since the receiver must not allocate from now on.
+    pub(in crate::engine::receive) fn join_all(&self, shard: &Shard) {
+        // A lane is in the table before it is known whether it may join.
+        let admitted = self.lanes().into_iter().filter(|it| it.lane.state().is_counted());
+        admitted.for_each(|incoming| shard.post_join(incoming.lane));
+        shard.request_pass();
+    }
+
+    /// Has the inbox closed, if the last sender has left that pass to the receiver.
+    pub(in crate::engine::receive) fn close_if_due(&self, shard: &Shard) {
+        if self.inbox.sources.have_ended() && !self.inbox.is_closed() {
+            shard.pass_for_try(|| true);
+        }
+    }
+
+    pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
+        self.insert_lane(incoming, false)
+    }
+
+    fn insert_lane(&self, incoming: IncomingLane, wants_bell: bool) -> Result<u32, AddressError> {
+        let mut state = self.table.lock();
+        if state.has_left {
+            return Err(AddressError::Closed);
+        }
+        if state.lanes.len() >= LANES_MAX {
+            return Err(AddressError::TooMany);
+        }
+        self.increment_generation();
+        let key = u32::try_from(state.lanes.vacant_key()).expect("fewer keys than LANES_MAX");
+        if state.lanes.len() == 1 {
+            self.inbox.note_second_lane();
+        }
+        if wants_bell {
+            incoming.lane.state().connect_bell(self.inbox.parker(), key);
+        }
+        // The sweeper's note of a first message is an allocation.
+        if incoming.has_bell() && !self.prefaults {
+            incoming.lane.state().set_new();
+        }
+        // The dispatcher tells the inbox of a lane with a bell.
+        if !incoming.has_bell() {
+            state.lanes_without_bell += 1;
+            self.had_without_bell.add(1);
+            self.inbox.add_lane(key, incoming.lane.capacity(), incoming.cursor.as_ref());
+        }
+        state.lanes.insert(incoming);
+        Ok(key)
+    }
+
+    /// Frees the key of a lane. No run of the lane is in the inbox, or ever will be.
+    pub(crate) fn remove_lane(&self, key: u32) {
+        let mut table = self.table.lock();
+        if let Some(incoming) = table.remove(key).filter(|incoming| !incoming.has_bell()) {
+            self.inbox.remove_lane(Some(key), incoming.lane.capacity());
+        }
+        self.increment_generation();
+    }
+
+    /// Frees the key of a lane with a bell, whose last run the receiver has consumed. Never waits for the table.
+    pub(in crate::engine::receive) fn finish_lane(&self, key: u32, capacity: usize) {
+        self.inbox.remove_lane(None, capacity);
+        self.table.update(Update::Free(key));
+    }
+
+    /// Frees the ended lanes of which a skipping member has lost each message. That can drop messages.
+    pub(crate) fn release_lost_lanes(&self) {
+        for key in self.inbox.take_lost_lanes() {
+            // The caller has not asked for these messages, so a panic of their destructors is not its own.
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.remove_lane(key))).ok();
+        }
+    }
+
+    /// Ends a lane; the caller announces it. The receiver does not know a lane without messages, so its key is freed
+    /// here.
+    pub(crate) fn end_lane<T>(&self, producer: &mut Producer<T>, key: u32) {
+        producer.end();
+        if producer.tail() == 0 {
+            self.remove_lane(key);
+        }
+    }
+}
+
+/// The write end of a lane, and the lane's key at its receiver.
+pub(crate) struct OutgoingLane<T> {
+    pub(crate) producer: Producer<T>,
+    pub(crate) key: u32,
+}
+
+impl<T: Send + 'static> OutgoingLane<T> {
+    /// A lane without a receiver, closed from the beginning.
+    pub(crate) fn closed(capacity: usize) -> Self {
+        let mut producer = Producer::new(Lane::new(capacity, Arc::default(), None));
+        producer.close();
+        Self { producer, key: u32::MAX }
+    }
+}

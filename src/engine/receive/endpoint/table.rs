@@ -1,0 +1,131 @@
+//! The table of a receiver's lanes, behind a lock for which the receiver never waits.
+//!
+//! Threads that make or drop a sender hold the lock, and so do reports. Any of them can be suspended there. So the
+//! receiver only tries the lock. If that fails, it assumes that a pass is needed, or leaves an [`Update`] for the next
+//! holder. It gets each lane with a bell from the dispatcher (`lane/inbox/overflow.rs`).
+
+use std::ops::{Deref, DerefMut};
+
+use slab::Slab;
+use smallvec::SmallVec;
+
+use super::incoming::IncomingLane;
+use crate::engine::receive::progress::ProgressCell;
+use crate::engine::wait::{Node, Stack};
+use crate::sync::{Arc, Guard, Mutex, lock_yielding, shrink_table};
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(super) struct Table {
+    state: Mutex<TableState>,
+    updates: Stack<Update>,
+}
+
+#[derive(Default)]
+pub(super) struct TableState {
+    /// The receiver was dropped and has taken the lanes.
+    pub(super) has_left: bool,
+    /// The messages that the dropped receiver left unread are counted.
+    pub(super) discards_counted: bool,
+    pub(super) lanes: Slab<IncomingLane>,
+    /// How many of the lanes have no bit in the doorbell.
+    pub(super) lanes_without_bell: usize,
+    /// Messages received through lanes that were removed.
+    pub(super) past_received: u64,
+    /// How often the senders of removed lanes had to wait.
+    pub(super) past_stalls: u64,
+    /// Where the receiver publishes its progress, if it does.
+    pub(super) progress: Option<Arc<ProgressCell>>,
+    /// The program has asked for that progress, and not only the engine or a node.
+    pub(super) is_progress_public: bool,
+    /// The receiver is a stage, which ends early if a group removes it.
+    pub(super) is_stage: bool,
+    /// The receiver belongs to a node, and its unread messages are no backlog of the program.
+    pub(super) is_internal: bool,
+}
+
+/// What the receiver changes in the table.
+#[derive(Clone, Copy)]
+pub(super) enum Update {
+    /// It has finished the lane with this key.
+    Free(u32),
+    /// It was dropped, and its unread messages are counted.
+    Left,
+}
+
+/// The locked table, with all updates.
+pub(super) struct TableGuard<'a> {
+    state: Guard<'a, TableState>,
+    /// Dropped after the lock is released: the last owner of a lane drops messages, or a waker.
+    removed: SmallVec<[IncomingLane; 1]>,
+}
+
+impl Table {
+    pub(super) fn lock(&self) -> TableGuard<'_> {
+        self.with_updates(lock_yielding(&self.state))
+    }
+
+    pub(super) fn try_lock(&self) -> Option<TableGuard<'_>> {
+        self.state.try_lock().map(|state| self.with_updates(state))
+    }
+
+    fn with_updates<'a>(&self, state: Guard<'a, TableState>) -> TableGuard<'a> {
+        let mut table = TableGuard { state, removed: SmallVec::new() };
+        self.updates.take().for_each(|update| table.apply(update));
+        table
+    }
+
+    /// Applies an update, or leaves it to the next holder of the lock. Never waits.
+    pub(super) fn update(&self, update: Update) {
+        match self.try_lock() {
+            Some(mut table) => table.apply(update),
+            None => self.updates.push(Node::new(update)),
+        }
+    }
+}
+
+impl TableGuard<'_> {
+    fn apply(&mut self, update: Update) {
+        match update {
+            Update::Free(key) => _ = self.remove(key),
+            Update::Left => (self.has_left, self.discards_counted) = (true, true),
+        }
+    }
+
+    /// Frees the key of a lane, and returns the lane.
+    pub(super) fn remove(&mut self, key: u32) -> Option<&IncomingLane> {
+        let incoming = self.lanes.try_remove(key as usize)?;
+        shrink_table(&mut self.lanes);
+        self.past_received += incoming.counts().received;
+        self.past_stalls += incoming.lane.state().stalls.get();
+        self.lanes_without_bell -= usize::from(!incoming.has_bell());
+        self.removed.push(incoming);
+        self.removed.last()
+    }
+}
+
+impl TableState {
+    /// Whether a lane has a message that no pass has handed out. True if the receiver has gone.
+    pub(super) fn has_unassigned(&self) -> bool {
+        self.has_left || self.lanes.iter().any(|(_, incoming)| incoming.has_unassigned())
+    }
+
+    /// How many messages the receiver has taken out of its lanes.
+    pub(super) fn received(&self) -> u64 {
+        self.past_received + self.lanes.iter().map(|(_, it)| it.counts().received).sum::<u64>()
+    }
+}
+
+impl Deref for TableGuard<'_> {
+    type Target = TableState;
+
+    fn deref(&self) -> &TableState {
+        &self.state
+    }
+}
+
+impl DerefMut for TableGuard<'_> {
+    fn deref_mut(&mut self) -> &mut TableState {
+        &mut self.state
+    }
+}

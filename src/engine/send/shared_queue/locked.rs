@@ -1,0 +1,82 @@
+//! The lock of a shared sender's queue. A thread that is suspended while it holds the lock does not stop the receiver.
+//!
+//! ```text
+//!   waker                                   holder
+//!     finds the lock held                     releases the lock
+//!     sets `is_flush_left`                    fence
+//!     fence                                   is the flag set? → flushes
+//!     tries the lock once more → flushes
+//! ```
+//!
+//! Either the holder sees the flag, or the waker finds the lock free, or held by a later holder.
+
+use std::ops::{Deref, DerefMut};
+
+use super::SharedQueue;
+use super::state::QueueState;
+use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_yielding};
+
+/// The locked state of a queue.
+pub(super) struct Locked<'a, T: Send + 'static> {
+    state: Guard<'a, QueueState<T>>,
+    /// Dropped after the lock is released.
+    _flush: FlushIfLeft<'a, T>,
+}
+
+struct FlushIfLeft<'a, T: Send + 'static>(&'a Arc<SharedQueue<T>>);
+
+impl<T: Send + 'static> SharedQueue<T> {
+    #[inline(always)]
+    pub(super) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
+        Locked { state: lock_yielding(&self.state), _flush: FlushIfLeft(self) }
+    }
+
+    /// Takes the lock for a flush. None if the holder of the lock flushes instead.
+    pub(super) fn lock_or_leave_flush(self: &Arc<Self>) -> Option<Locked<'_, T>> {
+        let leave = || {
+            // Relaxed: the fence orders it. The flush passes through the flusher's lock, which the caller has held.
+            self.is_flush_left.swap(true, Relaxed);
+            // Pairs with the fence of the holder.
+            fence_after_write!("queue.leave.fence");
+            self.state.try_lock()
+        };
+        let state = self.state.try_lock().or_else(leave)?;
+        Some(Locked { state, _flush: FlushIfLeft(self) })
+    }
+
+    #[cold]
+    fn take_over_flush(self: &Arc<Self>) {
+        // Relaxed: see `lock_or_leave_flush`.
+        if self.is_flush_left.swap(false, Relaxed) {
+            self.flush(None);
+        }
+    }
+}
+
+impl<T: Send + 'static> Drop for FlushIfLeft<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        // Pairs with the fence of the waker. The release of the lock was a read-modify-write.
+        fence_after_write!("queue.unlock.fence");
+        // Relaxed: the fences order it.
+        if self.0.is_flush_left.load(Relaxed) {
+            self.0.take_over_flush();
+        }
+    }
+}
+
+impl<T: Send + 'static> Deref for Locked<'_, T> {
+    type Target = QueueState<T>;
+
+    #[inline(always)]
+    fn deref(&self) -> &QueueState<T> {
+        &self.state
+    }
+}
+
+impl<T: Send + 'static> DerefMut for Locked<'_, T> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut QueueState<T> {
+        &mut self.state
+    }
+}
