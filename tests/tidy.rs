@@ -55,6 +55,8 @@ const UNSAFE: &[&str] = &[
     "tests/engine/sandbox.rs",
     "tests/fuzz/src/codec.rs",
     "tests/histories/entropy.rs",
+    "tests/suspended/scene.rs",
+    "tests/suspended/stepping.rs",
 ];
 
 struct File {

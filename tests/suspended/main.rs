@@ -1,0 +1,42 @@
+//! S6: a thread is suspended in a call, as a scheduler or a debugger does it, and its channel goes on.
+//!
+//! Each call is repeated, and suspended at a later instruction each time. `MAINSPRING_SUSPENSIONS=all` tries each
+//! instruction, and a number tries so many of each call. `cargo suspended` runs this with an optimised build.
+//!
+//! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] the suspension. Linux on x86-64.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", not(loom)))]
+#![expect(unsafe_code, reason = "the trap flag, and the handler of its signal")]
+#![expect(clippy::print_stdout, reason = "the progress of a long test")]
+
+mod calls;
+mod scene;
+mod stepping;
+
+use calls::{CALLS, Named};
+use scene::{Receiving, try_once};
+
+/// One test, since the process has one handler, and one thread is stepped at a time.
+#[test]
+fn a_suspended_call_stops_no_other_sender() {
+    stepping::install();
+    for call in CALLS {
+        let ways = [Receiving::Parked, Receiving::Polling, Receiving::Busy, Receiving::Merging];
+        let counts = ways.map(|receiving| suspend_throughout(call, receiving));
+        println!("{}: {counts:?} suspensions", call.0);
+        assert!(counts.iter().all(|&count| count > 0), "the call was never suspended");
+    }
+}
+
+/// Suspends a call at instructions from its first to its last. Returns at how many.
+fn suspend_throughout(call: &Named, receiving: Receiving) -> usize {
+    let stride = match std::env::var("MAINSPRING_SUSPENSIONS").as_deref() {
+        Ok("all") => 1,
+        asked => {
+            let count: u64 = asked.map_or(2, |count| count.parse().expect("a number, or `all`"));
+            let length = try_once(call, receiving, u64::MAX).expect("the call ends");
+            (length / (count + 1)).max(1)
+        }
+    };
+    (1..).take_while(|nth| try_once(call, receiving, nth * stride).is_none()).count()
+}

@@ -1,0 +1,107 @@
+//! Suspends a thread after a number of its instructions, which the processor's trap flag counts.
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::arch::asm;
+use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::thread;
+
+const TRAP_FLAG: i64 = 0x100;
+
+/// How many instructions the thread may still run.
+static STEPS_LEFT: AtomicU64 = AtomicU64::new(0);
+static IS_SUSPENDED: AtomicBool = AtomicBool::new(false);
+
+thread_local!(static IS_STEPPING: Cell<bool> = const { Cell::new(false) });
+
+/// No thread is suspended in the allocator, whose locks are not the engine's.
+struct Unstepped;
+
+#[global_allocator]
+static ALLOCATOR: Unstepped = Unstepped;
+
+// SAFETY: each call is passed on to the system's allocator.
+unsafe impl GlobalAlloc for Unstepped {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller keeps the same contract.
+        without_steps(|| unsafe { System.alloc(layout) })
+    }
+
+    unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
+        // SAFETY: the caller keeps the same contract.
+        without_steps(|| unsafe { System.dealloc(memory, layout) });
+    }
+}
+
+fn without_steps<R>(act: impl FnOnce() -> R) -> R {
+    if !IS_STEPPING.get() {
+        return act();
+    }
+    clear_trap_flag();
+    let result = act();
+    // The suspension may have come just before.
+    if STEPS_LEFT.load(SeqCst) > 0 {
+        set_trap_flag();
+    }
+    result
+}
+
+fn set_trap_flag() {
+    // SAFETY: this only sets the flag, and `on_trap` handles the signal that follows each instruction.
+    unsafe { asm!("pushfq", "or qword ptr [rsp], 0x100", "popfq") };
+}
+
+fn clear_trap_flag() {
+    // SAFETY: this only clears the flag.
+    unsafe { asm!("pushfq", "and qword ptr [rsp], -0x101", "popfq") };
+}
+
+extern "C" fn on_trap(_: i32, _: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
+    if STEPS_LEFT.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)) != Ok(1) {
+        return;
+    }
+    // SAFETY: the kernel passes the context of this thread, which it restores after the handler.
+    let registers = unsafe { &mut (*context).uc_mcontext.gregs };
+    registers[libc::REG_EFL as usize] &= !TRAP_FLAG;
+    IS_SUSPENDED.store(true, SeqCst);
+    // A signal handler can take no lock, so it polls.
+    while IS_SUSPENDED.load(SeqCst) {
+        thread::yield_now();
+    }
+}
+
+/// Installs the handler of the traps.
+pub(crate) fn install() {
+    // SAFETY: all zeros is an action without flags and with an empty mask.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    (action.sa_sigaction, action.sa_flags) = (on_trap as *const () as usize, libc::SA_SIGINFO);
+    // SAFETY: the handler uses only atomics and `sched_yield`.
+    let status = unsafe { libc::sigaction(libc::SIGTRAP, &raw const action, std::ptr::null_mut()) };
+    assert_eq!(status, 0);
+}
+
+/// Runs `call` on a thread, suspends that after so many instructions, and runs `meanwhile`. Returns how many
+/// instructions the call had, if it has ended before.
+pub(crate) fn suspend_after(
+    steps: u64,
+    call: &mut (dyn FnMut() + Send),
+    meanwhile: impl FnOnce(),
+) -> Option<u64> {
+    STEPS_LEFT.store(steps, SeqCst);
+    thread::scope(|scope| {
+        let stepped = scope.spawn(|| {
+            IS_STEPPING.set(true);
+            set_trap_flag();
+            call();
+            clear_trap_flag();
+            IS_STEPPING.set(false);
+        });
+        while !(IS_SUSPENDED.load(SeqCst) || stepped.is_finished()) {
+            thread::yield_now();
+        }
+        let left = STEPS_LEFT.load(SeqCst);
+        meanwhile();
+        IS_SUSPENDED.store(false, SeqCst);
+        (left > 0).then(|| steps - left)
+    })
+}
