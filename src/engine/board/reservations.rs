@@ -32,10 +32,10 @@
 use smallvec::SmallVec;
 
 use crate::engine::clock::{ClockCell, SeqState};
-use crate::engine::lane::{ListedReservation, ReservationNode, SpareOwner};
+use crate::engine::lane::{ListedReservation, Reservation, ReservationNode, ShownNode, SpareOwner};
 use crate::engine::wait::{Node, Stack};
 use crate::sync::atomic::{AtomicBool, AtomicU64};
-use crate::sync::{CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
+use crate::sync::{Arc, CLOCK_SEATS, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// In `above`: the first epoch. Lower values are numbers.
 const FIRST_EPOCH: u64 = 3 << 62;
@@ -62,7 +62,10 @@ pub(crate) struct Description {
 }
 
 /// The memory of a few reservations, so that a sweep need not allocate.
-pub(crate) struct Spares(Stack<ListedReservation>);
+pub(crate) struct Spares {
+    listed: Stack<ListedReservation>,
+    shown: Stack<Option<Arc<Reservation>>>,
+}
 
 impl Default for Reservations {
     fn default() -> Self {
@@ -206,20 +209,46 @@ impl Description {
 
 impl Default for Spares {
     fn default() -> Self {
-        let spares = Stack::default();
-        (0..SPARE_RESERVATIONS).for_each(|_| spares.push(Node::new(ListedReservation::default())));
-        Self(spares)
+        let spares = Self { listed: Stack::default(), shown: Stack::default() };
+        for _ in 0..SPARE_RESERVATIONS {
+            spares.listed.push(Node::new(ListedReservation::default()));
+            spares.shown.push(Node::new(None));
+        }
+        spares
     }
 }
 
+/// Takes a spare node whose value is free, or makes a new one. Leaves a few of the others.
+fn take_spare<T: Default>(spares: &Stack<T>, is_free: impl Fn(&T) -> bool) -> Box<Node<T>> {
+    let (mut taken, mut spare) = (spares.take(), None);
+    for node in std::iter::from_fn(|| taken.next_node()).take(SPARE_RESERVATIONS) {
+        if spare.is_none() && is_free(&node.value) {
+            spare = Some(node);
+        } else {
+            spares.push(node);
+        }
+    }
+    spare.unwrap_or_else(|| Node::new(T::default()))
+}
+
 impl Spares {
-    /// Returns spare memory for a reservation of the sweeper, or new memory.
+    /// Returns memory for a reservation of the sweeper. A writer can still know an earlier one as its rival.
     pub(crate) fn take(&self) -> ReservationNode {
-        let mut taken = self.0.take();
-        let spare = taken.next_node();
-        let others = std::iter::from_fn(|| taken.next_node());
-        others.take(SPARE_RESERVATIONS).for_each(|node| self.0.push(node));
-        spare.unwrap_or_else(|| Node::new(ListedReservation::default()))
+        take_spare(&self.listed, |listed| Arc::strong_count(&listed.reservation) == 1)
+    }
+
+    /// Returns the node by which the sweeper shows a reservation to the writer of its lane.
+    pub(crate) fn node_to_show(&self, reservation: Arc<Reservation>) -> ShownNode {
+        let mut node = take_spare(&self.shown, |_| true);
+        node.value = Some(reservation);
+        node
+    }
+
+    /// Keeps the memory of such a node, which is empty.
+    pub(crate) fn give_back_shown(&self, node: ShownNode) {
+        if const { SPARE_RESERVATIONS > 0 } {
+            self.shown.push(node);
+        }
     }
 
     /// Returns the memory of reservations to their claimers: a few, and all of those that must not allocate.
@@ -229,7 +258,7 @@ impl Spares {
                 (SpareOwner::PreparedWriter, Some(lane)) => lane.return_spare(node),
                 _ if nth >= SPARE_RESERVATIONS => {}
                 (SpareOwner::Writer, Some(lane)) => lane.return_spare(node),
-                _ => self.0.push(node),
+                _ => self.listed.push(node),
             }
         }
     }

@@ -249,7 +249,8 @@ impl Dispatcher {
                     let route = self.destinations.connect(&inbox, new.key);
                     route.inspect(|_| inbox.add_lane(new.key, new.capacity, None));
                     self.add_source(SourceKind::Lane { lane, route, new: Some(new) });
-                    // Now, and not in the pass that hands out its first message.
+                    // Now, since the first pass that finds a message of the lane can come much later.
+                    self.work.reserve(1);
                     self.served.reserve(1);
                 }
                 Post::End { lane } => self.reactivate(&lane),

@@ -7,8 +7,7 @@ use super::Shard;
 use super::claims::Deferred;
 use crate::engine::board::{Epoch, Origin};
 use crate::engine::clock::RangeCell;
-use crate::engine::lane::{LaneState, Reservation, ReservationNode, Reserver, ShownNode};
-use crate::engine::wait::Node;
+use crate::engine::lane::{LaneState, Reservation, ReservationNode, Reserver};
 use crate::sync::Arc;
 
 /// What has become of an attempt to reserve numbers.
@@ -39,9 +38,10 @@ impl Shard {
     /// Claims the numbers for the messages of the caller's lane, which has a bell. If another thread holds the shard,
     /// that thread does it next. Never waits. Can run wakers.
     pub(crate) fn reserve_own(&self, lane: &Arc<LaneState>) {
+        let give_back = |node| self.global.spare_reservations.give_back_shown(node);
         let mut may_have_waiter = false;
         while lane.is_behind()
-            && let Some(mut reserver) = lane.lock_reserver()
+            && let Some(mut reserver) = lane.lock_reserver(give_back)
         {
             let reserved = self.reserve_as_writer(lane, &mut reserver);
             let is_requested = reserver.release();
@@ -77,33 +77,20 @@ impl Shard {
         }
     }
 
-    /// Claims the numbers for the messages of a source of this shard. The caller holds the sweeper's list, and keeps
-    /// `shown` for its next call.
-    pub(super) fn reserve_as_sweeper(
-        &self,
-        origin: &Origin,
-        shown: &mut Option<ShownNode>,
-    ) -> Reserved {
-        let source = origin.state();
+    /// Claims the numbers for the messages of a source of this shard. The caller holds the sweeper's list.
+    pub(super) fn reserve_as_sweeper(&self, origin: &Origin) -> Reserved {
+        let (source, spares) = (origin.state(), &self.global.spare_reservations);
         let lane = origin.lane().filter(|lane| lane.has_bell());
         let is_left_to_sweeper = || lane.is_none_or(|lane| lane.is_left_to_sweeper());
         while is_left_to_sweeper() {
-            let take_spare = || self.global.spare_reservations.take();
-            let Ok(attempt) = self.list_reservation(source, lane, take_spare) else { break };
-            if let Some(lane) = lane {
-                let mut node = shown.take().unwrap_or_else(|| Node::new(None));
-                node.value = Some(attempt.reservation.clone());
-                lane.show(node);
-            }
+            let Ok(attempt) = self.list_reservation(source, lane, || spares.take()) else { break };
+            lane.inspect(|lane| lane.show(spares.node_to_show(attempt.reservation.clone())));
             let claimed = if is_left_to_sweeper() {
                 attempt.claim(source, || ())
             } else {
                 Some(Reserved::Left)
             };
-            if let Some(mut node) = lane.and_then(|lane| lane.take_shown()) {
-                node.value = None;
-                *shown = Some(node);
-            }
+            lane.inspect(|lane| lane.hide(|node| spares.give_back_shown(node)));
             match claimed {
                 Some(claimed @ Reserved::Claimed(_)) => return claimed,
                 // The author of a mark or a change has the pass run.

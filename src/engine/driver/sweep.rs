@@ -37,7 +37,7 @@ use super::Shard;
 use super::reserve::Reserved;
 use crate::engine::board::Origin;
 use crate::engine::dispatcher::ActivityLimits;
-use crate::engine::lane::{LaneState, ShownNode};
+use crate::engine::lane::LaneState;
 use crate::engine::wait::{CombiningLock, Node, Stack};
 use crate::sync::{self, Cleanup, Count, shrink_list};
 
@@ -80,8 +80,6 @@ struct List {
     /// The round that is under way has read the sources before this index.
     next: usize,
     limits: ActivityLimits,
-    /// Memory by which a sweep shows its reservation to the writer of a lane.
-    shown: Option<ShownNode>,
 }
 
 struct Listed {
@@ -113,7 +111,7 @@ impl Sweeper {
     /// With memory for a few sources, so that the first need not allocate.
     pub(super) fn new(limits: ActivityLimits) -> Self {
         let sources = Vec::with_capacity(LISTINGS_MAX as usize);
-        let list = List { sources, rounds: 0, next: 0, limits, shown: Some(Node::new(None)) };
+        let list = List { sources, rounds: 0, next: 0, limits };
         Self {
             added: Stack::default(),
             listings: Count::default(),
@@ -244,7 +242,7 @@ impl Shard {
                 list.set_flags(part.clone(), needs_flags);
                 forgotten = list.check(part, occasion, &mut due);
             }
-            let follow_ups = self.reserve_all(&due, occasion, &mut list.shown);
+            let follow_ups = self.reserve_all(&due, occasion);
             let mut is_requested = list.release();
 
             drop((due, forgotten));
@@ -277,18 +275,13 @@ impl Shard {
 
     /// Reserves numbers, unless the user has asked for passes. A thread may hold its own shard for a lane without a
     /// bell.
-    fn reserve_all(
-        &self,
-        due: &Due,
-        occasion: Occasion,
-        shown: &mut Option<ShownNode>,
-    ) -> FollowUps {
+    fn reserve_all(&self, due: &Due, occasion: Occasion) -> FollowUps {
         let reserve = |(origin, shard): &(Origin, Weak<Self>)| {
             let shard = shard.upgrade()?;
             let is_own = std::ptr::eq(shard.live(), self.live());
             let locks = occasion == Occasion::Asked || is_own && !origin.state().has_bell();
             let reserved =
-                if locks { Reserved::NeedsPass } else { shard.reserve_as_sweeper(origin, shown) };
+                if locks { Reserved::NeedsPass } else { shard.reserve_as_sweeper(origin) };
             Some((shard, reserved))
         };
         due.iter().filter(|(origin, _)| origin.state().is_behind()).filter_map(reserve).collect()

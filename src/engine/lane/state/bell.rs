@@ -67,6 +67,8 @@ impl LaneState {
     pub(crate) fn clear_new(&self) {
         // Relaxed: only the sender reads the flag.
         self.sender.flags.fetch_and(!IS_NEW, Relaxed);
+        // The first message allocates anyway, and so a later one need not.
+        self.prepare_reservations();
     }
 
     /// Returns the lane's key at its receiver, if it has a bell.

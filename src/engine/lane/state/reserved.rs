@@ -17,7 +17,7 @@ use super::LaneState;
 use crate::engine::clock::{ClockCell, RangeCell, SeqState};
 use crate::engine::wait::{CombiningGuard, CombiningLock, Node, Stack, Taken};
 use crate::sync::atomic::AtomicU64;
-use crate::sync::{Arc, Count, Ordering::Relaxed};
+use crate::sync::{Arc, Count, Ordering::Relaxed, SPARE_RESERVATIONS};
 
 /// The numbers for the messages of one source from the position `start` on, and before `end`.
 #[derive(Debug, Default)]
@@ -154,30 +154,54 @@ impl LaneState {
         self.reserved.swept.push(node);
     }
 
-    /// Takes back what was [shown](Self::show), after its claim was decided and noted.
-    pub(crate) fn take_shown(&self) -> Option<ShownNode> {
+    /// Takes back what was [shown](Self::show), after its claim was decided and noted. `give_back` gets the memory.
+    pub(crate) fn hide(&self, give_back: impl Fn(ShownNode)) {
         // The lock passes the note on to the writer, which would not find the reservation any more.
-        self.is_left_to_sweeper().then(|| self.reserved.swept.take().next_node())?
+        if self.is_left_to_sweeper() {
+            self.take_shown(give_back);
+        }
+    }
+
+    /// Takes all that was shown, and returns the last.
+    fn take_shown(&self, give_back: impl Fn(ShownNode)) -> Option<Arc<Reservation>> {
+        let (mut shown, mut last) = (self.reserved.swept.take(), None);
+        while let Some(mut node) = shown.next_node() {
+            last = node.value.take();
+            give_back(node);
+        }
+        last
     }
 
     // ── the writer's side ──────────────────────────────────────────────────────────────────────────────────
 
     /// Takes the writer's lock, and cancels the sweeper's claim. None if a clone has the lock, and reserves once more.
-    pub(crate) fn lock_reserver(&self) -> Option<CombiningGuard<'_, Reserver>> {
+    /// `give_back` gets the memory by which that was shown.
+    pub(crate) fn lock_reserver(
+        &self,
+        give_back: impl Fn(ShownNode),
+    ) -> Option<CombiningGuard<'_, Reserver>> {
         let mut reserver = self.reserved.writer.lock_or_request()?;
         // One thread sweeps at a time, so the earlier ones are decided and noted.
-        if let Some(rival) = self.reserved.swept.take().last().flatten() {
+        if let Some(rival) = self.take_shown(give_back) {
             rival.numbers.cancel();
             reserver.rival = Some(rival);
         }
         Some(reserver)
     }
 
-    /// Allocates all reservations that a writer can need: one for each slot, and one for an attempt that fails.
-    pub(crate) fn prepare_reservations(&self, capacity: usize) {
-        let spare =
-            || ListedReservation { owner: SpareOwner::PreparedWriter, ..Default::default() };
-        (0..capacity + 2).for_each(|_| self.return_spare(Node::new(spare())));
+    /// Allocates all reservations that a writer can need: one for each slot, and two for attempts that fail.
+    pub(crate) fn prepare_all_reservations(&self, capacity: usize) {
+        self.add_spares(capacity + 2, SpareOwner::PreparedWriter);
+    }
+
+    /// Allocates two: for a message, and for an attempt that fails. That suffices while each message is answered.
+    pub(super) fn prepare_reservations(&self) {
+        self.add_spares(SPARE_RESERVATIONS.min(2), SpareOwner::Writer);
+    }
+
+    fn add_spares(&self, count: usize, owner: SpareOwner) {
+        let spare = || Node::new(ListedReservation { owner, ..Default::default() });
+        (0..count).for_each(|_| self.return_spare(spare()));
     }
 
     /// Gives the writer the memory of a reservation, which names no lane.
