@@ -135,7 +135,7 @@ impl Shard {
     fn end_engine(&self, held: &mut [Locked<'_>], shutdown: Shutdown) {
         // A thread that finds a lock poisoned finds the last clock.
         self.global.clock.close();
-        let is_first = self.engine.shutdown.set(shutdown).is_ok();
+        let is_first = self.engine.shutdown.set(Box::new(shutdown)).is_ok();
         if is_first && shutdown == Shutdown::Panic {
             trace::poisoned();
         }
