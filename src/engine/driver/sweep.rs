@@ -391,12 +391,7 @@ impl Listed {
 
     fn has_ended(&self) -> bool {
         let state = self.origin.state();
-        // A dropped sender runs no pass, which would release its lane.
-        let is_done = state.has_bell() && state.published().1 && !state.is_behind();
-        is_done
-            || state.is_released()
-            || state.has_receiver_left()
-            || self.shard.strong_count() == 0
+        state.is_finished() || state.has_receiver_left() || self.shard.strong_count() == 0
     }
 
     fn is_forgotten(&mut self) -> bool {

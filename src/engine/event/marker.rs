@@ -406,9 +406,7 @@ impl Source {
     ///
     /// Messages whose receiver was dropped never get a number, and do not count.
     pub fn has_ended(&self) -> bool {
-        let state = self.origin.state();
-        // A sender with a bell leaves the pass that releases it to its receiver.
-        state.is_released() || state.has_bell() && state.published().1 && !state.is_behind()
+        self.origin.state().is_finished()
     }
 }
 

@@ -114,6 +114,12 @@ impl LaneState {
         self.published().0 > self.numbered()
     }
 
+    /// Whether the writer has ended, and no message waits for a number. A sender with a bell leaves the pass that
+    /// releases its lane to the receiver.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.is_released() || self.has_bell() && self.published().1 && !self.is_behind()
+    }
+
     /// Returns the number of the last message before `tail`, if it has one. Only with a bell does a reservation count.
     pub(crate) fn seq_for_writer(&self, tail: u64) -> Option<u64> {
         let is_reserved = || self.has_bell() && self.numbered() >= tail;
@@ -194,7 +200,7 @@ impl LaneState {
         self.add_spares(capacity + 2, SpareOwner::PreparedWriter);
     }
 
-    /// Allocates two: for a message, and for an attempt that fails. That suffices while each message is answered.
+    /// Allocates two: for a message, and for an attempt that fails. A writer that needs more allocates them then.
     pub(super) fn prepare_reservations(&self) {
         self.add_spares(SPARE_RESERVATIONS.min(2), SpareOwner::Writer);
     }
