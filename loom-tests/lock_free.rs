@@ -2,6 +2,8 @@
 //!
 //! The suspended thread waits until their messages have arrived. So work that waits for it is a deadlock.
 
+use std::mem::ManuallyDrop;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
@@ -24,6 +26,7 @@ models! {
     a_suspended_waker_leaves_no_thread_parked, 2, 10;
     a_suspended_waker_leaves_no_merge_parked, 2, 10;
     a_receiver_leaves_its_flush_to_the_holder_of_the_queue, 2, 10;
+    a_queue_wakes_in_place_of_a_forgotten_future, 1, 10;
     a_time_is_read_while_samples_move, 3, 10;
     a_new_time_is_read_whole, 3, 2;
 }
@@ -158,6 +161,22 @@ fn a_receiver_leaves_its_flush_to_the_holder_of_the_queue() {
     assert_eq!(rx.try_recv(), Ok((Seq::new(1), 1)));
     holder.join().unwrap();
     assert_eq!(rx.try_recv(), Ok((Seq::new(2), 2)));
+}
+
+/// The receiver can be taking the waker of the forgotten future out of the lane while the queue is made, and parks.
+fn a_queue_wakes_in_place_of_a_forgotten_future() {
+    let (mut tx, mut rx) = engine(1, 2).channel::<u64>();
+    tx.send(1).unwrap();
+    let mut forgotten = ManuallyDrop::new(tx.send_async(0));
+    let mut cx = Context::from_waker(Waker::noop());
+    assert!(Pin::new(&mut *forgotten).poll(&mut cx).is_pending());
+
+    let receiver = thread::spawn(move || [(); 3].map(|()| rx.recv().unwrap().1));
+    thread::yield_now();
+    let shared = tx.into_shared();
+    shared.send(2).unwrap();
+    shared.send(3).unwrap();
+    assert_eq!(receiver.join().unwrap(), [1, 2, 3]);
 }
 
 /// The times of `stats`. The samples of a model are full after four, so the fifth moves them.

@@ -145,9 +145,9 @@ pub fn poison(engine: &Engine) {
 
 /// A reservation alone, for the messages in a range of one lane.
 #[derive(Debug)]
-pub struct Reserved(u32, Arc<Reservation>);
+pub struct BareReservation(u32, Arc<Reservation>);
 
-impl Reserved {
+impl BareReservation {
     /// Makes one for the lane with this id.
     pub fn new(lane: u32, range: std::ops::Range<u64>) -> Self {
         let reservation = Reservation { start: range.start, end: range.end, ..Default::default() };

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use mainspring::error::AddressError;
-use mainspring::parts::{self, ClockCell, Reserved};
+use mainspring::parts::{self, BareReservation, ClockCell};
 use mainspring::{Engine, Receiver, Seq, TryRecvError};
 
 use crate::isolation::used_channel;
@@ -103,8 +103,8 @@ fn a_send_wakes_a_waiter_for_the_clock_without_a_pass() {
 #[test]
 fn the_holder_ends_all_claims_that_are_under_way() {
     let (clock, first, second) =
-        (ClockCell::new(0), Reserved::new(0, 0..2), Reserved::new(1, 0..3));
-    let settle = || assert_eq!(Reserved::settle(&[&first, &second], &clock), [2]);
+        (ClockCell::new(0), BareReservation::new(0, 0..2), BareReservation::new(1, 0..3));
+    let settle = || assert_eq!(BareReservation::settle(&[&first, &second], &clock), [2]);
     assert_eq!(first.claim(&clock, || assert_eq!(second.claim(&clock, settle), None)), None);
     assert_eq!(clock.now(), 2);
 }
@@ -112,10 +112,11 @@ fn the_holder_ends_all_claims_that_are_under_way() {
 /// The writer of the lane has won against the sweeper, which has yet to learn of that.
 #[test]
 fn the_holder_takes_over_no_range_that_has_its_numbers() {
-    let (clock, swept, own) = (ClockCell::new(0), Reserved::new(0, 0..1), Reserved::new(0, 0..2));
+    let (clock, swept, own) =
+        (ClockCell::new(0), BareReservation::new(0, 0..1), BareReservation::new(0, 0..2));
     let win_and_settle = || {
         assert_eq!(own.claim(&clock, || ()), Some(2));
-        assert_eq!(Reserved::settle(&[&swept, &own], &clock), [2]);
+        assert_eq!(BareReservation::settle(&[&swept, &own], &clock), [2]);
     };
     assert_eq!((swept.claim(&clock, win_and_settle), clock.now()), (None, 2));
 }

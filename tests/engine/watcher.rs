@@ -1,4 +1,4 @@
-//! A waiter pays for its own wait: no sender of another channel runs a pass for it.
+//! A waiter pays for its own wait: no sender of another channel claims a number, or runs a pass, for it.
 
 use std::pin::pin;
 use std::thread;
@@ -24,14 +24,15 @@ impl<'a> Traffic<'a> {
         Self { engine, tx, rx }
     }
 
-    /// Sends and receives some bursts. Returns how many passes its shard has run in the sends.
+    /// Sends and receives some bursts. Returns how many numbers were claimed during the sends, plus the passes.
     fn run(&mut self) -> u64 {
-        let passes = |rx: &Receiver<u64>| parts::shard_passes(&rx.address());
+        let clock = self.engine.clock();
+        let work = |rx: &Receiver<u64>| clock.now().get() + parts::shard_passes(&rx.address());
         let mut in_sends = 0;
         for _ in 0..10 {
-            let before = passes(&self.rx);
+            let before = work(&self.rx);
             (0..20).for_each(|value| self.tx.send(value).unwrap());
-            in_sends += passes(&self.rx) - before;
+            in_sends += work(&self.rx) - before;
             (0..20).for_each(|value| assert_eq!(self.rx.recv().unwrap().1, value));
         }
         in_sends
@@ -74,7 +75,7 @@ const WAITS: [Wait; 6] = [
 ];
 
 #[test]
-fn beside_traffic_no_sender_runs_a_pass_for_a_waiter() {
+fn beside_traffic_no_sender_claims_numbers_for_a_waiter() {
     for wait in WAITS {
         to_the_end(move || {
             let engine = Engine::new();

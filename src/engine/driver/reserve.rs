@@ -8,7 +8,7 @@ use super::claims::Deferred;
 use crate::engine::board::{Epoch, Origin};
 use crate::engine::clock::RangeCell;
 use crate::engine::lane::{LaneState, Reservation, ReservationNode, Reserver};
-use crate::sync::Arc;
+use crate::sync::{Arc, READS_BEFORE_LOCKING};
 
 /// What has become of an attempt to reserve numbers.
 pub(super) enum Reserved {
@@ -114,7 +114,10 @@ impl Shard {
         }
         // `claim` makes both checks again. These keep the list short while no holder comes to take it.
         let mut shard = self.live();
-        while shard.board.lock.seems_held() && !shard.board.lock.is_free_or_request() {
+        while READS_BEFORE_LOCKING
+            && shard.board.lock.seems_held()
+            && !shard.board.lock.is_free_or_request()
+        {
             if !shard.board.lock.is_retired() {
                 return Err(Reserved::Left);
             }

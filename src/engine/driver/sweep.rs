@@ -171,7 +171,7 @@ impl Shard {
     /// Notes that a lane of this shard has had its first message.
     #[cold]
     pub(super) fn note_first_message(&self, source: &Arc<LaneState>) {
-        source.clear_new();
+        source.finish_first_message();
         let note = (Origin::Lane(source.clone()), self.this.clone());
         self.engine.sweeper.first_messages.push(Node::new(note));
     }

@@ -150,7 +150,7 @@ impl<T: Send + 'static> Writer<T> {
         }
         if flags & IS_NEW != 0 {
             // The caller sees to the number.
-            self.producer.state().clear_new();
+            self.producer.state().finish_first_message();
         }
         flags & WAKE_FLAGS & !IS_NEW
     }

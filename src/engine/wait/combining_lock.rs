@@ -69,7 +69,7 @@ impl<C> CombiningLock<C> {
     #[inline]
     pub fn try_lock(&self) -> Option<CombiningGuard<'_, C>> {
         // Read first: a failing CAS would take the cache line from the holder.
-        if self.seems_held() { None } else { self.try_lock_at_once() }
+        if READS_BEFORE_LOCKING && self.seems_held() { None } else { self.try_lock_at_once() }
     }
 
     /// Locks the value if it is free, for a caller that expects so: the cache line comes in one step, not in two.
@@ -99,7 +99,7 @@ impl<C> CombiningLock<C> {
     #[inline]
     pub(crate) fn seems_held(&self) -> bool {
         // Relaxed: a hint.
-        READS_BEFORE_LOCKING && self.word.load(Relaxed) != FREE
+        self.word.load(Relaxed) != FREE
     }
 
     /// Replaces FREE with `if_free`, and returns true. Or writes AGAIN.

@@ -63,8 +63,8 @@ impl LaneState {
         self.sender.flags.fetch_or(IS_NEW, Relaxed);
     }
 
-    /// Notes that the sender has told the sweeper of its first publication.
-    pub(crate) fn clear_new(&self) {
+    /// Notes that the sender has seen to the number of its first publication, and allocates its spare reservations.
+    pub(crate) fn finish_first_message(&self) {
         // Relaxed: only the sender reads the flag.
         self.sender.flags.fetch_and(!IS_NEW, Relaxed);
         // The first message allocates anyway, and so a later one need not.

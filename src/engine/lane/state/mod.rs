@@ -32,7 +32,7 @@ use crate::engine::trace::LabelCell;
 use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Count, Ordering::Relaxed, count_read, prefetch};
-use reserved::Reserved;
+use reserved::LaneReservations;
 use stall::SenderWaits;
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
@@ -76,7 +76,7 @@ pub(crate) struct LaneState {
     pub(super) keys: OnceLock<Keys>,
     /// The messages below this position were begun or recalled: see `consumer/recall.rs`.
     pub(super) decided: AtomicU64,
-    reserved: Reserved,
+    reserved: LaneReservations,
 }
 
 /// The words that a sender writes and reads for each message.
@@ -136,7 +136,7 @@ impl LaneState {
             is_listed: AtomicBool::new(false),
             is_counted: AtomicBool::new(false),
             has_gate: AtomicBool::new(false),
-            reserved: Reserved::default(),
+            reserved: LaneReservations::default(),
             end: AtomicU64::new(NO_POSITION),
             stalls: Count::default(),
             receiver: ReceiverLine::default(),

@@ -59,7 +59,7 @@ pub(crate) type ReservationNode = Box<Node<ListedReservation>>;
 pub(crate) type ShownNode = Box<Node<Option<Arc<Reservation>>>>;
 
 /// See the module's documentation.
-pub(super) struct Reserved {
+pub(super) struct LaneReservations {
     /// Numbers were reserved up to this position.
     end: AtomicU64,
     /// The number of the last message before it.
@@ -81,7 +81,7 @@ pub(crate) struct Reserver {
     spares: Taken<ListedReservation>,
 }
 
-impl Default for Reserved {
+impl Default for LaneReservations {
     fn default() -> Self {
         Self {
             end: AtomicU64::new(0),
@@ -131,7 +131,7 @@ impl LaneState {
 
     /// Notes that a reservation has got the numbers up to `last`. Several threads can note the same one.
     pub(crate) fn note_reserved(&self, reservation: &Reservation, last: u64) {
-        let Reserved { end, last_seq, first_at, .. } = &self.reserved;
+        let LaneReservations { end, last_seq, first_at, .. } = &self.reserved;
         if reservation.at > 0 && reservation.start == self.assigned_relaxed() {
             first_at.raise(reservation.at);
         }
