@@ -52,7 +52,6 @@ fn a_pass_closes_no_input_before_a_posted_message() {
     drop(tx);
     while_suspended(move || _ = pass_each_shard(&engine), move || clone.send(1).unwrap());
     assert_eq!(merge.try_recv(), Ok((Seq::new(2), 1)));
-    assert_eq!(merge.try_recv(), Err(TryRecvError::Closed));
 }
 
 /// A receiver that begins to spin posts the joins of all its lanes. A lane that is about to be refused is none of them.

@@ -29,7 +29,8 @@ use crate::sync::Arc;
 ///
 /// Each sender has a *lane*, a ring buffer that only this sender writes. So senders do not slow each other down. A
 /// clone sends to the same receiver, on a lane of its own. To send from several threads through one lane, use a
-/// [`SharedSender`](crate::SharedSender).
+/// [`SharedSender`](crate::SharedSender). In the default drive, a thread that is suspended while it sends
+/// [stops](crate::manual::engine#lock-free-senders) neither another sender nor a receiving thread.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -343,8 +344,8 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane is full. In the default drive, the call then claims the number itself, unless
-    /// another thread holds its shard. Otherwise it waits for a pass.
+    /// Blocks the thread while the lane is full. In the default drive, the call then claims the number itself, or
+    /// waits for the thread that holds its shard. In the other drives it waits for a pass.
     ///
     /// # Errors
     ///
@@ -370,8 +371,8 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// # Blocking
     ///
-    /// In the default drive, the call claims the number itself, unless another thread holds its shard. Otherwise it
-    /// blocks the thread until a pass has assigned the number.
+    /// In the default drive, the call claims the number itself, or waits for the thread that holds its shard. In the
+    /// other drives it blocks the thread until a pass has assigned the number.
     ///
     /// # Errors
     ///
@@ -451,7 +452,8 @@ impl<T: Send + 'static> Clone for Sender<T> {
     /// Creates a sender to the same receiver, on a lane of its own.
     ///
     /// The clone joins with its first message, so the call runs no pass. A channel with
-    /// [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin) is the exception.
+    /// [`prefault`](crate::Options::prefault) or [`spin`](crate::Options::spin) is the exception. The call
+    /// takes a short lock, and so can wait for a thread that makes or drops a sender, or calls `stats`.
     fn clone(&self) -> Self {
         Self::join_or_closed(&self.address())
     }

@@ -117,8 +117,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Does not wait for the receiver. If the value cannot be sent, the call has the lane's messages numbered, as
-    /// [`Sender::try_send`] does.
+    /// Does not wait for the receiver, but for the short lock that the clones share. If the value cannot be sent, the
+    /// call has the lane's messages numbered, as [`Sender::try_send`] does.
     ///
     /// # Errors
     ///
@@ -138,7 +138,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane is full or earlier calls wait, but no longer than `timeout`.
+    /// Blocks the thread while the lane is full or earlier calls wait, but no longer than `timeout`. The limit does not
+    /// cover the short lock that the clones share.
     ///
     /// # Errors
     ///
