@@ -2,6 +2,8 @@
 //!
 //! `tests/suspended` has the promise that follows from that.
 
+use std::sync::{Mutex, mpsc};
+use std::task::Waker;
 use std::time::Duration;
 
 use mainspring::error::AddressError;
@@ -9,7 +11,7 @@ use mainspring::parts::{self, BareReservation, ClockCell};
 use mainspring::{Engine, Receiver, Seq, TryRecvError};
 
 use crate::isolation::used_channel;
-use crate::support::executors::{counter, poll_until_asleep};
+use crate::support::executors::{Hooked, counter, poll_until_asleep};
 use crate::support::seq;
 
 /// Returns the result of `work`, which must run no pass of the receiver's shard.
@@ -127,4 +129,19 @@ fn a_group_refuses_a_receiver_whose_last_sender_was_dropped() {
     let ((tx, rx), group) = (engine.channel::<u64>(), engine.group());
     drop(tx);
     assert_eq!(group.join(&rx.address()), Err(AddressError::Closed));
+}
+
+/// Otherwise the receiver could leave, and drop a first message that has to return to its sender.
+#[test]
+fn a_clone_that_never_sent_is_closed_before_its_receiver_learns_of_a_close() {
+    let engine = Engine::new();
+    let (tx, mut rx) = used_channel(&engine);
+    let (clone, (seen, was_closed)) = (Mutex::new(tx.clone()), mpsc::channel());
+    let waker = Hooked::new(move || seen.send(clone.lock().unwrap().is_closed()).unwrap());
+    let mut receiving = rx.recv_async();
+    poll_until_asleep(&mut receiving, &Waker::from(waker.clone()));
+    was_closed.try_iter().for_each(drop);
+
+    assert!(engine.close_when_quiet(Duration::from_secs(60)).is_clean());
+    assert_eq!(was_closed.try_recv(), Ok(true));
 }

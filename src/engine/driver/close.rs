@@ -71,6 +71,8 @@ impl Shard {
         let drained = is_drained().filter(|_| self.start_closing_if_current(all, added));
         lanes().for_each(if drained.is_some() { LaneState::set_closed } else { LaneState::resume });
         let drained = drained?;
+        // Their senders cannot post, so a first message has to come back. No receiver may leave with it before.
+        self.for_unjoined_lanes(LaneState::set_closed);
 
         // This finds all marks that were submitted before the last message was received. Later marks never get a
         // sequence number.
@@ -140,15 +142,20 @@ impl Shard {
             trace::poisoned();
         }
         self.end_shards(held, shutdown);
+        self.for_unjoined_lanes(|lane| shutdown.close_lane(lane));
+        for shard in self.shards() {
+            shard.pass_or_request();
+        }
+    }
+
+    /// Calls `each` with the lanes that no dispatcher knows, since they have had no message.
+    fn for_unjoined_lanes(&self, each: impl Fn(&LaneState)) {
         for receiver in self.engine.receivers.all() {
             receiver.for_lanes_with_bell(&|lane| {
                 if lane.is_unjoined() {
-                    shutdown.close_lane(lane);
+                    each(lane);
                 }
             });
-        }
-        for shard in self.shards() {
-            shard.pass_or_request();
         }
     }
 
