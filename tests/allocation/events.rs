@@ -1,10 +1,10 @@
-//! Marks, gates, notices and replies leave no memory behind.
+//! Marks, gates, notices, replies and merges leave no memory behind.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use mainspring::{Drive, Engine, Event, Notice};
+use mainspring::{Drive, Engine, Event, Merge, Notice};
 
 use super::{asked_by, kept_by};
 
@@ -160,4 +160,21 @@ fn a_question_allocates_once() {
         assert!(Pin::new(&mut answer).poll(&mut cx).is_ready());
     });
     assert_eq!(calls, 1);
+}
+
+/// Goal: inputs that come and go leave nothing in a merge. Method: each new receiver has the merge appended to it.
+#[test]
+fn a_merge_keeps_nothing_of_the_inputs_that_have_ended() {
+    let set_up = |engine: &Engine| {
+        let (tx, rx) = engine.channel::<u64>();
+        (tx, Some(Merge::from(rx)))
+    };
+    assert_leaves_nothing(1_000, set_up, |engine, (_, place)| {
+        let (tx, rx) = engine.channel();
+        let merged = rx.merge(place.take().unwrap()).unwrap();
+        let merge = place.insert(merged);
+        drop(tx);
+        engine.run_until_idle();
+        (0..3).for_each(|_| assert!(merge.try_recv().is_err()));
+    });
 }

@@ -51,6 +51,8 @@ pub(super) struct InputSet<M> {
     dependent: Vec<usize>,
     /// The inputs that were added since the last call of [`connect`](Self::connect).
     unconnected: Vec<usize>,
+    /// How many sets were appended to make this one, itself included. The inputs that have ended still count.
+    pub(super) parts: usize,
 }
 
 struct InputState<M> {
@@ -105,6 +107,7 @@ impl<M: 'static> InputSet<M> {
             last_joined_at: 0,
             dependent: Vec::new(),
             unconnected: Vec::new(),
+            parts: 1,
         }
     }
 
@@ -133,6 +136,7 @@ impl<M: 'static> InputSet<M> {
         self.idle.extend(self.current.take());
         self.idle.extend(self.heads.drain().map(|Reverse((_, index))| index));
         self.last_joined_at = self.last_joined_at.max(other.last_joined_at);
+        self.parts += other.parts;
         other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
     }
 
