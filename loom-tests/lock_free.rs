@@ -26,7 +26,7 @@ models! {
     a_suspended_waker_leaves_no_thread_parked, 2, 10;
     a_suspended_waker_leaves_no_merge_parked, 2, 10;
     a_receiver_leaves_its_flush_to_the_holder_of_the_queue, 2, 10;
-    a_queue_wakes_in_place_of_a_forgotten_future, 1, 10;
+    a_queue_wakes_in_place_of_a_forgotten_future, 2, 10;
     a_time_is_read_while_samples_move, 3, 10;
     a_new_time_is_read_whole, 3, 2;
 }
@@ -171,12 +171,13 @@ fn a_queue_wakes_in_place_of_a_forgotten_future() {
     let mut cx = Context::from_waker(Waker::noop());
     assert!(Pin::new(&mut *forgotten).poll(&mut cx).is_pending());
 
-    let receiver = thread::spawn(move || [(); 3].map(|()| rx.recv().unwrap().1));
-    thread::yield_now();
+    let receiver = thread::spawn(move || (rx.try_recv(), rx));
     let shared = tx.into_shared();
-    shared.send(2).unwrap();
-    shared.send(3).unwrap();
-    assert_eq!(receiver.join().unwrap(), [1, 2, 3]);
+    let mut sends = [2, 3].map(|value| Box::pin(shared.send_async(value)));
+    sends.iter_mut().for_each(|send| _ = send.as_mut().poll(&mut cx));
+    let (first, mut rx) = receiver.join().unwrap();
+    let received = [first, rx.try_recv(), rx.try_recv()];
+    assert_eq!(received.map(|message| message.unwrap().1), [1, 2, 3]);
 }
 
 /// The times of `stats`. The samples of a model are full after four, so the fifth moves them.

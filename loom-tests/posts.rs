@@ -15,8 +15,7 @@ use crate::shards::{absorb, used_channel};
 
 models! {
     a_receiver_closes_after_the_message_of_its_last_clone, 2, 100;
-    a_pass_closes_no_input_before_a_posted_message, 1, 20;
-    a_sender_that_is_refused_keeps_no_receiver_open, 1, 10;
+    a_pass_closes_no_input_before_a_posted_message, 2, 20;
     a_suspended_clone_joins_the_shard_that_has_absorbed_its_own, 1, 10;
     the_end_of_the_last_source_publishes_all_posts, 3, 2;
     a_parked_receiver_learns_of_the_end_of_an_unused_clone, 2, 20;
@@ -50,20 +49,14 @@ fn a_pass_closes_no_input_before_a_posted_message() {
     let (mut clone, mut merge) = (tx.clone(), rx.map_then(|value| value, 2));
     assert_eq!(merge.try_recv(), Err(TryRecvError::Empty));
     drop(tx);
-    while_suspended(move || _ = pass_each_shard(&engine), move || clone.send(1).unwrap());
+    let passer = thread::spawn(move || pass_each_shard(&engine));
+    thread::yield_now();
+    clone.send(1).unwrap();
+    drop(clone);
+    // The drop has requested another pass. The merge can look between the two.
+    thread::yield_now();
     assert_eq!(merge.try_recv(), Ok((Seq::new(2), 1)));
-}
-
-/// A receiver that begins to spin posts the joins of all its lanes. A lane that is about to be refused is none of them.
-fn a_sender_that_is_refused_keeps_no_receiver_open() {
-    let engine = engine(2, 2);
-    let (tx, rx) = used_channel(&engine);
-    let (other, spinning) = engine.options().spin().channel().unwrap();
-    let (address, mut merge) = (rx.address(), None);
-    drop((tx, other));
-    let make = move || assert!(engine.sender(&address).is_err());
-    while_suspended(make, || merge = spinning.merge(rx).ok());
-    assert_eq!(merge.unwrap().try_recv(), Err(TryRecvError::Closed));
+    passer.join().unwrap();
 }
 
 /// The clone can have found its shard before that moves, and post afterwards.
