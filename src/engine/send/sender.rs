@@ -30,7 +30,7 @@ use crate::sync::Arc;
 /// Each sender has a *lane*, a ring buffer that only this sender writes. So senders do not slow each other down. A
 /// clone sends to the same receiver, on a lane of its own. To send from several threads through one lane, use a
 /// [`SharedSender`](crate::SharedSender). In the default drive, a thread that is suspended while it sends
-/// [stops](crate::manual::engine#lock-free-senders) neither another sender nor a receiving thread.
+/// [stops](crate::how_it_works#lock-free-senders) neither another sender nor a receiving thread.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
