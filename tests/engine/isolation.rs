@@ -394,6 +394,8 @@ fn a_notice_comes_before_a_run_that_is_in_the_inbox_already() {
     let (mut tx, mut rx) = used_channel(&engine);
     drop(engine.notify(&rx.address(), Notice::new(())).unwrap());
     assert_eq!(tx.send_stamped(1), Ok(seq(3)));
+    // The sender has only reserved the number.
+    engine.run_until_idle();
     assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(at, _)) if at == seq(2)));
     assert_eq!(rx.try_recv(), Ok((seq(3), 1)));
 }

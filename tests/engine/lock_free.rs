@@ -2,13 +2,14 @@
 //!
 //! `tests/suspended` has the promise that follows from that.
 
-use std::sync::{Mutex, mpsc};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
 use mainspring::error::AddressError;
 use mainspring::parts::{self, BareReservation, ClockCell};
-use mainspring::{Engine, Receiver, Seq, TryRecvError};
+use mainspring::{Drive, Engine, Event, Notice, Receiver, Seq, TryRecvError};
+use parking_lot::Mutex;
 
 use crate::isolation::used_channel;
 use crate::support::executors::{Hooked, counter, poll_until_asleep};
@@ -136,12 +137,28 @@ fn a_group_refuses_a_receiver_whose_last_sender_was_dropped() {
 fn a_clone_that_never_sent_is_closed_before_its_receiver_learns_of_a_close() {
     let engine = Engine::new();
     let (tx, mut rx) = used_channel(&engine);
-    let (clone, (seen, was_closed)) = (Mutex::new(tx.clone()), mpsc::channel());
-    let waker = Hooked::new(move || seen.send(clone.lock().unwrap().is_closed()).unwrap());
+    let (clone, seen) = (tx.clone(), Arc::new(Mutex::new(Vec::new())));
+    let waker = Hooked::new({
+        let seen = seen.clone();
+        move || seen.lock().push(clone.is_closed())
+    });
     let mut receiving = rx.recv_async();
     poll_until_asleep(&mut receiving, &Waker::from(waker.clone()));
-    was_closed.try_iter().for_each(drop);
+    seen.lock().clear();
 
     assert!(engine.close_when_quiet(Duration::from_secs(60)).is_clean());
-    assert_eq!(was_closed.try_recv(), Ok(true));
+    assert_eq!(*seen.lock(), [true]);
+}
+
+#[test]
+fn a_notice_is_delivered_by_the_pass_that_ends_the_last_source() {
+    let engine = Engine::builder().drive(Drive::manual(|| {})).build().unwrap();
+    let (mut rx, mut outbox) = (engine.receiver::<u64>(), engine.outbox());
+    let target = outbox.add(&rx.address()).unwrap();
+    let ticket = engine.notify(&rx.address(), Notice::new(())).unwrap();
+    outbox.remove(target);
+    engine.pass();
+    assert_eq!(ticket.seq(), Some(seq(1)));
+    assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(..))));
+    assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }

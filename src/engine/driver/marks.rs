@@ -75,7 +75,9 @@ impl Shard {
             seq = self.global.assign(mark);
             seq.map(Seq::get)
         };
-        if !notice.deliver(claim) {
+        // The last sender leaves the closing pass to the receiver. A pass must not ask this: it ends sources first, and
+        // then delivers the notices that came before.
+        if notice.inbox.takes_no_source() || !notice.deliver(claim) {
             self.global.refuse(mark);
         }
         let deferred = self.finish_claim(seq);

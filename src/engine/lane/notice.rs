@@ -137,7 +137,6 @@ impl PendingNotice {
     /// Puts the notice into its inbox, with the number that `claim` returns. False if the receiver was dropped or has
     /// closed: then `claim` is not called.
     pub(crate) fn deliver(&self, claim: impl FnOnce() -> Option<u64>) -> bool {
-        !(self.keys.has_left() || self.inbox.takes_no_source())
-            && self.inbox.notices.push(self.key, claim)
+        !self.keys.has_left() && self.inbox.notices.push(self.key, claim)
     }
 }
