@@ -57,6 +57,8 @@ mod marks;
 #[cfg(loom)]
 mod merge;
 #[cfg(loom)]
+mod no_receiver;
+#[cfg(loom)]
 mod overflow;
 #[cfg(loom)]
 mod own_numbers;
@@ -107,6 +109,7 @@ fn main() -> std::process::ExitCode {
         posts::MODELS,
         isolation::MODELS,
         lock_free::MODELS,
+        no_receiver::MODELS,
         fast_path::MODELS,
         doorbell::MODELS,
         idle_lanes::MODELS,

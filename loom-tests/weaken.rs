@@ -38,6 +38,8 @@ const SURVIVORS: &[(&str, &str)] = &[
         "inbox.head.publish=Relaxed",
         "keeps the reads of entries before it: load buffering, which loom has not",
     ),
+    ("sleeper.wake=Relaxed", "a thread that misses the publication takes the parking steps again"),
+    ("sleeper.woken=Relaxed", "the other half of sleeper.wake"),
     ("inbox.sleeps.publish=Relaxed", "a missed one costs requested passes, nothing else"),
     ("inbox.sleeps.read=Relaxed", "the other half of inbox.sleeps.publish"),
     ("inbox.head.read=Relaxed", "the other half of inbox.head.publish"),

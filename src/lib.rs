@@ -25,7 +25,7 @@
 //! |---|---|
 //! | send to one receiver | [`Engine::channel`], [`Sender`], [`Receiver`]; [`SharedSender`] sends by `&self` |
 //! | send to several receivers in one order | [`Outbox`] |
-//! | send to all members of a group, or to one by key or by turn | [`Group`], [`Broadcaster`], [`Outbox`] |
+//! | send to all members of a group, or to one by key or by turn | [`Group`], [`Broadcaster`], [`SharedBroadcaster`], [`Outbox`] |
 //! | wait until a message has its number, or is handled | [`Clock`], [`Progress`] |
 //! | keep a receiver behind others, or read several as one | [`Receiver::behind`], [`Merge`] |
 //! | ask a question and get an answer (a oneshot channel) | [`Engine::reply`], [`Reply`], [`Answer`] |
@@ -92,10 +92,11 @@ use crate as sp;
 pub mod error {
     pub use crate::engine::{
         AddressError, AdvanceError, AnswerError, AnswerTimeoutError, BehindError, BuildError,
-        ClaimError, CutError, ForwardError, ForwardReason, ForwardTimeoutError, MergeError,
-        NotifyError, PublicationError, PublishError, PublishReason, Reason, RecvError,
-        RecvTimeoutError, SendBatchError, SendError, SendTimeoutError, StampedError,
-        TryAnswerError, TryForwardError, TryRecvError, TrySendError, WaitError, WaitTimeoutError,
+        ClaimError, CutError, ForwardError, ForwardReason, ForwardTimeoutError, HandledError,
+        HandledTimeoutError, MergeError, NotifyError, PublicationError, PublishError,
+        PublishReason, Reason, RecvError, RecvTimeoutError, SendBatchError, SendError,
+        SendTimeoutError, StampedError, TryAnswerError, TryForwardError, TryRecvError,
+        TrySendError, WaitError, WaitTimeoutError,
     };
 }
 
@@ -104,12 +105,13 @@ pub use engine::parts;
 pub use engine::{
     Address, Answer, Arena, Broadcaster, Builder, Claim, Clock, Closing, Cut, Drive, Driver,
     Engine, Event, Follower, FollowerBuilder, FollowerGroup, FollowerOptions, Forwarder, Frame,
-    Group, GroupTarget, HeldUp, Holder, Hook, Idle, LaneStats, Latest, Left, Marker, Merge,
-    Messages, Notice, Options, Outbox, OutboxStats, Part, Permit, Prepared, Progress, Publication,
-    Publisher, Reading, Receiver, ReceiverStats, Ref, Reply, Sender, Sending, SendingBatch, Seq,
-    SharedMessages, SharedReceiver, SharedReceiving, SharedSender, SharedSending, SharedStamping,
-    Skipped, Slot, Slowest, Snapshot, Source, StageEnded, Stamping, Stats, Target, Ticket,
-    publish_all,
+    Group, GroupTarget, HeldUp, Holder, Hook, Idle, IntoMessages, LaneStats, Latest, Left, Marker,
+    Merge, Messages, Notice, Options, Outbox, OutboxStats, OwnedPermit, Part, Permit,
+    PermitIterator, Prepared, Progress, Publication, Publisher, Reading, Receiver, ReceiverStats,
+    Ref, Reply, Sender, Sending, SendingBatch, Seq, SharedBroadcaster, SharedMessages,
+    SharedPermit, SharedPublisher, SharedReceiver, SharedReceiving, SharedSender, SharedSending,
+    SharedStamping, Skipped, Slot, Slowest, Snapshot, Source, StageEnded, Stamping, Stats, Target,
+    Ticket, publish_all,
 };
 
 // The errors and the pages were released at the root. `.ci/api` shows these paths, so that it can compare them.

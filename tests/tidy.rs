@@ -30,6 +30,7 @@ const UNSAFE: &[&str] = &[
     "src/engine/send/frame/region.rs",
     "src/engine/send/outbox/any_box.rs",
     "src/engine/slot/retired.rs",
+    "src/engine/slot/shared_publisher.rs",
     "src/engine/slot/version.rs",
     "src/engine/slot/versions.rs",
     "src/engine/slot/versions_writer.rs",

@@ -17,6 +17,7 @@ mod panics;
 mod parcel;
 mod regressions;
 mod removing;
+mod shared;
 
 use std::thread;
 

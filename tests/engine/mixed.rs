@@ -24,10 +24,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use mainspring::{
-    Address, Drive, Engine, Frame, Group, Idle, Progress, Receiver, Reply, Seq, SharedSender, Slot,
+    Address, Drive, Engine, Frame, Group, Idle, Progress, Receiver, Reply, Seq, SharedBroadcaster,
+    SharedPublisher, SharedSender, Slot,
 };
 use parking_lot::Mutex;
 
+use crate::support::executors::block_on;
 use crate::support::repeats;
 
 /// A round that makes no step for this long hangs.
@@ -77,6 +79,8 @@ struct Ends {
     shared: SharedSender<Message>,
     /// Brings new inputs to the merge.
     inputs: SharedSender<Receiver<Message>>,
+    feed: SharedBroadcaster<Message>,
+    state: SharedPublisher<u64>,
 }
 
 impl World {
@@ -158,7 +162,12 @@ fn round(seed: u64) {
     desk.behind(std::slice::from_ref(&world.audited)).unwrap();
     world.workers.join(&world.addresses[2]).unwrap();
     let (inputs, new_inputs) = world.engine.channel();
-    let ends = Ends { shared: keepers[1].clone().into_shared(), inputs: inputs.into_shared() };
+    let ends = Ends {
+        shared: keepers[1].clone().into_shared(),
+        inputs: inputs.into_shared(),
+        feed: world.quotes.broadcaster().into_shared(),
+        state: world.state.shared_publisher(0).unwrap(),
+    };
 
     let (done, has_ended) = channel();
     let mut threads = Vec::new();
@@ -206,7 +215,7 @@ fn round(seed: u64) {
     }
     threads.into_iter().for_each(|thread| thread.join().unwrap());
     world.check();
-    let report = world.engine.close(Duration::ZERO);
+    let report = block_on(world.engine.close_async(Duration::ZERO));
     assert!(report.is_clean(), "{report}, with seed {seed}");
 }
 

@@ -3,6 +3,7 @@
 mod foreign;
 mod memory;
 mod pacing;
+mod permits;
 mod storm;
 
 use std::pin::Pin;

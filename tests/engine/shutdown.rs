@@ -6,6 +6,7 @@ mod jobs;
 mod pipelines;
 mod quiet;
 mod storm;
+mod tasks;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

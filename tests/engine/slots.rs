@@ -2,6 +2,7 @@
 
 mod changes;
 mod cuts;
+mod shared;
 mod takeover;
 
 use std::sync::Arc;

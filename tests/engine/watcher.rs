@@ -87,6 +87,18 @@ fn beside_traffic_no_sender_claims_numbers_for_a_waiter() {
     }
 }
 
+/// Unlike a thread that watches, this waiter is in the list of the clock all the time.
+#[test]
+fn senders_claim_numbers_for_a_waiter_only_without_a_watcher() {
+    let engine = Engine::new();
+    let (mut traffic, mut reached) = (Traffic::new(&engine), pin!(engine.clock().reached(FAR)));
+    parts::while_watching(&engine, || {
+        poll_until_asleep(&mut reached, &counter().0);
+        assert_eq!(traffic.run(), 0);
+    });
+    assert!(traffic.run() > 0);
+}
+
 #[test]
 fn a_watch_ends_in_a_quiet_engine_and_the_flags_take_over() {
     for wait in WAITS {

@@ -60,6 +60,12 @@ pub(crate) const CALLS: &[Named] = &[
     ("SharedSender::send_async at a full lane", |ends| {
         of_sender(filled(ends.tx).into_shared(), |tx| poll_once(tx.send_async(OWN)))
     }),
+    ("SharedSender::reserve", |ends| {
+        of_sender(ends.tx.into_shared(), |tx| tx.reserve().map(|permit| permit.send(OWN)))
+    }),
+    ("SharedSender::send_batch", |ends| {
+        of_sender(ends.tx.into_shared(), |tx| tx.send_batch([OWN, OWN]).is_ok())
+    }),
     ("clone and drop", |ends| of_sender(ends.tx, |tx| tx.clone())),
     ("drop", |ends| of_sender(Some(with_message(ends.tx)), Option::take)),
     ("stats", |ends| beside_message(ends, |ends| ends.engine.stats())),

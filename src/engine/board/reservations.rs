@@ -135,8 +135,8 @@ pub(crate) fn settle_all(
 ) {
     let mut is_any_open = false;
     for listed in taken.iter_mut().map(|node| &mut node.value) {
+        listed.reservation.numbers.cancel();
         if look_up(listed, clock) {
-            listed.reservation.numbers.cancel();
             is_any_open = true;
         }
     }

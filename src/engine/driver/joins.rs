@@ -25,7 +25,7 @@ impl Shard {
     pub(crate) fn submit_join(&self, change: Change, to: &Inbox) -> bool {
         let topology = self.lock_topology();
         // The list's lock decides: a source joins before the engine closes, or is refused.
-        if self.global.is_closing() || !to.add_source() {
+        if self.global.is_closing() || !to.add_own_source() {
             return false;
         }
         self.request_pass_for_changes(topology.push(change));
@@ -43,10 +43,10 @@ impl Shard {
     /// Counts a lane with a bell as a source of its receiver. False if the receiver has closed, or the engine is
     /// closing or poisoned.
     ///
-    /// The lane is in the receiver's table. So the thread that closes the engine finds it there, or this call finds the
-    /// engine closing.
+    /// The caller holds the receiver's table, and adds the lane to it. So a thread that closes the engine or the
+    /// receiver finds the lane there, or this call refuses it.
     pub(crate) fn admit_sender(&self, to: &Inbox) -> bool {
-        !self.global.is_closing() && self.engine.shutdown.get().is_none() && to.add_source()
+        !self.global.is_closing() && self.engine.shutdown.get().is_none() && to.add_own_source()
     }
 
     /// Posts the join of a lane with a bell, unless that has happened. Closes the lane if the engine has ended.
@@ -67,10 +67,23 @@ impl Shard {
         state.set_joined();
     }
 
+    /// Posts the join of a lane for its receiver, unless the sender has joined, or was dropped.
+    pub(crate) fn post_join_for_receiver(&self, lane: Arc<dyn AnyLane>) {
+        if lane.state().is_unjoined() && lane.state().claim_unjoined() {
+            self.post_join(lane);
+        }
+    }
+
+    /// Has the inbox closed, since its receiver has ended the last source itself.
+    pub(crate) fn post_close(&self, inbox: &Arc<Inbox>) {
+        self.post(Post::Close { inbox: inbox.clone() });
+        self.request_pass();
+    }
+
     /// Tells the dispatcher and the receiver that a lane with a bell has ended.
     pub(crate) fn post_end(&self, lane: &Arc<LaneState>, inbox: &Arc<Inbox>) {
         let is_last = lane.stop_counting() && inbox.sources.end();
-        let is_joined = !lane.is_unjoined();
+        let is_joined = !(lane.is_unjoined() && lane.claim_unjoined());
         if is_joined {
             self.post(Post::End { lane: lane.clone() });
         } else {

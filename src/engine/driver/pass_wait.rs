@@ -23,6 +23,10 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, back_off, pause};
 
+/// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
+/// belongs to an engine that only its program drives.
+pub(crate) const PASSES_MAX: usize = 8;
+
 /// The callers that wait for a pass.
 #[derive(Default)]
 pub(super) struct PassTickets {
@@ -126,6 +130,16 @@ impl Shard {
         }
         if is_needed() {
             self.complete_pass();
+        }
+    }
+
+    /// Runs passes as a `try_` method does, until `is_done`, but no more than [`PASSES_MAX`].
+    pub(crate) fn pass_until(&self, is_done: impl Fn() -> bool) {
+        for _ in 0..PASSES_MAX {
+            self.pass_for_try(|| true);
+            if is_done() {
+                break;
+            }
         }
     }
 

@@ -7,7 +7,7 @@
 pub enum AnswerError {
     /// The [`Reply`](crate::Reply) was dropped without an answer, perhaps with a request that was never received.
     Dropped,
-    /// The engine was closed, or a pass has panicked, before an answer had its number.
+    /// The engine or the [`Answer`](crate::Answer::close) was closed, or a pass has panicked, before there was a value.
     Closed,
     /// The answer was taken before. There is only one.
     Taken,
@@ -22,7 +22,7 @@ pub enum TryAnswerError {
     Empty,
     /// The [`Reply`](crate::Reply) was dropped without an answer, perhaps with a request that was never received.
     Dropped,
-    /// The engine was closed, or a pass has panicked, before an answer had its number.
+    /// The engine or the [`Answer`](crate::Answer::close) was closed, or a pass has panicked, before there was a value.
     Closed,
     /// The answer was taken before. There is only one.
     Taken,
@@ -37,7 +37,7 @@ pub enum AnswerTimeoutError {
     Timeout,
     /// The [`Reply`](crate::Reply) was dropped without an answer, perhaps with a request that was never received.
     Dropped,
-    /// The engine was closed, or a pass has panicked, before an answer had its number.
+    /// The engine or the [`Answer`](crate::Answer::close) was closed, or a pass has panicked, before there was a value.
     Closed,
     /// The answer was taken before. There is only one.
     Taken,
@@ -80,19 +80,19 @@ impl From<AnswerError> for AnswerTimeoutError {
 impl_error! {
     AnswerError {
         Self::Dropped => "no answer: the reply was dropped",
-        Self::Closed => "no answer: the engine is closed",
+        Self::Closed => "no answer: the engine or the question is closed",
         Self::Taken => "no answer: it was taken before",
     }
     TryAnswerError {
         Self::Empty => "no answer: there is none yet",
         Self::Dropped => "no answer: the reply was dropped",
-        Self::Closed => "no answer: the engine is closed",
+        Self::Closed => "no answer: the engine or the question is closed",
         Self::Taken => "no answer: it was taken before",
     }
     AnswerTimeoutError {
         Self::Timeout => "no answer: there was none in time",
         Self::Dropped => "no answer: the reply was dropped",
-        Self::Closed => "no answer: the engine is closed",
+        Self::Closed => "no answer: the engine or the question is closed",
         Self::Taken => "no answer: it was taken before",
     }
 }

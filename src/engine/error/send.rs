@@ -9,7 +9,8 @@ use std::fmt;
 #[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Reason {
-    /// The receiver was dropped, or the engine is closed: [`Engine::is_closed`](crate::Engine::is_closed) tells.
+    /// The receiver was dropped or closed, or the engine is closed.
+    /// [`Engine::is_closed`](crate::Engine::is_closed) tells which.
     Closed,
     /// The sender was ended by [`Marker::fence`](crate::Marker::fence).
     Fenced,
@@ -20,6 +21,8 @@ pub enum Reason {
     NoMember,
     /// The outbox has as many targets as it can have.
     TooMany,
+    /// The call asks for more slots than the lane has.
+    AboveCapacity,
 }
 
 impl_error! {
@@ -29,6 +32,7 @@ impl_error! {
         Self::UnknownTarget => "the target is not one of this outbox",
         Self::NoMember => "the group has no member",
         Self::TooMany => "the outbox has too many targets",
+        Self::AboveCapacity => "the lane does not have so many slots",
     }
 }
 
@@ -72,7 +76,7 @@ impl<T> Error for SendError<T> {}
 pub enum TrySendError<T> {
     /// The lane is full now.
     Full(T),
-    /// The receiver was dropped, or the engine is closed.
+    /// The receiver was dropped or closed, or the engine is closed.
     Closed(T),
     /// The sender was ended by [`Marker::fence`](crate::Marker::fence).
     Fenced(T),
@@ -82,6 +86,8 @@ pub enum TrySendError<T> {
     NoMember(T),
     /// The outbox has as many targets as it can have.
     TooMany(T),
+    /// The call asks for more slots than the lane has.
+    AboveCapacity(T),
 }
 
 impl<T> TrySendError<T> {
@@ -94,6 +100,15 @@ impl<T> TrySendError<T> {
             Self::UnknownTarget(_) => Some(Reason::UnknownTarget),
             Self::NoMember(_) => Some(Reason::NoMember),
             Self::TooMany(_) => Some(Reason::TooMany),
+            Self::AboveCapacity(_) => Some(Reason::AboveCapacity),
+        }
+    }
+
+    /// Returns the same error with another value.
+    pub(crate) fn with_value<U>(self, value: U) -> TrySendError<U> {
+        match self.reason() {
+            Some(reason) => SendError { value, reason }.into(),
+            None => TrySendError::Full(value),
         }
     }
 
@@ -105,7 +120,8 @@ impl<T> TrySendError<T> {
             | Self::Fenced(value)
             | Self::UnknownTarget(value)
             | Self::NoMember(value)
-            | Self::TooMany(value) => value,
+            | Self::TooMany(value)
+            | Self::AboveCapacity(value) => value,
         }
     }
 
@@ -114,7 +130,7 @@ impl<T> TrySendError<T> {
         matches!(self, Self::Full(_))
     }
 
-    /// Returns whether the receiver was dropped, or the engine is closed.
+    /// Returns whether the receiver was dropped or closed, or the engine is closed.
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Closed(_))
     }
@@ -128,6 +144,7 @@ impl<T> From<SendError<T>> for TrySendError<T> {
             Reason::UnknownTarget => Self::UnknownTarget(error.value),
             Reason::NoMember => Self::NoMember(error.value),
             Reason::TooMany => Self::TooMany(error.value),
+            Reason::AboveCapacity => Self::AboveCapacity(error.value),
         }
     }
 }
@@ -141,6 +158,7 @@ impl<T> fmt::Debug for TrySendError<T> {
             Self::UnknownTarget(_) => "UnknownTarget(..)",
             Self::NoMember(_) => "NoMember(..)",
             Self::TooMany(_) => "TooMany(..)",
+            Self::AboveCapacity(_) => "AboveCapacity(..)",
         })
     }
 }
@@ -161,7 +179,7 @@ impl<T> Error for TrySendError<T> {}
 pub enum SendTimeoutError<T> {
     /// The lane was full until the time was up.
     Timeout(T),
-    /// The receiver was dropped, or the engine is closed.
+    /// The receiver was dropped or closed, or the engine is closed.
     Closed(T),
     /// The sender was ended by [`Marker::fence`](crate::Marker::fence).
     Fenced(T),
@@ -180,7 +198,7 @@ impl<T> SendTimeoutError<T> {
         matches!(self, Self::Timeout(_))
     }
 
-    /// Returns whether the receiver was dropped, or the engine is closed.
+    /// Returns whether the receiver was dropped or closed, or the engine is closed.
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Closed(_))
     }

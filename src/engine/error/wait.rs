@@ -1,7 +1,8 @@
-//! Errors of waits for a sequence number, a mark or a state.
+//! Errors of waits for a sequence number, a progress, a mark or a state.
 
 #[cfg(feature = "serde")]
 use super::serialize::{Closed, serialize_as_closed};
+use crate::engine::clock::Seq;
 
 /// The wait can never succeed.
 ///
@@ -35,7 +36,64 @@ impl WaitTimeoutError {
     }
 }
 
+/// Why a receiver will never have handled everything up to a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
+#[non_exhaustive]
+pub enum HandledError {
+    /// The receiver was dropped, or its stage has ended early, before it had handled so much.
+    Ended {
+        /// How far it had come.
+        handled: Seq,
+    },
+    /// The engine was closed.
+    Closed,
+}
+
+/// Why a receiver has not handled everything up to a number in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
+#[non_exhaustive]
+pub enum HandledTimeoutError {
+    /// The time was up.
+    Timeout,
+    /// The receiver was dropped, or its stage has ended early, before it had handled so much.
+    Ended {
+        /// How far it had come.
+        handled: Seq,
+    },
+    /// The engine was closed.
+    Closed,
+}
+
+impl HandledTimeoutError {
+    /// Returns whether the time was up.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Self::Timeout)
+    }
+}
+
+impl From<HandledError> for HandledTimeoutError {
+    fn from(error: HandledError) -> Self {
+        match error {
+            HandledError::Ended { handled } => Self::Ended { handled },
+            HandledError::Closed => Self::Closed,
+        }
+    }
+}
+
 impl_error! {
+    HandledError {
+        Self::Ended { handled } => format_args!("not handled: the receiver has ended at {handled}"),
+        Self::Closed => "not handled: the engine is closed",
+    }
+    HandledTimeoutError {
+        Self::Timeout => "not handled: the time is up",
+        Self::Ended { handled } => HandledError::Ended { handled: *handled },
+        Self::Closed => HandledError::Closed,
+    }
     WaitError { Self => "waiting failed: closed" }
     WaitTimeoutError {
         Self::Timeout => "waiting failed: it has not come in time",

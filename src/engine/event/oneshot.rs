@@ -4,7 +4,7 @@
 //!            ┌─ send ──▶ NUMBERED ─┐
 //!   OPEN ────┼─ send ──▶ MARKED ───┴─ value taken ──▶ FINISHED
 //!            ├─ reply dropped ──▶ UNANSWERED             ▲
-//!            └─ answer dropped ──────────────────────────┘
+//!            └─ answer dropped or closed ────────────────┘
 //! ```
 //!
 //! **Numbered.** The replying thread claims the number and stores the value under one lock. So the number is higher
@@ -52,7 +52,7 @@ enum State<R> {
     Marked(Arc<Mark>, R),
     /// The reply was dropped.
     Unanswered,
-    /// The value was taken or went back to the sender, or the answer was dropped.
+    /// The value was taken or went back to the sender, or the answer was dropped or closed.
     Finished,
 }
 
@@ -118,7 +118,7 @@ impl<R> OneShot<R> {
     }
 
     #[inline]
-    fn wake_asker(&self) {
+    pub(super) fn wake_asker(&self) {
         self.asker.take().into_iter().for_each(wake_task);
     }
 
@@ -185,6 +185,16 @@ impl<R> OneShot<R> {
             State::Marked(_, value) => Some(value),
             _ => None,
         }
+    }
+
+    /// Refuses a value that was not sent yet.
+    pub(super) fn close(&self) {
+        let mut inner = self.inner.lock();
+        let State::Open = inner.state else { return };
+        inner.state = State::Finished;
+        let replier = inner.replier.take();
+        drop(inner);
+        replier.into_iter().for_each(wake_task);
     }
 
     /// Notes that the answer was dropped, and drops a value that was not taken.

@@ -142,7 +142,7 @@ impl<R> Reply<R> {
     ///
     /// # Errors
     ///
-    /// If the [`Answer`] was dropped, or the engine is closed. The error returns the value.
+    /// If the [`Answer`] was dropped or closed, or the engine is closed. The error returns the value.
     ///
     /// The engine can also be closed after this call, before the answer has its number. Then the [`Answer`] returns an
     /// error, and the value is dropped with it.
@@ -172,7 +172,7 @@ impl<R> Reply<R> {
     ///
     /// # Errors
     ///
-    /// If the [`Answer`] was dropped, or the engine is closed. The error returns the value.
+    /// If the [`Answer`] was dropped or closed, or the engine is closed. The error returns the value.
     ///
     /// The engine can also be closed after this call, before the answer has its number. Then the ticket and the
     /// [`Answer`] return an error, and the value is dropped with the `Answer`.
@@ -182,13 +182,13 @@ impl<R> Reply<R> {
         Ok(Ticket::new(self.oneshot.shard.clone(), mark))
     }
 
-    /// Returns whether `send` would fail: the [`Answer`] was dropped, or the engine is closed. True is final.
+    /// Returns whether `send` would fail: the [`Answer`] was dropped or closed, or the engine is closed. True is final.
     pub fn is_closed(&self) -> bool {
         self.oneshot.shard.is_poisoned() || self.oneshot.has_no_answer()
     }
 
-    /// Waits as a task until nothing waits for the answer any more: the [`Answer`] was dropped, or the engine is
-    /// closed.
+    /// Waits as a task until nothing waits for the answer any more: the [`Answer`] was dropped or closed, or the
+    /// engine is closed.
     ///
     /// So a service can stop work that has become useless:
     ///
@@ -285,6 +285,24 @@ impl<R> Answer<R> {
             }
         };
         Ok(self.finish(outcome)?)
+    }
+
+    /// Refuses a reply that was not sent yet. One that was sent can still be taken.
+    ///
+    /// So a caller that gives up loses no value: the [`Reply`] keeps it, or this `Answer` has it. Without a value, each
+    /// later wait returns [`Closed`](AnswerError::Closed) at once.
+    ///
+    /// ```
+    /// let (reply, mut answer) = mainspring::Engine::new().reply();
+    /// answer.close();
+    /// assert_eq!(reply.send("too late").unwrap_err().value, "too late");
+    /// assert!(answer.try_take().is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn close(&self) {
+        self.oneshot.close();
+        // A task that has polled the answer polls again.
+        self.oneshot.wake_asker();
     }
 
     /// Drops the answer. `witness` is dropped, or woken, when the [`Reply`] has been sent or dropped, too.

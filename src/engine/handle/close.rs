@@ -31,16 +31,19 @@
 
 use std::collections::HashSet;
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use crate::engine::board::ReceiverStats;
 use crate::engine::clock::Seq;
-use crate::engine::driver::{CloseAttempt, Condition, Shard, WaitFor};
+use crate::engine::driver::{CloseAttempt, Condition, Shard, TaskWait, WaitFor};
 use crate::engine::lane::LaneState;
 use crate::engine::stats::Stats;
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker, WaiterId};
-use crate::sync::{Arc, back_off};
+use crate::sync::{Arc, CLOSE_POLL_INTERVAL, Sleep, back_off};
 
 /// A report on a closed engine: what was not received, and why. Returned by [`Engine::close`](crate::Engine::close).
 ///
@@ -158,40 +161,90 @@ pub(super) enum StopSenders {
     WhenQuiet,
 }
 
-/// Closes the engine: see [`Engine::close`](crate::Engine::close).
-pub(super) fn close(shard: &Shard, within: Duration, stop: StopSenders) -> Closing {
-    let (deadline, before) = (Deadline::after(within), shard.discarding());
-    if stop == StopSenders::AtOnce {
-        stop_senders(shard);
+/// A close that has begun: see [`Engine::close`](crate::Engine::close).
+pub(super) struct Close<'a> {
+    shard: &'a Arc<Shard>,
+    deadline: Option<Deadline>,
+    /// How many messages were discarded before.
+    before: u64,
+}
+
+impl<'a> Close<'a> {
+    pub(super) fn begin(shard: &'a Arc<Shard>, within: Duration, stop: StopSenders) -> Self {
+        let close = Self { shard, deadline: Deadline::after(within), before: shard.discarding() };
+        if stop == StopSenders::AtOnce {
+            stop_senders(shard);
+        }
+        close
     }
-    let report = |clock, left| {
-        let total = shard.discarding();
-        // The total can be lower than before, when a receiver has finished leaving: see `Closing::discarded`.
-        let discarded_before = total.min(before);
-        Closing { clock, left, discarded: total - discarded_before, discarded_before }
-    };
-    let report_on = |stats: &Stats| report(stats.clock, left_in(shard, stats));
-    let closing = loop {
-        drain(shard, deadline);
+
+    pub(super) fn wait(self) -> Closing {
+        let mut drained = self.drained();
+        loop {
+            if self.shard.park_once(&mut drained, self.deadline)
+                && let Some(closing) = self.try_finish()
+            {
+                return closing;
+            }
+        }
+    }
+
+    pub(super) async fn wait_async(self) -> Closing {
+        loop {
+            let (mut drained, mut task_wait) = (self.drained(), TaskWait::default());
+            let mut interval = Sleep::after(CLOSE_POLL_INTERVAL.unwrap_or(Duration::MAX));
+            let is_drained =
+                poll_fn(|cx| match self.shard.poll(&mut drained, &mut task_wait, cx) {
+                    Poll::Ready(_) => Poll::Ready(true),
+                    Poll::Pending => Pin::new(&mut interval).poll(cx).map(|()| false),
+                });
+            if is_drained.await
+                && let Some(closing) = self.try_finish()
+            {
+                return closing;
+            }
+        }
+    }
+
+    fn drained(&self) -> Drained<'a> {
+        Drained { shard: self.shard, deadline: self.deadline, id: None }
+    }
+
+    /// Closes everything after a drain. None if another message has come meanwhile.
+    fn try_finish(&self) -> Option<Closing> {
+        let Self { shard, deadline, .. } = *self;
         if deadline.is_some_and(Deadline::has_passed) {
             stop_senders(shard);
         }
+        let report_on = |stats: &Stats| self.report(stats.clock, left_in(shard, stats));
         let closed = shard.try_close(
             || drain_end(shard, deadline),
             |end| match end {
                 // No statistics: they would include messages that are returning to their senders.
-                DrainEnd::AllReceived => report(Seq::new(shard.clock().now()), Vec::new()),
+                DrainEnd::AllReceived => self.report(Seq::new(shard.clock().now()), Vec::new()),
                 DrainEnd::Timeout => report_on(&Stats::without_dispatcher(shard)),
             },
         );
-        match closed {
-            CloseAttempt::Closed(closing) => break closing,
-            CloseAttempt::NotDrained => {}
-            CloseAttempt::AlreadyClosed => break report_on(&Stats::of(shard)),
-        }
-    };
-    trace::closed(closing.clock, closing.left.len(), closing.discarded, closing.discarded_before);
-    closing
+        let closing = match closed {
+            CloseAttempt::Closed(closing) => closing,
+            CloseAttempt::NotDrained => return None,
+            CloseAttempt::AlreadyClosed => report_on(&Stats::of(shard)),
+        };
+        trace::closed(
+            closing.clock,
+            closing.left.len(),
+            closing.discarded,
+            closing.discarded_before,
+        );
+        Some(closing)
+    }
+
+    fn report(&self, clock: Seq, left: Vec<Left>) -> Closing {
+        let total = self.shard.discarding();
+        // The total can be lower than before, when a receiver has finished leaving: see `Closing::discarded`.
+        let discarded_before = total.min(self.before);
+        Closing { clock, left, discarded: total - discarded_before, discarded_before }
+    }
 }
 
 /// Why the drain has ended.
@@ -212,8 +265,13 @@ fn drain_end(shard: &Shard, deadline: Option<Deadline>) -> Option<DrainEnd> {
 fn stop_senders(shard: &Shard) {
     shard.global.start_closing();
     for receiver in shard.engine.receivers.all() {
-        // The shards know only the lanes that have joined. The sender of another one is not parked: its lane is empty.
-        receiver.for_lanes_with_bell(&LaneState::begin_closing);
+        // The shards know only the lanes that have joined. The sender of another one can wait until it is closed.
+        receiver.for_lanes_with_bell(&|lane| {
+            lane.begin_closing();
+            if lane.is_unjoined() {
+                lane.parker().wake();
+            }
+        });
     }
     // A shard that is added after this finds the flag, through the lock of the list.
     shard.shards().iter().for_each(|shard| stop_senders_of(shard));
@@ -249,12 +307,6 @@ fn parker_of(lane: &LaneState) -> Arc<Parker> {
     lane.parker().clone()
 }
 
-/// Runs passes until everything is received, the time is up, or the engine is closed.
-fn drain(shard: &Shard, deadline: Option<Deadline>) {
-    let mut drained = Drained { shard, deadline, id: None };
-    while !shard.park_once(&mut drained, deadline) {}
-}
-
 /// The drain has ended. Receivers publish their heads, and wake the waiters of the drain when they park or leave.
 struct Drained<'a> {
     shard: &'a Shard,
@@ -274,6 +326,7 @@ impl Condition for Drained<'_> {
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        self.withdraw();
         self.id = Some(self.shard.engine.drain_waiters.add(parker, 0));
         // Receivers pass only a light barrier.
         true
@@ -281,6 +334,12 @@ impl Condition for Drained<'_> {
 
     fn withdraw(&mut self) {
         self.id.take().into_iter().for_each(|id| self.shard.engine.drain_waiters.remove(id));
+    }
+}
+
+impl Drop for Drained<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
     }
 }
 

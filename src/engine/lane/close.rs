@@ -16,7 +16,9 @@
 //! A receiver that leaves after `REVOKED` does not touch the messages beyond the end (`TAKEN_BACK`). If it has left
 //! before, the rules of [`drain`](mod@super::drain) hold.
 
-use super::flags::{CLOSED, CLOSING, POISONED, RECEIVER_GONE, REVOKED, SUSPENDED, TAKEN_BACK};
+use super::flags::{
+    CLOSED, CLOSING, POISONED, RECEIVER_GONE, REFUSED, REVOKED, SUSPENDED, TAKEN_BACK,
+};
 use super::state::LaneState;
 use crate::sync::{Ordering::Relaxed, back_off};
 
@@ -33,6 +35,12 @@ impl LaneState {
     pub(crate) fn is_revoked(&self) -> bool {
         // Relaxed: a hint. `revoked_at` reads again.
         self.sender.flags.load(Relaxed) & REVOKED != 0
+    }
+
+    /// Whether the receiver has closed itself.
+    pub(crate) fn is_refused(&self) -> bool {
+        // Relaxed: the flag is set before `REVOKED`, in the same word.
+        self.sender.flags.load(Relaxed) & REFUSED != 0
     }
 
     /// Returns the position at which the sender was revoked, if it was.
@@ -111,6 +119,12 @@ impl LaneState {
     pub(crate) fn begin_closing(&self) {
         // Relaxed: the wake-up releases it.
         self.sender.flags.fetch_or(CLOSING, Relaxed);
+    }
+
+    /// Notes that the receiver closes itself. The caller has to wake the sender.
+    pub(crate) fn refuse(&self) {
+        // Relaxed: the wake-up releases it.
+        self.sender.flags.fetch_or(CLOSING | REFUSED, Relaxed);
     }
 
     /// Suspends the sender: what it publishes from now on does not count before a decision. A heavy barrier has to

@@ -15,8 +15,9 @@
 //! | `SUSPENDED` | a pass that revokes; a caller that closes | the same | waits until the flag is cleared |
 //! | `REVOKED` | a pass that has revoked the sender | – | takes back what is beyond its end, closes |
 //! | `TAKEN_BACK` | the sender; a receiver that leaves after `REVOKED` | – | – |
-//! | `CLOSING` | a caller that closes the engine | – | closes; what was published is sent |
-//! | `CLOSED` | the same, with `POISONED` | – | takes back what has no number, closes |
+//! | `CLOSING` | a caller that closes the engine, or the receiver | – | closes; what was published is sent |
+//! | `REFUSED` | a receiver that closes, with `CLOSING` | – | says that it is closed, not fenced |
+//! | `CLOSED` | a caller that closes the engine, with `POISONED` | – | takes back what has no number, closes |
 //! | `POISONED` | a pass that has panicked; a closed engine | – | closes |
 //!
 //! **Only a pass clears `NEEDS_PASS`.** It does so when it assigns sequence numbers to messages of the lane, before it
@@ -49,13 +50,15 @@ pub(super) const DRAINED: u32 = 1 << 3;
 pub(super) const KEEP_LAST: u32 = 1 << 4;
 /// No pass runs any more: one has panicked, or the engine is closed.
 pub(crate) const POISONED: u32 = 1 << 5;
-/// The engine is being closed: what was published is sent, and nothing more.
+/// The engine or the receiver is being closed: what was published is sent, and nothing more.
 pub(crate) const CLOSING: u32 = 1 << 6;
 /// With `POISONED`: the engine was closed, and not by a panic. Messages without a sequence number are their sender's.
 pub(crate) const CLOSED: u32 = 1 << 7;
 /// It is being decided whether the last publication counts. With `CLOSING`, by a caller that closes the engine and
 /// checks whether all messages were received. Without it, by a pass that revokes the sender.
 pub(crate) const SUSPENDED: u32 = 1 << 8;
+/// The receiver has closed itself. So `REVOKED` stands for no fence of the program.
+pub(super) const REFUSED: u32 = 1 << 9;
 /// The sender was ended from outside, at a position.
 pub(crate) const REVOKED: u32 = 1 << 10;
 /// What lies beyond the end of a revoked sender is the sender's, also if the receiver leaves.

@@ -101,7 +101,7 @@ impl<T> Producer<T> {
     #[inline(always)]
     pub(crate) fn fill(&mut self, values: &mut impl Iterator<Item = T>, max: u64) -> bool {
         // The iterator may have ended, so no subscriber has to skip yet.
-        if self.tail >= self.limit && !self.prepare_and_read_head() {
+        if self.tail >= self.limit && !self.prepare_and_read_head(None) {
             return false;
         }
         let end = self.limit.min(self.tail.saturating_add(max));
@@ -133,10 +133,20 @@ impl<T> Producer<T> {
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
         if self.limit == 0 || self.cursors.is_some() {
-            return self.prepare_and_read_head()
-                || self.skip_older_half() && self.prepare_and_read_head();
+            return self.prepare_and_read_head(None)
+                || self.skip_older_half() && self.prepare_and_read_head(None);
         }
         self.read_head()
+    }
+
+    /// [Reads](Self::find_free_slot) how far the receivers have come, for a caller that holds a lock. The messages that
+    /// all subscribers have passed go to `old`, since their destructors are user code.
+    pub(crate) fn find_free_slot_locked(&mut self, old: &mut Vec<T>) {
+        if self.cursors.is_none() {
+            self.find_free_slot();
+        } else if !self.prepare_and_read_head(Some(old)) && self.skip_older_half() {
+            self.prepare_and_read_head(Some(old));
+        }
     }
 
     #[inline(always)]
@@ -149,7 +159,7 @@ impl<T> Producer<T> {
     /// Allocates the slots before the first message, and reclaims those that all subscribers have passed. A closed
     /// producer comes here, too: its limit is 0.
     #[inline(never)]
-    fn prepare_and_read_head(&mut self) -> bool {
+    fn prepare_and_read_head(&mut self, old: Option<&mut Vec<T>>) -> bool {
         if self.is_closed {
             return false;
         }
@@ -157,7 +167,7 @@ impl<T> Producer<T> {
             self.allocate();
             self.lane.find_slots();
         }
-        self.reclaim();
+        self.reclaim(old);
         self.read_head()
     }
 
@@ -233,8 +243,8 @@ impl<T> Producer<T> {
         });
     }
 
-    /// Drops the messages that every subscriber has passed, in the lane of a broadcaster.
-    pub(crate) fn reclaim(&mut self) {
+    /// Drops the messages that every subscriber has passed, in the lane of a broadcaster. With `old`, moves them there.
+    pub(crate) fn reclaim(&mut self, old: Option<&mut Vec<T>>) {
         let (Some(subscribers), Some(cursors)) = (&self.lane.subscribers, &mut self.cursors) else {
             return;
         };
@@ -248,11 +258,13 @@ impl<T> Producer<T> {
         if !needs_drop::<T>() {
             return;
         }
+        // SAFETY: the slot holds a message (I1) that has its sequence number, and that every subscriber has passed or
+        // will never read (I4). So it belongs to the only producer. The head has just been moved past it.
+        let messages = (head..free).map(|position| unsafe { self.lane.read_exclusive(position) });
         let mut panic = None;
-        for position in head..free {
-            // SAFETY: the slot holds a message (I1) that has its sequence number, and that every subscriber has passed
-            // or will never read (I4). So it belongs to the only producer. The head has just been moved past it.
-            drop_catching(unsafe { self.lane.read_exclusive(position) }, &mut panic);
+        match old {
+            Some(old) => old.extend(messages),
+            None => messages.for_each(|message| drop_catching(message, &mut panic)),
         }
         resume_panic(panic);
     }

@@ -24,7 +24,8 @@ use crate::sync::Arc;
 
 /// Sends each message to all members of a [`Group`], with one sequence number.
 ///
-/// A clone sends to the same group, on a lane of its own.
+/// A clone sends to the same group, on a lane of its own. To send from several threads through one lane, use a
+/// [`SharedBroadcaster`](crate::SharedBroadcaster).
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -65,7 +66,7 @@ use crate::sync::Arc;
 /// is dropped. The broadcaster remains usable.
 pub struct Broadcaster<T: Send + 'static> {
     pub(crate) writer: Writer<T>,
-    group: Group<T>,
+    pub(super) group: Group<T>,
 }
 
 /// The member of a group that has received least from a broadcaster.
@@ -78,11 +79,19 @@ pub struct Slowest<T> {
     pub behind: u64,
 }
 
+impl<T: Send + 'static> Slowest<T> {
+    pub(super) fn of(Writer { producer, .. }: &Writer<T>, group: &Group<T>) -> Option<Self> {
+        let (cursor, head) = producer.slowest()?;
+        let member = Address::new(group.shard(), &group.state.member_of(&cursor)?);
+        Some(Self { member, behind: producer.tail().saturating_sub(head) })
+    }
+}
+
 impl<T: Send + 'static> Group<T> {
     /// Creates a broadcaster, which sends to all members.
     ///
     /// Keep it for as long as the group is used: a member closes for good when its last source is dropped. Each
-    /// broadcaster has a lane of its own, so short-lived tasks share one behind a mutex.
+    /// broadcaster has a lane of its own, so short-lived tasks [share one](Broadcaster::into_shared).
     pub fn broadcaster(&self) -> Broadcaster<T>
     where
         T: Clone + Sync,
@@ -378,9 +387,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     /// A member that is [behind](Slowest::behind) by 0 messages is not slow. Messages of clones do not count. So when
     /// [`send_timeout`](Self::send_timeout) has run out of time, ask the broadcaster that was sending.
     pub fn slowest(&self) -> Option<Slowest<T>> {
-        let (cursor, head) = self.writer.producer.slowest()?;
-        let member = Address::new(self.group.shard(), &self.group.state.member_of(&cursor)?);
-        Some(Slowest { member, behind: self.writer.producer.tail().saturating_sub(head) })
+        Slowest::of(&self.writer, &self.group)
     }
 
     /// Drops the messages that all members have read.
@@ -392,7 +399,7 @@ impl<T: Send + 'static> Broadcaster<T> {
     ///
     /// If the destructor of a message panics.
     pub fn reclaim(&mut self) {
-        self.writer.producer.reclaim();
+        self.writer.producer.reclaim(None);
     }
 
     /// Returns the group.

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use super::members::{GroupState, MemberOptions, Selectable};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::receive::{Address, Receiver, ReceiverSpec};
+use crate::engine::receive::{Address, AnyGroup, Receiver, ReceiverSpec};
 use crate::sync::Arc;
 
 /// A set of receivers of one type, the *members*.
@@ -46,7 +46,8 @@ use crate::sync::Arc;
 ///   It can be [removed](Self::remove). A [skipping member](Self::subscribe_skipping) loses messages instead.
 ///
 /// A group is no source of its members, so it keeps none of them open. Its broadcasters are sources, and so are the
-/// outboxes to which the group was [added](crate::Outbox::add_group).
+/// outboxes to which the group was [added](crate::Outbox::add_group). A member that changes between groups can be
+/// [kept open](Receiver::keep_open).
 pub struct Group<T: Send + 'static> {
     pub(crate) state: Arc<GroupState>,
     /// The type of the members' messages.
@@ -179,8 +180,7 @@ impl<T: Send + 'static> Group<T> {
     /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
     /// that was for it alone. To rule that out, call [`Outbox::stamped`](crate::Outbox::stamped) first.
     pub fn leave(&self, member: &Address<T>) -> bool {
-        self.state.ask_owner_to_end(&member.endpoint, false)
-            || self.state.end_membership(&member.endpoint, false)
+        self.state.leave(&member.endpoint)
     }
 
     /// Ends a membership at once. The receiver loses the broadcasts that it has not read.
@@ -213,6 +213,31 @@ impl<T: Send + 'static> Group<T> {
     /// Returns whether there is no member.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Returns how many broadcasters the group has that were neither dropped nor fenced.
+    ///
+    /// The clones of a [`SharedBroadcaster`](crate::SharedBroadcaster) count as one, and outboxes do not count.
+    ///
+    /// A member that subscribes after the last broadcaster has gone waits for the next one. To end it instead, ask after
+    /// it has subscribed. If a broadcaster is left then, the member closes by itself with the last one.
+    ///
+    /// ```
+    /// let room = mainspring::Engine::new().group::<u32>();
+    /// drop(room.broadcaster());
+    /// let mut late = room.subscribe();
+    /// if room.broadcasters() == 0 {
+    ///     late.close();
+    /// }
+    /// assert_eq!(late.recv(), Err(mainspring::error::RecvError::Closed));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn broadcasters(&self) -> usize {
+        let lanes = self.state.lanes();
+        lanes
+            .iter()
+            .filter(|lane| lane.target_log().is_none() && !lane.state().is_revoked())
+            .count()
     }
 
     /// Returns the name that the group was given.

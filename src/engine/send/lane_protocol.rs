@@ -37,7 +37,11 @@ pub(crate) fn detect_close<T>(producer: &mut Producer<T>) -> bool {
 
 /// Why a closed lane accepts no value.
 pub(super) fn closed_reason<T>(producer: &Producer<T>) -> Reason {
-    if producer.is_revoked() { Reason::Fenced } else { Reason::Closed }
+    if producer.is_revoked() && !producer.state().is_refused() {
+        Reason::Fenced
+    } else {
+        Reason::Closed
+    }
 }
 
 /// Has the lane join if the publication that has found these flags was its first. Returns the flags after that.

@@ -10,14 +10,11 @@ use super::group::Group;
 use super::members::{MemberOptions, Owner, Selectable};
 use crate::engine::board::{Change, Origin, Sent};
 use crate::engine::clock::Seq;
+use crate::engine::driver::PASSES_MAX;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::AnyLane;
 use crate::engine::receive::{Address, IncomingLane, Receiver};
 use crate::sync::Arc;
-
-/// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
-/// belongs to an engine that only its program drives.
-const PASSES_MAX: usize = 8;
 
 /// Returns the broadcasts that have been sent on these lanes.
 fn sent_on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Vec<Sent> {
@@ -37,12 +34,7 @@ impl<T: Send + 'static> Group<T> {
     }
 
     fn assign(&self, sent: &[Sent]) {
-        for _ in 0..PASSES_MAX {
-            self.shard().pass_for_try(|| true);
-            if sent.iter().all(Sent::is_assigned) {
-                break;
-            }
-        }
+        self.shard().pass_until(|| sent.iter().all(Sent::is_assigned));
     }
 
     /// Creates a member. Also returns a sequence number: the member gets the later broadcasts, and no earlier one.

@@ -55,9 +55,9 @@ use crate::sync::Arc;
 ///
 /// # Closing
 ///
-/// A sender is closed when its receiver was dropped, when a [fence](crate::Marker::fence) has ended the sender, or when
-/// the engine is closed. Then every call that sends returns its value in an error, which tells the
-/// [reason](crate::Reason).
+/// A sender is closed when its receiver was dropped or [closed](crate::Receiver::close), when a
+/// [fence](crate::Marker::fence) has ended the sender, or when the engine is closed. Then every call that sends returns
+/// its value in an error, which tells the [reason](crate::Reason).
 ///
 /// Dropping a sender loses nothing: the receiver still gets everything that was sent.
 pub struct Sender<T: Send + 'static> {
@@ -128,8 +128,9 @@ impl<T: Send + 'static> Sender<T> {
     ///
     /// Wait-free while the lane has a free slot, with [these exceptions](crate::how_it_works#blocking).
     ///
-    /// Blocks the thread while the lane is full, until the receiver reads. In
-    /// a task, use [`send_async`](Self::send_async).
+    /// Blocks the thread while the lane is full, until the receiver reads. In a task, use
+    /// [`send_async`](Self::send_async). The compiler answers `send(value).await` with "remove the `.await`", and that
+    /// would block the executor.
     ///
     /// # Errors
     ///

@@ -4,12 +4,13 @@ use std::fmt;
 use std::future::poll_fn;
 use std::time::Duration;
 
-use super::SlotInner;
+use super::changed::Changed;
 use super::version::Snapshot;
+use super::{Handles, SlotInner};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{Condition, TaskWait, WaitFor};
+use crate::engine::driver::TaskWait;
 use crate::engine::error::{WaitError, WaitTimeoutError};
-use crate::engine::wait::{Deadline, Notify, Parker};
+use crate::engine::wait::Deadline;
 use crate::sync::{Arc, Ordering::Relaxed, ThreadBudget};
 
 /// Reads the newest state of a [`Slot`](crate::Slot).
@@ -79,6 +80,23 @@ impl<T: Send + Sync + 'static> Latest<T> {
     /// Returns the number of the state that this handle has read last; zero if there is none.
     pub fn seen(&self) -> Seq {
         self.current.as_ref().map_or(Seq::ZERO, Snapshot::seq)
+    }
+
+    /// Returns whether no further state can come. The final state can still be read. True is final.
+    ///
+    /// That is so if no publisher and no [`Slot`](crate::Slot) is left, or if the engine is closed.
+    ///
+    /// ```
+    /// let slot = mainspring::Engine::new().slot();
+    /// let mut latest = slot.latest();
+    /// slot.publisher().publish("final")?;
+    /// drop(slot);
+    /// assert!(latest.is_closed());
+    /// assert_eq!(latest.read().map(|state| **state), Some("final"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_closed(&self) -> bool {
+        self.has_final_state() || self.slot.shard.is_poisoned()
     }
 
     /// Waits until the clock has reached `seq`, and returns the newest state.
@@ -204,10 +222,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
 
     /// Returns whether there is a new state, or an error if there never will be one. None if the caller has to wait.
     fn check(&mut self) -> Option<Result<(), WaitError>> {
-        // In this order: once the slot is closed, the list has the last version. That waits for its number, or has it
-        // and is read below.
-        let is_closed = self.slot.is_closed();
-        let is_over = is_closed && !self.slot.versions.has_pending(self.slot.shard.clock());
+        let is_over = self.has_final_state();
         if self.refresh() {
             Some(Ok(()))
         } else if is_over {
@@ -215,6 +230,12 @@ impl<T: Send + Sync + 'static> Latest<T> {
         } else {
             None
         }
+    }
+
+    /// Whether no publisher is left, and no state waits for its number. Then the next read finds the final state.
+    fn has_final_state(&self) -> bool {
+        // In this order: once the slot is closed, the list has the last version.
+        self.slot.is_closed() && !self.slot.versions.has_pending(self.slot.shard.clock())
     }
 
     /// Reads the newest state. True if this handle has not read it before.
@@ -228,62 +249,6 @@ impl<T: Send + Sync + 'static> Latest<T> {
     }
 }
 
-impl<T, W, H> SlotInner<T, W, H> {
-    /// Waits, as a task among the waiters `changed`, until `check` has a result. Fails if the engine is closed.
-    pub(crate) async fn wait_for(
-        &self,
-        changed: &Notify,
-        check: impl FnMut() -> Option<Result<(), WaitError>>,
-    ) -> Result<(), WaitError> {
-        let (mut changed, mut task_wait) = (Changed::new(changed, check), TaskWait::default());
-        let waited = poll_fn(|cx| match changed.look() {
-            true => Ok(()).into(),
-            false => self.shard.poll(&mut changed, &mut task_wait, cx),
-        });
-        waited.await.map_err(|_| WaitError)?;
-        changed.found.unwrap_or(Err(WaitError))
-    }
-}
-
-/// A slot has changed in the way that `check` looks for.
-///
-/// The publisher, or the pass that assigns the state's number, publishes the change and wakes the slot's waiters.
-struct Changed<'a, F> {
-    waiters: &'a Notify,
-    check: F,
-    found: Option<Result<(), WaitError>>,
-    /// The parker that `waiters` may have. Dropping the condition removes it.
-    announced: Option<Arc<Parker>>,
-}
-
-impl<'a, F> Changed<'a, F> {
-    fn new(waiters: &'a Notify, check: F) -> Self {
-        Self { waiters, check, found: None, announced: None }
-    }
-}
-
-impl<F: FnMut() -> Option<Result<(), WaitError>>> Condition for Changed<'_, F> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::SlotChange
-    }
-
-    fn look(&mut self) -> bool {
-        self.found = (self.check)();
-        self.found.is_some()
-    }
-
-    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        self.waiters.add(self.announced.get_or_insert_with(|| parker.clone()));
-        false
-    }
-}
-
-impl<F> Drop for Changed<'_, F> {
-    fn drop(&mut self) {
-        self.announced.iter().for_each(|parker| self.waiters.remove(parker));
-    }
-}
-
 impl<T: Send + Sync + 'static> Clone for Latest<T> {
     fn clone(&self) -> Self {
         Self::new(self.slot.clone(), self.current.clone())
@@ -292,8 +257,11 @@ impl<T: Send + Sync + 'static> Clone for Latest<T> {
 
 impl<T: Send + Sync + 'static> Drop for Latest<T> {
     fn drop(&mut self) {
-        // Relaxed: a count.
-        self.slot.handles.readers.fetch_sub(1, Relaxed);
+        let Handles { readers, changed, .. } = &self.slot.handles;
+        // Relaxed: the lock of the waiters orders it for a publisher that waits for this.
+        if readers.fetch_sub(1, Relaxed) == 1 {
+            changed.wake();
+        }
     }
 }
 

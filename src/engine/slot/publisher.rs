@@ -1,22 +1,25 @@
 //! `Publisher`: publishes states into a slot.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::SlotInner;
+use super::changed::Changed;
 use super::publication::Publication;
 use super::version::{SeqOrMark, Version};
 use super::versions_writer::{VersionListGuard, Withdrawable};
 use crate::engine::board::Mark;
 use crate::engine::clock::{ClockCell, Seq, Withdrawal};
-use crate::engine::driver::Deferred;
+use crate::engine::driver::{Deferred, Unfinished};
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
-use crate::engine::wait::Notify;
+use crate::engine::wait::{Deadline, Notify};
 use crate::sync::{Arc, drop_catching};
 
 /// Publishes states into a [`Slot`](crate::Slot), one after the other.
 ///
-/// A slot has one publisher at a time. Creating another one fences this one.
+/// A slot has one publisher at a time. Creating another one fences this one. To publish from several threads, use a
+/// [`SharedPublisher`](crate::SharedPublisher).
 ///
 /// # Blocking
 ///
@@ -68,7 +71,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// If the destructor of an old state panics. The new state is published all the same.
     #[inline]
     pub fn publish(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, false)
+        self.publish_with(state, false, ())
     }
 
     /// Publishes a state, and replaces the previous one if that has no number yet.
@@ -93,13 +96,20 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     ///
     /// If the destructor of an old state panics. The new state is published all the same.
     pub fn conflate(&mut self, state: T) -> Result<Publication, PublishError<T>> {
-        self.publish_with(state, true)
+        self.publish_with(state, true, ())
     }
 
+    /// Publishes a state. Drops `turn` when no other call can come first any more, and before any user code runs.
     #[inline(always)]
-    fn publish_with(&self, state: T, conflates: bool) -> Result<Publication, PublishError<T>> {
+    pub(super) fn publish_with(
+        &self,
+        state: T,
+        conflates: bool,
+        turn: impl Sized,
+    ) -> Result<Publication, PublishError<T>> {
         let slot = &self.slot;
         let mut versions = slot.versions.lock();
+        drop(turn);
         if let Some(reason) = self.refusal(&mut versions) {
             drop(versions);
             return Err(PublishError { value: state, reason });
@@ -157,6 +167,65 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     /// Returns whether another publisher has taken the slot over. True is final.
     pub fn is_fenced(&self) -> bool {
         !self.is_current(&mut self.slot.versions.lock())
+    }
+
+    /// Returns whether a state would reach no reader.
+    ///
+    /// That is so if the slot has no [`Latest`](crate::Latest), if this publisher is fenced, or if the engine is closed. A
+    /// [`Slot`](crate::Slot) can create another reader at any time.
+    ///
+    /// ```
+    /// let slot = mainspring::Engine::new().slot::<u32>();
+    /// let (publisher, latest) = (slot.publisher(), slot.latest());
+    /// assert!(!publisher.is_closed());
+    /// drop(latest);
+    /// assert!(publisher.is_closed());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_closed(&self) -> bool {
+        self.readers() == 0 || self.refusal(&mut self.slot.versions.lock()).is_some()
+    }
+
+    /// Waits as a task until the publisher [is closed](Self::is_closed), so that it can stop making states.
+    ///
+    /// ```
+    /// # smol::block_on(async {
+    /// let slot = mainspring::Engine::new().slot::<u32>();
+    /// let (publisher, latest) = (slot.publisher(), slot.latest());
+    /// std::thread::spawn(move || drop(latest));
+    /// publisher.closed().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future ends the wait.
+    pub async fn closed(&self) {
+        let check = || self.is_closed().then_some(Ok(()));
+        // Fails if the engine is closed.
+        self.slot.wait_for(&self.slot.handles.changed, check).await.ok();
+    }
+
+    /// Waits until the publisher [is closed](Self::is_closed), but no longer than `timeout`. Returns whether it is.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// let slot = mainspring::Engine::new().slot::<u32>();
+    /// let (publisher, latest) = (slot.publisher(), slot.latest());
+    /// assert!(!publisher.wait_closed(Duration::from_millis(1)));
+    /// std::thread::spawn(move || drop(latest));
+    /// assert!(publisher.wait_closed(Duration::MAX));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then. In a task, use [`closed`](Self::closed).
+    pub fn wait_closed(&self, timeout: Duration) -> bool {
+        let check = || self.is_closed().then_some(Ok(()));
+        let mut closed = Changed::new(&self.slot.handles.changed, check);
+        self.slot.shard.wait(&mut closed, Deadline::after(timeout)) != Err(Unfinished::Timeout)
     }
 }
 

@@ -49,8 +49,8 @@ pub(crate) struct Version<T> {
     pub(super) value: UnsafeCell<Option<T>>,
 }
 
-// SAFETY: of a version in a list, `seq_or_mark` is only read. Its value is only read once it has a number, and accessed
-// by its one `Withdrawable` alone if it never gets a number.
+// SAFETY: of a version in a list, `seq_or_mark` is only read. So is its value, unless the version has a `Withdrawable`.
+// Then the value is read only once it has a number, and accessed by that alone if it never gets one.
 unsafe impl<T: Send + Sync> Sync for Version<T> {}
 
 impl<T> Version<T> {
@@ -193,7 +193,7 @@ impl<T> Deref for Snapshot<T> {
     #[inline]
     fn deref(&self) -> &T {
         let value = self.version().value.with(|value| {
-            // SAFETY: the value of a version that has its number is only read while there are owners.
+            // SAFETY: the version has its number, or is not withdrawable. So its value is only read while it has owners.
             unsafe { &*value }
         });
         value.as_ref().expect("a state has its value as long as it has owners")

@@ -94,6 +94,18 @@ impl<T, W> VersionListGuard<'_, T, W> {
         Withdrawable { snapshot: unsafe { Snapshot::new(place) } }
     }
 
+    /// Returns the version that was inserted last, also if it has no number yet.
+    ///
+    /// # Safety
+    ///
+    /// That version was not inserted as [withdrawable](Self::insert_withdrawable). Its number is not asked for.
+    pub(super) unsafe fn last_inserted(&self) -> Option<Snapshot<T>> {
+        // Relaxed: only the writer writes the head.
+        let place = NonNull::new(self.list.head.load(Relaxed))?;
+        // SAFETY: the list owns the version. To remove it takes the lock, which is held here.
+        Some(unsafe { Snapshot::new(place) })
+    }
+
     /// The mark of the newest version, if that waits for its number.
     pub(super) fn pending_mark(&self, clock: &ClockCell) -> Option<&Arc<Mark>> {
         // Relaxed: only the writer writes the head.

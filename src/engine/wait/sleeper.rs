@@ -11,20 +11,28 @@
 //! finds WAKING makes the system call, too, since the first one may never get there. The number of the park keeps a
 //! late waker from marking a later park.
 //!
-//! *Orderings.* All are relaxed, because a wake-up carries nothing. A thread whose next look misses the publication
-//! takes the parking steps again, and these find it: see [`parker`](super::parker).
+//! *Orderings.* A wake-up releases what the waker has published, so the thread's next look finds it. Nothing else relies
+//! on that: a look that missed it would be followed by the parking steps, which find it (see [`parker`](super::parker)).
 
 use super::deadline::Deadline;
 use crate::sync::atomic::AtomicU32;
 use crate::sync::{Futex, Ordering::Relaxed};
 
+/// The states are two bits, so that one operation takes each of them to its successor.
+const NOT_WOKEN: u32 = 1;
+const NEEDS_SYSTEM_CALL: u32 = 2;
+
 const AWAKE: u32 = 0;
 /// The thread takes its last look, and needs no system call yet.
-const ANNOUNCED: u32 = 1;
-const ASLEEP: u32 = 2;
-const WAKING: u32 = 3;
+const ANNOUNCED: u32 = NOT_WOKEN;
+const ASLEEP: u32 = NOT_WOKEN | NEEDS_SYSTEM_CALL;
+const WAKING: u32 = NEEDS_SYSTEM_CALL;
 /// The bits of the state. The others count the parks, and wrap.
 const STATE: u32 = 3;
+
+/// The number of one park of a thread.
+#[derive(Clone, Copy)]
+pub(crate) struct Park(u32);
 
 /// See the module's documentation.
 #[derive(Default)]
@@ -36,14 +44,8 @@ pub(super) struct Sleeper {
 impl Sleeper {
     #[inline]
     fn load(&self) -> u32 {
-        // Relaxed, here and below: see the module's documentation.
+        // Relaxed: the thread reads its own number of the park, and a publisher's barrier orders its look.
         self.word.load(Relaxed)
-    }
-
-    /// Changes the state within one park. Returns the word if it was not `from`.
-    fn change(&self, from: u32, state: u32) -> Result<u32, u32> {
-        // Relaxed, both: see `load`.
-        self.word.compare_exchange(from, from & !STATE | state, Relaxed, Relaxed)
     }
 
     /// Whether a thread sleeps, or is about to.
@@ -53,47 +55,40 @@ impl Sleeper {
     }
 
     /// The calling thread is about to sleep. [`withdraw`](Self::withdraw) has to follow in any case.
-    pub(super) fn announce(&self) {
-        // Relaxed: see `load`.
-        self.word.swap((self.load() | STATE).wrapping_add(1) | ANNOUNCED, Relaxed);
+    pub(super) fn announce(&self) -> Park {
+        let park = (self.load() | STATE).wrapping_add(1);
+        // Relaxed: the barrier of the parking steps follows.
+        self.word.swap(park | ANNOUNCED, Relaxed);
+        Park(park)
     }
 
     /// Sleeps until a wake-up since the announcement, or until the deadline.
-    pub(super) fn sleep(&self, deadline: Option<Deadline>) {
-        let park = self.load() & !STATE;
-        if self.change(park | ANNOUNCED, ASLEEP).is_err() {
-            return;
-        }
-        while self.load() == park | ASLEEP && !deadline.is_some_and(Deadline::has_passed) {
-            self.futex.wait(&self.word, park | ASLEEP, deadline.map(Deadline::time_left));
+    pub(super) fn sleep(&self, Park(park): Park, deadline: Option<Deadline>) {
+        let mut word = park | ANNOUNCED;
+        // Relaxed, both: `withdraw` acquires the wake-up.
+        while self.word.compare_exchange(word, park | ASLEEP, Relaxed, Relaxed).is_ok()
+            && !deadline.is_some_and(Deadline::has_passed)
+        {
+            word = park | ASLEEP;
+            self.futex.wait(&self.word, word, deadline.map(Deadline::time_left));
         }
     }
 
     /// The calling thread does not sleep any more.
     pub(super) fn withdraw(&self) {
-        if self.has_thread() {
-            // Relaxed: see `load`.
-            self.word.fetch_and(!STATE, Relaxed);
-        }
+        // Acquire: pairs with `wake`.
+        self.word.fetch_and(!STATE, ord!("sleeper.woken", Acquire));
     }
 
-    /// Wakes the thread. The caller has seen its announcement, if there is one.
+    /// Wakes the thread, if it has announced itself.
     pub(super) fn wake(&self) {
-        let mut word = self.load();
-        let park = word & !STATE;
-        // A later park begins with a look that finds what the caller has published.
-        while word & !STATE == park {
-            let changed = match word & STATE {
-                AWAKE => return,
-                ANNOUNCED => self.change(word, AWAKE).map(|_| park | AWAKE),
-                ASLEEP => self.change(word, WAKING).map(|_| park | WAKING),
-                _ => {
-                    self.futex.wake(&self.word);
-                    self.change(word, AWAKE).ok();
-                    return;
-                }
-            };
-            word = changed.unwrap_or_else(|now| now);
+        // Release: pairs with `withdraw`.
+        let word = self.word.fetch_and(!NOT_WOKEN, ord!("sleeper.wake", Release));
+        if word & NEEDS_SYSTEM_CALL != 0 {
+            self.futex.wake(&self.word);
+            let park = word & !STATE;
+            // Relaxed, both: this only spares later wakers the system call.
+            self.word.compare_exchange(park | WAKING, park | AWAKE, Relaxed, Relaxed).ok();
         }
     }
 }

@@ -40,7 +40,7 @@ macro_rules! send_somehow {
     };
 }
 
-/// Takes the steps of one author. Only the leader changes the members of the group, and publishes states.
+/// Takes the steps of one author. Only the leader changes the members of the group.
 pub(super) fn write(world: &World, rng: fastrand::Rng, ends: &Ends, is_leader: bool) {
     let World { engine, addresses, .. } = world;
     let name = || world.ids.fetch_add(1, SeqCst);
@@ -58,17 +58,18 @@ pub(super) fn write(world: &World, rng: fastrand::Rng, ends: &Ends, is_leader: b
         rng,
         ends,
     };
-    let mut publisher = is_leader.then(|| world.state.publisher());
     for _ in 0..STEPS {
-        match (author.rng.u8(..12), &mut publisher) {
+        match (author.rng.u8(..12), is_leader) {
             (0..=2, _) => author.send_directly(),
             (3, _) => author.send_shared(),
             (4 | 5, _) => author.send_by_outbox(),
             (6, _) => author.send_to_a_new_input(),
             (7, _) => author.replace_a_sender(),
             (8, _) => author.mark_or_notify(),
-            (9, Some(_)) => author.change_members(),
-            (10, Some(publisher)) => drop(publisher.publish(world.known.load(SeqCst)).unwrap()),
+            (9, true) => author.change_members(),
+            (10, _) => {
+                drop(ends.state.send_modify(|state| *state = world.known.load(SeqCst)).unwrap());
+            }
             _ => author.broadcast(),
         }
         if let Some(state) = world.state.latest().get() {
@@ -123,7 +124,7 @@ impl Author<'_> {
         self.deliver(self.senders[to].0, |author, message| {
             let stamp = send_somehow!(form, author.senders[to].1, message)?;
             if let Some(seq) = stamp.filter(|_| to == 0) {
-                assert!(author.world.audited.wait_for(seq).unwrap() >= seq);
+                assert!(author.world.audited.wait_handled(seq).unwrap() >= seq);
             }
             Some(stamp)
         });
@@ -131,8 +132,19 @@ impl Author<'_> {
 
     /// Two threads have no order in one shared sender, so each message counts as of a handle of its own.
     fn send_shared(&mut self) {
-        let (handle, form) = (self.world.ids.fetch_add(1, SeqCst), self.rng.u8(..6));
-        self.deliver(handle, |author, message| send_somehow!(form, author.ends.shared, message));
+        let (handle, form) = (self.world.ids.fetch_add(1, SeqCst), self.rng.u8(..11));
+        self.deliver(handle, |author, message| {
+            let tx = &author.ends.shared;
+            let is_sent = match form {
+                0..6 => return send_somehow!(form, tx, message),
+                6 => block_on(tx.reserve_async()).unwrap().send(message).is_ok(),
+                7 => tx.clone().try_reserve_owned().ok()?.send(message).is_ok(),
+                8 => tx.reserve_many(tx.capacity()).unwrap().next()?.send(message).is_ok(),
+                9 => tx.send_batch([message]).is_ok(),
+                _ => !tx.wait_closed(MOMENT) && tx.send(message).is_ok(),
+            };
+            is_sent.then_some(None)
+        });
     }
 
     fn send_by_outbox(&mut self) {
@@ -156,6 +168,17 @@ impl Author<'_> {
 
     fn send_to_a_new_input(&mut self) {
         let (mut tx, rx) = self.world.engine.channel();
+        if self.rng.u8(..4) == 0 {
+            // The merge gets a receiver that has closed itself, with its message.
+            let handle = self.world.ids.fetch_add(1, SeqCst);
+            let message = self.message(handle);
+            self.world.sent.lock().insert(message.id, None);
+            tx.send(message).unwrap();
+            rx.keep_open().unwrap();
+            rx.close();
+            assert!(tx.send(self.message(handle)).is_err());
+            return self.ends.inputs.send(rx).unwrap();
+        }
         self.ends.inputs.send(rx).unwrap();
         // Now and then the merge has the input, and is parked, before the message comes.
         (0..self.rng.u8(..40)).for_each(|_| thread::yield_now());
@@ -211,6 +234,12 @@ impl Author<'_> {
         for _ in 0..self.rng.u8(1..4) {
             let message = Message { is_broadcast: true, ..self.message(self.feed.0) };
             self.feed.1.send(message).unwrap();
+        }
+        if self.rng.bool() {
+            let (handle, form) = (self.world.ids.fetch_add(1, SeqCst), self.rng.u8(..6));
+            let message = Message { is_broadcast: true, ..self.message(handle) };
+            let stamp = send_somehow!(form, self.ends.feed, message).flatten();
+            stamp.into_iter().for_each(|seq| self.world.learn(seq));
         }
     }
 }

@@ -54,6 +54,7 @@ pub(super) fn read(
             3 => timed(rx.recv_timeout(MOMENT)).map(take_one),
             4 => cancelled(rng.usize(1..12), rx.recv_async()).map(take_one),
             5 => rx.recv_batch_ref(3, take).map(drop).map_err(Into::into),
+            7 => timed(rx.recv_batch_timeout(3, MOMENT, |seq, it| take(seq, &it))).map(drop),
             _ => rx.recv_event().map_err(Into::into).map(|event| match event {
                 Event::Message(seq, message) => take_one((seq, message)),
                 Event::Clock(seq) => assert!(seq > last.replace(seq), "O4: {seq}"),
@@ -64,7 +65,7 @@ pub(super) fn read(
         form = match result {
             Err(TryRecvError::Closed) => return,
             Err(TryRecvError::Notice) => 6,
-            _ => rng.u8(..7),
+            _ => rng.u8(..8),
         };
         let now = rx.caught_up_to();
         assert!(now >= std::mem::replace(&mut caught_up, now), "caught_up_to has fallen");
@@ -93,17 +94,20 @@ pub(super) fn read_merge(world: &World, mut new_inputs: Receiver<Receiver<Messag
 /// Takes jobs until the receiver closes.
 pub(super) fn work(world: &World, mut rng: fastrand::Rng, jobs: &SharedReceiver<Message>) {
     loop {
-        let result = match rng.u8(..5) {
-            0 => jobs.recv().map_err(Into::into),
-            1 => block_on(jobs.recv_async()).map_err(Into::into),
-            2 => jobs.try_recv(),
-            3 => timed(jobs.recv_timeout(MOMENT)),
-            _ => cancelled(rng.usize(1..40), jobs.recv_async()),
+        let take = |seq, message| world.receive(seq, &message);
+        let take_one = |(seq, message)| take(seq, message);
+        let result = match rng.u8(..8) {
+            0 => jobs.recv().map(take_one).map_err(Into::into),
+            1 => block_on(jobs.recv_async()).map(take_one).map_err(Into::into),
+            2 => jobs.try_recv().map(take_one),
+            3 => timed(jobs.recv_timeout(MOMENT)).map(take_one),
+            4 => timed(jobs.recv_batch_timeout(3, MOMENT, take)).map(drop),
+            5 => block_on(jobs.recv_batch_async(3, take)).map(drop).map_err(Into::into),
+            6 => block_on(jobs.clone().next()).map(take_one).ok_or(TryRecvError::Closed),
+            _ => cancelled(rng.usize(1..40), jobs.recv_async()).map(take_one),
         };
-        match result {
-            Ok((seq, message)) => world.receive(seq, &message),
-            Err(TryRecvError::Closed) => return,
-            Err(_) => {}
+        if result == Err(TryRecvError::Closed) {
+            return;
         }
     }
 }

@@ -14,6 +14,7 @@ mod signals;
 
 mod actor;
 mod ask;
+mod chat;
 mod hello;
 mod market_data;
 mod membership;

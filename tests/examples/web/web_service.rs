@@ -124,16 +124,13 @@ pub(crate) async fn serve(
     let service = Arc::new(Service { shards, all_stored, clock: engine.clock() });
     let routes = Router::new().route("/", get(get_all)).route("/{key}", get(get_one).put(put));
     // The senders end first: this returns when the last open request has its answer. Then the engine closes, which ends
-    // the shards' loops. `close` and `join` block, so they run outside of the async tasks.
+    // the shards' loops. `join` blocks, so it runs outside of the async tasks.
     axum::serve(listener, routes.with_state(service.clone()))
         .with_graceful_shutdown(shutdown)
         .await?;
-    let report = spawn_blocking(move || {
-        let report = engine.close(Duration::from_secs(5));
-        let joined = threads.into_iter().try_for_each(JoinHandle::join);
-        joined.map(|()| report).map_err(|_| "a shard has panicked")
-    });
-    let report = report.await??;
+    let report = engine.close_async(Duration::from_secs(5)).await;
+    let joined = spawn_blocking(|| threads.into_iter().try_for_each(JoinHandle::join));
+    joined.await?.map_err(|_| "a shard has panicked")?;
     Ok((service.list(), report))
 }
 

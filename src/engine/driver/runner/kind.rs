@@ -41,6 +41,8 @@ pub(crate) enum WaitFor {
     Mark,
     /// The next state of a slot.
     SlotChange,
+    /// The end of a lane, or of the last membership in its group. No pass of the waiter can bring that about.
+    End,
     /// The other end of a question, or the mark of its answer. The answering thread requests the passes.
     Answer,
     /// The outcome of a call in the queue of a shared receiver. The queue also tells the call of the engine's end.

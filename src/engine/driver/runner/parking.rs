@@ -32,7 +32,7 @@ impl Shard {
                 self.board.requests.add(1);
                 self.reserve_own(lane);
             }
-            _ if kind.is_locked() || kind.passes_in_look() => {}
+            _ if kind.is_locked() || kind.passes_in_look() || kind == WaitFor::End => {}
             _ => {
                 if self.is_pass_worthwhile(condition, kind) {
                     self.request_pass();
@@ -100,6 +100,7 @@ impl Shard {
             | WaitFor::Outcome
             | WaitFor::Pass
             | WaitFor::OwnSeq
+            | WaitFor::End
             | WaitFor::Drain => return false,
             WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
             _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
@@ -163,7 +164,7 @@ impl Shard {
     /// Runs a pass for a waiter, if the drive allows that.
     pub(crate) fn try_pass_for(&self, kind: WaitFor) {
         match kind {
-            WaitFor::Answer => {}
+            WaitFor::Answer | WaitFor::End => {}
             // The thread that serves the queue has the messages numbered.
             WaitFor::Outcome if self.is_sharded() => {}
             kind if kind.passes_in_look() => {}

@@ -204,13 +204,15 @@ impl Shard {
         deadline: Option<Deadline>,
     ) -> Option<Result<(), Unfinished>> {
         let mut clock_id = None;
-        parker.register_thread();
+        let park = parker.register_thread();
         let result =
             self.take_parking_steps(condition, Caller::Thread, kind, parker, &mut clock_id);
 
         if result.is_none() {
-            parker
-                .park(Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after)));
+            parker.park(
+                park,
+                Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after)),
+            );
         }
         parker.unregister_thread();
         self.unregister_from_clock(&mut clock_id);

@@ -88,6 +88,8 @@ pub(crate) struct Inbox {
     /// Whether the receiver is a skipping member.
     skips: bool,
     closed: AtomicBool,
+    /// The receiver has closed itself, and takes no further source.
+    is_refusing: AtomicBool,
     /// Whether the receiver shares its shard with an end that spins. Set by the dispatcher.
     serves_spinning: AtomicBool,
     /// How often the receiver has set `NEEDS_PASS` on its lanes. Written by the receiver.
@@ -147,6 +149,7 @@ impl Inbox {
             skips,
             notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),
+            is_refusing: AtomicBool::new(false),
             serves_spinning: AtomicBool::new(false),
             park_count: AtomicU32::new(0),
             joined_at: AtomicU64::new(NOT_JOINED),

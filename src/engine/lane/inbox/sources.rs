@@ -54,6 +54,24 @@ impl Inbox {
         !self.is_closed() && self.sources.add()
     }
 
+    /// [Counts](Self::add_source) a source that is not the lane of a group. False also if the receiver
+    /// [refuses](Self::refuse_sources) it.
+    pub(crate) fn add_own_source(&self) -> bool {
+        !self.is_refusing() && self.add_source()
+    }
+
+    /// Has the receiver take no further source. The caller then takes each lock under which a source joins.
+    pub(crate) fn refuse_sources(&self) {
+        // Relaxed: those locks order it.
+        self.is_refusing.store(true, Relaxed);
+    }
+
+    /// Whether the receiver has closed itself. The caller holds a lock under which a source joins.
+    pub(crate) fn is_refusing(&self) -> bool {
+        // Relaxed: see `refuse_sources`.
+        self.is_refusing.load(Relaxed)
+    }
+
     /// Whether the inbox is closed, or will be by the next pass.
     pub(crate) fn takes_no_source(&self) -> bool {
         self.sources.have_ended() || self.is_closed()

@@ -7,12 +7,13 @@ use crate::engine::wait::Parker;
 use crate::sync::{Arc, Ordering::Relaxed};
 
 impl LaneState {
-    /// Gives a new lane a bit in the doorbell of its receiver, if there is one for its key.
-    pub(crate) fn connect_bell(&self, receiver: &Arc<Parker>, key: u32) {
+    /// Gives a new lane a bit in the doorbell of its receiver. False if there is none for its key.
+    pub(crate) fn connect_bell(&self, receiver: &Arc<Parker>, key: u32) -> bool {
         if receiver.doorbell.reserve(key) && self.sender.bell.set((receiver.clone(), key)).is_ok() {
             // Relaxed: no other thread knows the lane yet.
             self.sender.flags.fetch_or(NEEDS_RING | UNJOINED, Relaxed);
         }
+        self.has_bell()
     }
 
     /// Whether the lane has a bell, and its join may not have been posted.
@@ -33,10 +34,11 @@ impl LaneState {
         self.is_counted.store(true, Relaxed);
     }
 
-    /// Whether that has happened, and the lane has not ended.
-    pub(crate) fn is_counted(&self) -> bool {
-        // Relaxed: a lane that is overlooked joins with its first message.
-        self.is_counted.load(Relaxed)
+    /// Decides what becomes of a lane that has not joined: its receiver posts the join, or its dropped sender releases
+    /// it. True for the first call.
+    pub(crate) fn claim_unjoined(&self) -> bool {
+        // Relaxed: it only chooses one of two callers. The list of posts orders the lane's end and its join.
+        !self.is_claimed.swap(true, Relaxed)
     }
 
     /// Notes that a lane with a bell is no source of its receiver any more. True for the first call.

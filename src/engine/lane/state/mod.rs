@@ -59,6 +59,8 @@ pub(crate) struct LaneState {
     is_listed: AtomicBool,
     /// Whether a lane with a bell counts among the sources of its receiver.
     is_counted: AtomicBool,
+    /// See [`claim_unjoined`](Self::claim_unjoined).
+    is_claimed: AtomicBool,
     /// Whether a gate waits for the end of this source.
     has_gate: AtomicBool,
     /// With `REVOKED` or `TAKEN_BACK`: messages from this position on are the sender's. [`NO_POSITION`] before.
@@ -135,6 +137,7 @@ impl LaneState {
             id: AtomicU32::new(UNKNOWN),
             is_listed: AtomicBool::new(false),
             is_counted: AtomicBool::new(false),
+            is_claimed: AtomicBool::new(false),
             has_gate: AtomicBool::new(false),
             reserved: LaneReservations::default(),
             end: AtomicU64::new(NO_POSITION),

@@ -19,27 +19,19 @@ impl Endpoint {
     ) -> Result<OutgoingLane<T>, AddressError> {
         let (state, is_first) = (lane.state(), self.generation() == 0);
         state.receiver_label.set(&self.label);
-        let wants_bell = shard.is_sharded() && lane.is_plain();
-        let key =
-            self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, wants_bell)?;
-        let has_joined = match state.has_bell() {
-            true => shard.admit_sender(&self.inbox),
-            false => shard.submit_join(joining(state.clone(), key), &self.inbox),
-        };
-        if !has_joined {
-            self.remove_lane(key);
-            return Err(AddressError::Closed);
-        }
-
+        let bell_in = (shard.is_sharded() && lane.is_plain()).then_some(shard);
+        let key = self.insert_lane(IncomingLane { lane: lane.clone(), cursor: None }, bell_in)?;
         if state.has_bell() {
             self.prepare_lane(shard, &lane, is_first);
+        } else if !shard.submit_join(joining(state.clone(), key), &self.inbox) {
+            self.remove_lane(key);
+            return Err(AddressError::Closed);
         }
         Ok(OutgoingLane { producer: Producer::new(lane).prefaulted_if(self.prefaults), key })
     }
 
     /// Does now what the first message of a lane with a bell should not have to do.
     fn prepare_lane<T: Send + 'static>(&self, shard: &Shard, lane: &Arc<Lane<T>>, is_first: bool) {
-        lane.state().start_counting();
         if self.prefaults {
             lane.state().prepare_all_reservations(lane.capacity());
             shard.list_lane(lane.state());
@@ -53,24 +45,20 @@ impl Endpoint {
 
     /// Has the lanes join that have had no message, since the receiver must not allocate from now on.
     pub(in crate::engine::receive) fn join_all(&self, shard: &Shard) {
-        // A lane is in the table before it is known whether it may join.
-        let admitted = self.lanes().into_iter().filter(|it| it.lane.state().is_counted());
-        admitted.for_each(|incoming| shard.post_join(incoming.lane));
+        self.lanes().into_iter().for_each(|incoming| shard.post_join_for_receiver(incoming.lane));
         shard.request_pass();
     }
 
-    /// Has the inbox closed, if the last sender has left that pass to the receiver.
-    pub(in crate::engine::receive) fn close_if_due(&self, shard: &Shard) {
-        if self.inbox.sources.have_ended() && !self.inbox.is_closed() {
-            shard.pass_for_try(|| true);
-        }
-    }
-
     pub(crate) fn add_lane(&self, incoming: IncomingLane) -> Result<u32, AddressError> {
-        self.insert_lane(incoming, false)
+        self.insert_lane(incoming, None)
     }
 
-    fn insert_lane(&self, incoming: IncomingLane, wants_bell: bool) -> Result<u32, AddressError> {
+    /// Adds a lane to the table. With `bell_in`, the lane gets a bell if one is left, and then counts as a source.
+    fn insert_lane(
+        &self,
+        incoming: IncomingLane,
+        bell_in: Option<&Shard>,
+    ) -> Result<u32, AddressError> {
         let mut state = self.table.lock();
         if state.has_left {
             return Err(AddressError::Closed);
@@ -83,8 +71,13 @@ impl Endpoint {
         if state.lanes.len() == 1 {
             self.inbox.note_second_lane();
         }
-        if wants_bell {
-            incoming.lane.state().connect_bell(self.inbox.parker(), key);
+        if let Some(shard) = bell_in
+            && incoming.lane.state().connect_bell(self.inbox.parker(), key)
+        {
+            if !shard.admit_sender(&self.inbox) {
+                return Err(AddressError::Closed);
+            }
+            incoming.lane.state().start_counting();
         }
         // The sweeper's note of a first message is an allocation.
         if incoming.has_bell() && !self.prefaults {

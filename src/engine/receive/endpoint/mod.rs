@@ -9,10 +9,11 @@
 //! A key is free again when the receiver has consumed the lane's last run, or when the lane ends without a message. So
 //! no inbox entry can mean a later lane.
 //!
-//! [`table`] has the table, [`incoming`] an entry, and [`joins`] how lanes come and go. [`report`] has what the
-//! endpoint says about the receiver, and [`jobs`] what the workers of a shared one are doing. [`watch`] is its list of
-//! the lanes without a bell.
+//! [`table`] has the table, [`incoming`] an entry, [`joins`] how lanes come and go, and [`close`] when the receiver
+//! closes. [`report`] has what the endpoint says about the receiver, and [`jobs`] what the workers of a shared one are
+//! doing. [`watch`] is its list of the lanes without a bell.
 
+mod close;
 mod incoming;
 mod jobs;
 mod joins;
@@ -96,6 +97,9 @@ pub(crate) struct Endpoint {
 
 /// A group, as its members know it.
 pub(crate) trait AnyGroup: Send + Sync {
+    /// Ends a membership. False if the receiver is no member.
+    fn leave(&self, member: &Arc<Endpoint>) -> bool;
+
     /// The receiver of a member was dropped.
     fn note_dropped_member(&self);
 }
@@ -147,7 +151,7 @@ impl Endpoint {
         self.table.lock().is_progress_public = true;
     }
 
-    /// The receiver joins a group, which it has to tell of its drop.
+    /// The receiver joins a group, which it has to tell of its close and of its drop.
     pub(crate) fn add_group(&self, group: Weak<dyn AnyGroup>) {
         let mut groups = self.groups.lock();
         groups.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&group));
@@ -344,9 +348,13 @@ impl Endpoint {
         self.inbox.parker().relay_to(merge, key);
     }
 
-    /// Whether a pass has to find out which messages of a group are for the receiver.
-    pub(super) fn is_joining(&self) -> bool {
-        self.table.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining())
+    /// Returns the [depth](Self::depth). Has a pass find out first which messages of a new group are for the receiver.
+    pub(super) fn len(&self, shard: &Shard) -> usize {
+        let is_joining = self.table.lock().lanes.iter().any(|(_, incoming)| incoming.is_joining());
+        if is_joining {
+            shard.pass_for_try(|| true);
+        }
+        self.depth() as usize
     }
 
     /// How many messages were published for the receiver and not received. A poll that follows finds them.

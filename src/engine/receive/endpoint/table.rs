@@ -42,6 +42,8 @@ pub(super) struct TableState {
     pub(super) is_stage: bool,
     /// The receiver belongs to a node, and its unread messages are no backlog of the program.
     pub(super) is_internal: bool,
+    /// The receiver counts as a source of itself.
+    pub(super) is_kept_open: bool,
 }
 
 /// What the receiver changes in the table.

@@ -50,8 +50,19 @@ impl Waiter {
         max: usize,
         take: impl FnMut(&mut R) -> usize,
     ) -> Result<usize, RecvError> {
-        let ensure = |reader: &mut R| self.ensure_message(reader, None);
-        batch(reader, max, ensure, take).map_err(RecvTimeoutError::without_limit)
+        self.recv_batch_until(reader, max, None, take).map_err(RecvTimeoutError::without_limit)
+    }
+
+    /// Waits for a message until the deadline, and lets `take` have up to `max`. It returns how many it has taken.
+    #[inline(always)]
+    pub(in crate::engine::receive) fn recv_batch_until<R: Reader>(
+        &self,
+        reader: &mut R,
+        max: usize,
+        deadline: Option<Deadline>,
+        take: impl FnMut(&mut R) -> usize,
+    ) -> Result<usize, RecvTimeoutError> {
+        batch(reader, max, |reader| self.ensure_message(reader, deadline), take)
     }
 
     /// Lets `take` have up to `max` messages, if there is one now. It returns how many it has taken.

@@ -25,7 +25,7 @@ pub(super) enum Checked {
 /// A receiver whose messages become `M`. Each call except [`received_up_to`](Self::received_up_to) asks for the next
 /// event, so everything that was returned before counts as handled.
 pub(super) trait MergeInput<M>: Send + Sync {
-    fn endpoint(&self) -> &Endpoint;
+    fn endpoint(&self) -> &Arc<Endpoint>;
 
     /// The merge has this shard. If that spins, the input allocates nothing from now on, and does not sweep.
     fn move_to(&mut self, shard: &Arc<Shard>);
@@ -138,7 +138,7 @@ where
     T: Send + 'static,
     F: FnMut(T) -> M + Send + Sync,
 {
-    fn endpoint(&self) -> &Endpoint {
+    fn endpoint(&self) -> &Arc<Endpoint> {
         &self.receiver.endpoint
     }
 

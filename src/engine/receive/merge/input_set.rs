@@ -29,6 +29,7 @@ use super::silent::SilentInputs;
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Shard, reach_publishers};
 use crate::engine::lane::Notice;
+use crate::engine::receive::Endpoint;
 use crate::engine::receive::progress::Dependencies;
 use crate::engine::receive::reader::Look;
 use crate::engine::wait::Parker;
@@ -53,6 +54,8 @@ pub(super) struct InputSet<M> {
     unconnected: Vec<usize>,
     /// How many sets were appended to make this one, itself included. The inputs that have ended still count.
     pub(super) parts: usize,
+    /// What the inputs that were dropped had missed.
+    past_missed: u64,
 }
 
 struct InputState<M> {
@@ -108,6 +111,7 @@ impl<M: 'static> InputSet<M> {
             dependent: Vec::new(),
             unconnected: Vec::new(),
             parts: 1,
+            past_missed: 0,
         }
     }
 
@@ -137,6 +141,7 @@ impl<M: 'static> InputSet<M> {
         self.idle.extend(self.heads.drain().map(|Reverse((_, index))| index));
         self.last_joined_at = self.last_joined_at.max(other.last_joined_at);
         self.parts += other.parts;
+        self.past_missed += other.past_missed;
         other.inputs.into_iter().for_each(|(_, state)| self.add(state.input));
     }
 
@@ -169,6 +174,15 @@ impl<M: 'static> InputSet<M> {
 
     fn states(&self) -> impl Iterator<Item = &InputState<M>> {
         self.inputs.iter().map(|(_, state)| state)
+    }
+
+    pub(super) fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoint>> {
+        self.states().map(|state| state.input.endpoint())
+    }
+
+    /// How many messages the inputs have missed, also those that were dropped.
+    pub(super) fn missed(&self) -> u64 {
+        self.past_missed + self.endpoints().map(|endpoint| endpoint.missed()).sum::<u64>()
     }
 
     /// The inputs that are not silent.
@@ -308,6 +322,7 @@ impl<M: 'static> InputSet<M> {
         self.dependent.retain(|&index| self.inputs.contains(index));
         self.last_joined_at =
             states.iter().map(InputState::joined_at).fold(self.last_joined_at, u64::max);
+        self.past_missed += states.iter().map(|it| it.input.endpoint().missed()).sum::<u64>();
         // Last, because it runs user code.
         drop(states);
     }

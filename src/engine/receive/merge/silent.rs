@@ -11,7 +11,7 @@
 //! An input with a lane that streams is *polled*, as is one with a lane without a bell. If the merge has checked many
 //! polled inputs in vain, it asks their senders to ring.
 
-use crate::engine::receive::key_set::KeySet;
+use crate::engine::receive::reader::KeySet;
 use crate::engine::wait::{Parker, RungKeys};
 use crate::sync::{Arc, POLLED_INPUTS_MAX, VAIN_CHECKS_MAX};
 

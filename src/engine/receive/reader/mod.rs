@@ -13,6 +13,7 @@
 //! | [`wake_ups`] | preparing the lanes for a park |
 
 mod gaps;
+mod key_set;
 mod lanes;
 mod look;
 mod news;
@@ -22,10 +23,10 @@ mod pacing;
 mod run_seqs;
 mod wake_ups;
 
+pub(super) use key_set::KeySet;
 pub(super) use look::Look;
 
 use super::endpoint::{Endpoint, Watch};
-use super::key_set::KeySet;
 use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};

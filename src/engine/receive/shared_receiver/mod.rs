@@ -1,24 +1,27 @@
-//! `SharedReceiver`: one receiver for several threads, a work queue. `SharedReceiving`: its future.
+//! `SharedReceiver`: one receiver for several threads, a work queue.
 //!
-//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands the messages out.
+//! [`state`] has the calls that wait and their messages, and [`work_queue`] hands the messages out. [`future`] and
+//! [`batch`] have the calls of a task, and those for many messages.
 
+mod batch;
+mod future;
 mod state;
 mod work_queue;
 
+pub use future::SharedReceiving;
+
 use std::fmt;
 use std::num::NonZeroU64;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use super::endpoint::{Jobs, Worker};
 use super::{Address, Receiver};
 use crate::engine::clock::Seq;
-use crate::engine::driver::TaskWait;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::wait::Deadline;
-use crate::sync::{Arc, ThreadBudget, unique_id};
-use state::{CallKind, HasOutcome, Outcome, RecvCall};
+use crate::sync::{Arc, unique_id};
+use future::TaskCall;
+use state::{CallKind, HasOutcome, Outcome};
 use work_queue::{WorkQueue, to_outcome};
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
@@ -78,6 +81,8 @@ pub struct SharedReceiver<T: Send + 'static> {
     lifetime: Arc<CloseOnDrop<T>>,
     /// Names the handle among the receiver's [`Jobs`]. None if these are not counted.
     id: Option<NonZeroU64>,
+    /// The call of this handle as a `Stream`.
+    stream: Option<Box<TaskCall<T>>>,
 }
 
 struct CloseOnDrop<T: Send + 'static>(Arc<WorkQueue<T>>);
@@ -102,7 +107,7 @@ impl<T: Send + 'static> Receiver<T> {
     pub fn into_shared(self) -> SharedReceiver<T> {
         let queue = WorkQueue::new(self);
         let id = queue.address.endpoint.jobs.get().and_then(|_| new_id());
-        SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue, id }
+        SharedReceiver { lifetime: Arc::new(CloseOnDrop(queue.clone())), queue, id, stream: None }
     }
 }
 
@@ -112,7 +117,8 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// # Blocking
     ///
     /// Blocks the thread until there is a message for this call, or the receiver closes. In a task, use
-    /// [`recv_async`](Self::recv_async).
+    /// [`recv_async`](Self::recv_async). The compiler answers `recv().await` with "remove the `.await`", and that would
+    /// block the executor.
     ///
     /// # Errors
     ///
@@ -165,13 +171,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     ///
     /// [`Closed`](RecvError::Closed) if no message will come.
     pub fn recv_async(&self) -> SharedReceiving<'_, T> {
-        SharedReceiving {
-            receiver: self,
-            has_begun: false,
-            call: None,
-            task_wait: TaskWait::default(),
-            budget: ThreadBudget::default(),
-        }
+        SharedReceiving::new(self)
     }
 
     /// Iterates over the messages that this handle gets, until the receiver closes.
@@ -186,6 +186,39 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// Returns the address of the receiver, by which senders can be made for it.
     pub fn address(&self) -> Address<T> {
         self.queue.address.clone()
+    }
+
+    /// [Closes](Receiver::close) the receiver for all handles: it refuses further messages, and yields the rest.
+    ///
+    /// ```
+    /// let (mut tx, rx) = mainspring::Engine::new().channel();
+    /// let rx = rx.into_shared();
+    /// tx.send("in time")?;
+    /// rx.close();
+    /// assert!(tx.send("too late").is_err());
+    /// assert_eq!(rx.messages().count(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Runs a few passes, and waits while another thread runs one.
+    pub fn close(&self) {
+        let Address { shard, endpoint, .. } = &self.queue.address;
+        endpoint.close(shard);
+    }
+
+    /// Returns how many messages the receiver has [missed](Receiver::missed), for all handles together.
+    ///
+    /// ```
+    /// let jobs = mainspring::Engine::new().options().capacity(4).group()?;
+    /// let (workers, mut feed) = (jobs.subscribe_skipping().into_shared(), jobs.broadcaster());
+    /// feed.send_batch(1..=5)?;
+    /// assert_eq!((workers.recv()?.1, workers.missed()), (3, 2));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn missed(&self) -> u64 {
+        self.queue.address.endpoint.missed()
     }
 
     /// Returns whether no source is left, so that only messages that were already sent can still come.
@@ -256,7 +289,7 @@ impl<T: Send + 'static> Clone for SharedReceiver<T> {
     /// Creates another handle of the same receiver.
     fn clone(&self) -> Self {
         let id = self.id.and_then(|_| new_id());
-        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone(), id }
+        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone(), id, stream: None }
     }
 }
 
@@ -266,6 +299,9 @@ fn new_id() -> Option<NonZeroU64> {
 
 impl<T: Send + 'static> Drop for SharedReceiver<T> {
     fn drop(&mut self) {
+        if let Some(call) = &mut self.stream {
+            call.abandon(&self.queue);
+        }
         if let Some((id, jobs)) = self.id.zip(self.queue.address.endpoint.jobs.get()) {
             jobs.finish_all_of(id.get());
             self.queue.address.shard.notify_drain();
@@ -303,86 +339,5 @@ impl<T: Send + 'static> Iterator for SharedMessages<'_, T> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.receiver.recv().ok()
-    }
-}
-
-/// Receives one message as a task. [`SharedReceiver::recv_async`] returns it.
-///
-/// # Cancel safety
-///
-/// Safe: if the future is dropped, another call gets the message at once.
-///
-/// That also holds for a future that is forgotten ([`std::mem::forget`]), or is kept and not polled again, but only
-/// after a delay. While other calls find no message, the future has between 250 and 500 ms to take the message for
-/// which it was woken. After that another call gets the message, and the future waits for a later one. The timer for
-/// this runs on a thread of the process, `mainspring-timer`, which ends after a second without a timer.
-#[must_use = "futures do nothing unless they are polled"]
-pub struct SharedReceiving<'a, T: Send + 'static> {
-    receiver: &'a SharedReceiver<T>,
-    /// The future was polled, and so has asked for a message.
-    has_begun: bool,
-    /// After the first poll, if there was no message or the task has yielded.
-    call: Option<Arc<RecvCall<T>>>,
-    task_wait: TaskWait,
-    budget: ThreadBudget,
-}
-
-// No field is ever pinned.
-impl<T: Send + 'static> Unpin for SharedReceiving<'_, T> {}
-
-impl<T: Send + 'static> Future for SharedReceiving<'_, T> {
-    type Output = Result<(Seq, T), RecvError>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        if !std::mem::replace(&mut this.has_begun, true) {
-            this.receiver.finish_job();
-        }
-        let received = ready!(this.poll_message(cx));
-        this.has_begun = false;
-        Poll::Ready(received.inspect(|_| this.receiver.begin_job(CallKind::Task)))
-    }
-}
-
-impl<T: Send + 'static> SharedReceiving<'_, T> {
-    #[inline(always)]
-    fn poll_message(&mut self, cx: &Context<'_>) -> Poll<Result<(Seq, T), RecvError>> {
-        let Self { receiver: SharedReceiver { queue, .. }, call, task_wait, budget, .. } = self;
-        if budget.poll_proceed(cx).is_pending() {
-            // The call takes its place before the task yields. Otherwise later calls would pass it.
-            *call = Some(queue.enqueue(CallKind::Task));
-            return Poll::Pending;
-        }
-        loop {
-            let waiting = match call {
-                Some(waiting) => waiting,
-                None => match queue.receive(CallKind::Task) {
-                    Ok(outcome) => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
-                    Err(waiting) => call.insert(waiting),
-                },
-            };
-            ready!(queue.address.shard.poll(&mut HasOutcome(waiting), task_wait, cx)).ok();
-            let waited = call.take().expect("it was there above");
-            match queue.accept(&waited) {
-                Err(TryRecvError::Empty) => {}
-                outcome => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
-            }
-        }
-    }
-}
-
-impl<T: Send + 'static> Drop for SharedReceiving<'_, T> {
-    fn drop(&mut self) {
-        if let Some(call) = self.call.take() {
-            self.receiver.queue.abandon(&call);
-        }
-    }
-}
-
-impl<T: Send + 'static> fmt::Debug for SharedReceiving<'_, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SharedReceiving")
-            .field("waits", &self.call.is_some())
-            .finish_non_exhaustive()
     }
 }

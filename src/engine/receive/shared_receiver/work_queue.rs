@@ -76,6 +76,27 @@ impl<T: Send + 'static> WorkQueue<T> {
         kind: CallKind,
     ) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
         let is_try = kind == CallKind::Try;
+        let state = match self.look(is_try) {
+            Ok(outcome) => return Ok(outcome),
+            Err(state) => state,
+        };
+        if is_try && state.receiver.is_none() && SERVED.get() > 0 {
+            // A waker that this thread runs while it serves. It must not wait for its own thread, nor for another that
+            // serves: that one may run such a waker, too, and wait for this thread.
+            return Ok(Err(TryRecvError::Empty));
+        }
+
+        Err(self.push_call(state, kind))
+    }
+
+    /// Takes a message if that needs no wait, and no call waits for it.
+    pub(super) fn take_at_once(self: &Arc<Self>) -> Option<(Seq, T)> {
+        self.look(false).ok()?.ok()
+    }
+
+    /// Looks for the outcome of a new call. Returns the locked state if the call has to wait.
+    #[inline(always)]
+    fn look(self: &Arc<Self>, is_try: bool) -> Result<Outcome<T>, Guard<'_, QueueState<T>>> {
         let (mut state, mut sender) = (self.state.lock(), None);
         if let Some(message) = state.take_returned().or_else(|| state.take_at_hand(&mut sender)) {
             drop(state);
@@ -100,13 +121,7 @@ impl<T: Send + 'static> WorkQueue<T> {
                 return Ok(Err(error));
             }
         }
-        if is_try && state.receiver.is_none() && SERVED.get() > 0 {
-            // A waker that this thread runs while it serves. It must not wait for its own thread, nor for another that
-            // serves: that one may run such a waker, too, and wait for this thread.
-            return Ok(Err(TryRecvError::Empty));
-        }
-
-        Err(self.push_call(state, kind))
+        Err(state)
     }
 
     /// Has a call wait in the queue, also if a message is there.

@@ -2,7 +2,7 @@
 
 use std::sync::Weak;
 
-use super::MemberOptions;
+use super::{MemberOptions, Selectable};
 use crate::engine::board::{Membership, Sent};
 use crate::engine::lane::{AnyLane, ExplicitSeqs, RemovalFlag, SubscriberCursor};
 use crate::engine::receive::{Endpoint, IncomingLane};
@@ -86,9 +86,12 @@ impl MemberLists {
 
     /// Removes members whose receivers were dropped or have closed. A closed receiver stays closed.
     pub(super) fn remove_closed(&mut self) {
-        let is_closed =
-            |member: &Member| member.endpoint.has_left() || member.endpoint.inbox.takes_no_source();
-        self.members.retain(|member| !is_closed(member));
+        self.members.retain(|member| !member.is_closed());
+    }
+
+    /// Whether there is no member that the group counts. Removes nothing, and so runs no user code.
+    pub(super) fn is_empty(&self) -> bool {
+        self.members.iter().all(|it| it.options.selectable == Selectable::Never || it.is_closed())
     }
 
     /// Removes cursors that have reached their end, and former members that have no cursor left.
@@ -114,6 +117,10 @@ impl MemberLists {
 }
 
 impl Member {
+    fn is_closed(&self) -> bool {
+        self.endpoint.has_left() || self.endpoint.inbox.takes_no_source()
+    }
+
     /// Gives the member a cursor in a lane. Returns `None` if the receiver was dropped, or has too many lanes.
     pub(super) fn join_lane(
         &mut self,

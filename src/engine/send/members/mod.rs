@@ -115,6 +115,7 @@ impl GroupState {
         options: MemberOptions,
     ) {
         let (inbox, label) = (endpoint.inbox.clone(), endpoint.label.clone());
+        endpoint.add_group(Arc::<Self>::downgrade(self));
         self.add_member(self.lists.lock(), endpoint, id, options, |join| Change::AddReceiver {
             inbox,
             join,
@@ -127,7 +128,10 @@ impl GroupState {
     pub(super) fn join(self: &Arc<Self>, endpoint: &Arc<Endpoint>) -> Result<(), AddressError> {
         let mut lists = self.lists.lock();
         lists.remove_closed();
-        if endpoint.has_left() || endpoint.inbox.takes_no_source() {
+        // The group first: a receiver that closes leaves it, or this call sees that it refuses sources.
+        endpoint.add_group(Arc::<Self>::downgrade(self));
+        let inbox = &endpoint.inbox;
+        if endpoint.has_left() || inbox.takes_no_source() || inbox.is_refusing() {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {
@@ -142,14 +146,13 @@ impl GroupState {
 
     /// Adds a member, and releases the lock.
     fn add_member(
-        self: &Arc<Self>,
+        &self,
         mut lists: Guard<'_, MemberLists>,
         endpoint: Arc<Endpoint>,
         id: Option<u64>,
         options: MemberOptions,
         make_change: impl FnOnce(Join) -> Change,
     ) {
-        endpoint.add_group(Arc::<Self>::downgrade(self));
         let memberships = lists.add_member(endpoint, id, options, self.shard.clock().now());
         self.increment_generation();
         let gets_all = options.gets_unnumbered || self.shard.is_follower();
@@ -202,11 +205,9 @@ impl GroupState {
         let change = Change::RemoveMembers { memberships: memberships.clone() };
         let listed = self.shard.lock_topology().push(change);
         unlock_and_wake_outboxes(lists);
-        if at_once {
-            // A sender may wait for the slots that the member kept.
-            for membership in &memberships {
-                membership.lane.parker().wake();
-            }
+        // A sender may wait for the slots that the member kept, or until it has no member.
+        for membership in &memberships {
+            membership.lane.parker().wake();
         }
         self.shard.request_pass_for_changes(listed);
         if ends_stage {
@@ -316,6 +317,16 @@ impl GroupState {
         lists.members.iter().filter(|member| counts(member.options)).count()
     }
 
+    /// Whether the group has no member that it counts.
+    pub(super) fn is_empty(&self) -> bool {
+        self.lists.lock().is_empty()
+    }
+
+    /// Whether the group [is empty](Self::is_empty), or its lock is held: perhaps by this thread, in a destructor.
+    pub(super) fn may_be_empty(&self) -> bool {
+        self.lists.try_lock().is_none_or(|lists| lists.is_empty())
+    }
+
     pub(super) fn set_selectable(&self, endpoint: &Arc<Endpoint>, selectable: Selectable) {
         let mut lists = self.lists.lock();
         let Some(position) = lists.position(endpoint) else { return };
@@ -378,6 +389,10 @@ impl GroupState {
 }
 
 impl AnyGroup for GroupState {
+    fn leave(&self, member: &Arc<Endpoint>) -> bool {
+        self.ask_owner_to_end(member, false) || self.end_membership(member, false)
+    }
+
     fn note_dropped_member(&self) {
         // The holder of the lock may be this thread: a destructor can own a receiver.
         let Some(mut lists) = self.lists.try_lock() else { return };

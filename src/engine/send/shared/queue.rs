@@ -1,60 +1,33 @@
-//! The queue in front of a lane that several threads share.
-//!
-//! ```text
-//!   calls ──▶ queue: values in the order of the calls ──flush──▶ lane
-//! ```
-//!
-//! A call writes its value into the lane if no other value waits and the lane has a free slot. Otherwise the value goes
-//! into the queue, and the call waits for the outcome.
-//!
-//! **Flushing.** While values are queued, the lane's parker has a waker that flushes the queue. So the thread that
-//! frees a slot, or that assigns the awaited sequence number, flushes at once. It does not matter when the thread of
-//! the call runs again, or whether its future is ever polled again.
-//!
-//! **A waker never waits for the queue**, since that thread can be the receiver. If it finds the queue locked, it
-//! leaves the flush to the holder: see [`locked`].
-//!
-//! **Outcomes.** Each queued call has a *place*, which counts these calls. At any moment, under the queue's lock, a
-//! value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
-//!
-//! **User code** runs after the lock was released: wakers, destructors, and passes, which wake others. It can call the
-//! queue again. Then the flush that is running repeats, so flushes never nest. A destructor's panic ends there: the
-//! value belongs to another call, and this one still has to learn what has become of its own.
-//!
-//! **Sequence numbers.** A lane tells the sequence number of its last message only. So if a call waits for the number
-//! of its value, the values behind it stay in the queue until the number is assigned.
-
-mod locked;
-mod state;
-
-pub(super) use state::Outcome;
+//! The queue in front of a shared lane: how a call enters it, how it is flushed, and how a call learns its outcome.
 
 use std::mem;
 use std::task::{Wake, Waker};
 
-use super::sender::{Sender, source_of};
+use super::locked::Locked;
+use super::owner::LaneOwner;
+use super::state::{Effects, Outcome, QueueState, Request};
 use crate::engine::driver::{Numbering, Shard, WaitFor};
 use crate::engine::error::{SendError, TrySendError};
 use crate::engine::event::Source;
 use crate::engine::lane::{LaneState, WAKE_FLAGS};
-use crate::engine::receive::Address;
+use crate::engine::send::no_receiver::WatchedQueue;
+use crate::engine::send::sender::source_of;
+use crate::engine::send::writer::Writer;
 use crate::engine::wait::CombiningLock;
 use crate::sync::Ordering::Relaxed;
 use crate::sync::atomic::{AtomicBool, AtomicU64};
 use crate::sync::{Arc, Mutex, back_off, drop_catching, resume_panic, wake_task};
-use locked::Locked;
-use state::{Effects, QueueState};
 
-/// The lane of a shared sender and its queue. See the module's documentation.
+/// A shared lane and its queue. See the [folder's documentation](super).
 pub(super) struct SharedQueue<T: Send + 'static> {
-    address: Address<T>,
+    shard: Arc<Shard>,
     pub(super) lane: Arc<LaneState>,
     pub(super) capacity: u64,
-    state: Mutex<QueueState<T>>,
+    pub(super) state: Mutex<QueueState<T>>,
     /// Held by the thread that flushes the queue, also while it has released `state`.
     flusher: CombiningLock<()>,
     /// A thread has found `state` locked, and has left its flush to the holder.
-    is_flush_left: AtomicBool,
+    pub(super) is_flush_left: AtomicBool,
     /// A copy of [`QueueState::served`] as of the last flush, so that a call need not lock to look.
     served: AtomicU64,
 }
@@ -68,15 +41,17 @@ pub(super) enum Submitted<T> {
 
 /// The place of a call in the queue.
 pub(super) struct Place {
-    number: u64,
+    pub(super) number: u64,
     pub(super) needs_seq: bool,
     /// The lane had no free slot for the value.
     pub(super) is_lane_full: bool,
 }
 
 impl<T: Send + 'static> SharedQueue<T> {
-    pub(super) fn new(sender: Sender<T>) -> Arc<Self> {
-        let (address, lane) = (sender.address(), sender.writer.producer.lane().state().clone());
+    pub(super) fn new(owner: LaneOwner<T>) -> Arc<Self> {
+        let Writer { shard, producer, .. } = owner.writer();
+        let (shard, lane, capacity) =
+            (shard.clone(), producer.lane().state().clone(), producer.capacity());
         // A forgotten future can have left its waker, which is dropped here, where no lock is held. A thread that is
         // still taking it out would not wake the queue.
         for attempt in (0..).take_while(|_| lane.parker().has_own_waiter()) {
@@ -84,20 +59,15 @@ impl<T: Send + 'static> SharedQueue<T> {
             back_off(attempt);
         }
         lane.waits().announce_lock();
-        let capacity = sender.capacity() as u64;
-        let state = Mutex::new(QueueState::new(sender));
+        let state = Mutex::new(QueueState::new(owner));
         let (flusher, is_flush_left) = (CombiningLock::new(()), AtomicBool::new(false));
         let served = AtomicU64::new(0);
-        Arc::new(Self { address, lane, capacity, state, flusher, is_flush_left, served })
+        Arc::new(Self { shard, lane, capacity, state, flusher, is_flush_left, served })
     }
 
     #[inline]
     pub(super) fn shard(&self) -> &Arc<Shard> {
-        &self.address.shard
-    }
-
-    pub(super) fn address(&self) -> &Address<T> {
-        &self.address
+        &self.shard
     }
 
     /// Has the messages numbered for a `try_` method that has found no place: the receiver may be waiting for them.
@@ -105,21 +75,20 @@ impl<T: Send + 'static> SharedQueue<T> {
         if self.lane.has_bell() {
             self.shard().try_reserve_own(&self.lane);
         } else {
-            self.shard().pass_for_try(|| self.lock().waits_for() == Some(WaitFor::OwnSeq));
+            self.shard().pass_for_try(|| self.lock().needs_pass());
         }
     }
 
     /// Returns a handle that names the lane.
     pub(super) fn source(self: &Arc<Self>) -> Source {
         // Not under the lock: a join runs a pass.
-        let lane = self.with_sender(|sender| sender.writer.producer.lane().clone());
+        let lane = self.with_writer(|writer| writer.producer.lane().clone());
         source_of(self.shard(), lane)
     }
 
-    /// Calls `read` with the sender of the lane.
-    pub(super) fn with_sender<R>(self: &Arc<Self>, read: impl FnOnce(&Sender<T>) -> R) -> R {
-        let state = self.lock();
-        read(state.sender.as_ref().expect("a handle keeps the lane open"))
+    /// Calls `read` with the write end of the lane.
+    pub(super) fn with_writer<R>(self: &Arc<Self>, read: impl FnOnce(&Writer<T>) -> R) -> R {
+        read(self.lock().owner.as_ref().expect("a handle keeps the lane open").writer())
     }
 
     /// Sends a value, or puts it into the queue.
@@ -129,74 +98,122 @@ impl<T: Send + 'static> SharedQueue<T> {
             self.shard().sweep_first_messages();
         }
         let mut state = self.lock();
-        match if !needs_seq && state.is_idle() { state.publish(value) } else { Err(value) } {
-            Ok(flags) => {
-                self.finish_send(state, flags).map_or_else(Submitted::Refused, |()| Submitted::Sent)
-            }
-            Err(value) => self.enqueue(state, value, needs_seq),
+        match if !needs_seq && state.is_plainly_idle() { state.publish(value) } else { Err(value) }
+        {
+            Ok(flags) => self.finish_send(state, flags).into(),
+            Err(value) => self.look_and_submit(state, value, needs_seq),
         }
     }
 
     #[inline(never)]
-    fn enqueue(
+    fn look_and_submit(
         self: &Arc<Self>,
-        mut state: Locked<'_, T>,
+        state: Locked<'_, T>,
         value: T,
         needs_seq: bool,
     ) -> Submitted<T> {
-        if state.detect_close() {
+        let mut state = self.look_for_slots(state, 1);
+        match if !needs_seq && state.admits(1) { state.publish(value) } else { Err(value) } {
+            Ok(flags) => self.finish_send(state, flags).into(),
             // At once, and not by a flush: the caller may be a destructor, run by the leaving receiver or by the thread
             // that flushes. It must not wait for either.
-            return Submitted::Refused(state.send_error(value));
+            Err(value) if state.detect_close() => Submitted::Refused(state.send_error(value)),
+            Err(value) => Submitted::Queued(self.enqueue(state, Request::Send(value), needs_seq)),
         }
-        let (is_first, is_lane_full) = (state.is_idle(), state.is_lane_full());
-        let number = state.enqueue(value, needs_seq);
+    }
+
+    /// Reads how far the receivers have come, unless the lane is known to have so many slots for a new call.
+    ///
+    /// The lock is released while the old messages of a broadcaster are dropped.
+    #[inline(always)]
+    pub(super) fn look_for_slots<'a>(
+        self: &'a Arc<Self>,
+        mut state: Locked<'a, T>,
+        slots: u64,
+    ) -> Locked<'a, T> {
+        loop {
+            let mut old = Vec::new();
+            state.look_for_slots(slots, &mut old);
+            if old.is_empty() {
+                return state;
+            }
+            drop(state);
+            drop_all_catching(old);
+            state = self.lock();
+        }
+    }
+
+    /// Adds a call to the queue, and releases the lock.
+    #[inline(always)]
+    pub(super) fn enqueue(
+        self: &Arc<Self>,
+        mut state: Locked<'_, T>,
+        request: Request<T>,
+        needs_seq: bool,
+    ) -> Place {
+        let (is_first, is_lane_full) = (state.is_idle(), state.is_lane_full(request.slots()));
+        let number = state.enqueue(request, needs_seq);
         // The flush for an earlier call goes on with this one.
         if is_first {
             self.flush(Some(state));
         }
-        Submitted::Queued(Place { number, needs_seq, is_lane_full })
+        Place { number, needs_seq, is_lane_full }
     }
 
-    /// Sends a value if the lane has a free slot and no other value waits.
+    /// Sends a value if the lane has a free slot and no other call waits.
     #[inline]
     pub(super) fn try_send(self: &Arc<Self>, value: T) -> Result<(), TrySendError<T>> {
         let mut state = self.lock();
-        match if state.is_idle() { state.publish(value) } else { Err(value) } {
+        match if state.is_plainly_idle() { state.publish(value) } else { Err(value) } {
+            Ok(flags) => self.finish_send(state, flags).map_err(TrySendError::from),
+            Err(value) => self.look_and_try_send(state, value),
+        }
+    }
+
+    #[inline(never)]
+    fn look_and_try_send(
+        self: &Arc<Self>,
+        state: Locked<'_, T>,
+        value: T,
+    ) -> Result<(), TrySendError<T>> {
+        let mut state = self.look_for_slots(state, 1);
+        match if state.admits(1) { state.publish(value) } else { Err(value) } {
             Ok(flags) => self.finish_send(state, flags).map_err(TrySendError::from),
             Err(value) if state.detect_close() => Err(state.send_error(value).into()),
             Err(value) => Err(TrySendError::Full(value)),
         }
     }
 
-    /// Releases the lock after a publication, and acts on its flags.
+    /// Releases the lock after the publication of one value, and acts on its flags.
     #[inline(always)]
-    fn finish_send(&self, state: Locked<'_, T>, flags: u32) -> Result<(), SendError<T>> {
+    pub(super) fn finish_send(&self, state: Locked<'_, T>, flags: u32) -> Result<(), SendError<T>> {
         if flags & !WAKE_FLAGS != 0 {
-            return self.finish_send_to_closed_lane(state, flags);
+            return self.finish_publish(state, flags, 1).pop().map_or(Ok(()), Err);
         }
         drop(state);
         self.shard().notify_published(&self.lane, flags);
         Ok(())
     }
 
-    #[cold]
-    fn finish_send_to_closed_lane(
+    /// Releases the lock after a publication of `count` values. Returns those that the lane has refused, in order.
+    #[inline(never)]
+    pub(super) fn finish_publish(
         &self,
         mut state: Locked<'_, T>,
         flags: u32,
-    ) -> Result<(), SendError<T>> {
+        count: usize,
+    ) -> Vec<SendError<T>> {
         let mut unread = Vec::new();
-        let refused = state.take_back(flags, &mut unread);
+        let refused = state.take_back(flags, count, &mut unread);
         drop(state);
         self.shard().notify_published(&self.lane, flags);
         drop_all_catching(unread);
-        refused.map_or(Ok(()), Err)
+        refused
     }
 
     /// Moves queued values into the lane until it is full. Then the lane's parker wakes the queue for the next flush.
     /// Never waits for the lock, which the caller may hold.
-    fn flush<'a>(self: &'a Arc<Self>, mut state: Option<Locked<'a, T>>) {
+    pub(super) fn flush<'a>(self: &'a Arc<Self>, mut state: Option<Locked<'a, T>>) {
         let mut has_requested_pass = false;
         while let Some(flusher) = self.flusher.lock_or_request() {
             let state = state.take().or_else(|| self.lock_or_leave_flush());
@@ -219,7 +236,8 @@ impl<T: Send + 'static> SharedQueue<T> {
         // The last pass may have missed what was published since then.
         *has_requested_pass &= !has_moved;
         let requests_pass = !*has_requested_pass
-            && parked_for.is_some_and(|kind| !self.shard().task_skips_passes(kind));
+            && parked_for
+                .is_some_and(|kind| kind != WaitFor::End && !self.shard().task_skips_passes(kind));
         if !has_moved && !requests_pass {
             return false;
         }
@@ -247,11 +265,13 @@ impl<T: Send + 'static> SharedQueue<T> {
         let parker = self.lane.parker();
         let mut has_moved = state.move_to_lane(effects);
         while let Some(kind) = state.waits_for().filter(|_| !effects.run_pass) {
-            let is_heavy = if kind == WaitFor::OwnSeq {
-                self.lane.announce_seq_wait();
-                false
-            } else {
-                self.lane.announce_slot_wait(self.lane.published().0)
+            let is_heavy = match kind {
+                WaitFor::End => false,
+                WaitFor::OwnSeq => {
+                    self.lane.announce_seq_wait();
+                    false
+                }
+                _ => self.lane.announce_slot_wait(self.lane.published().0),
             };
             // The threads that free slots or assign numbers see the waker, or the next look finds what they have done.
             Shard::park_waker(parker, Waker::from(self.clone()), kind, is_heavy);
@@ -267,7 +287,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Lets the calls see their outcomes, releases the lock, and runs the effects of a flush.
     #[inline(always)]
-    fn run_effects(&self, state: Locked<'_, T>, effects: Effects<T>) {
+    pub(super) fn run_effects(&self, state: Locked<'_, T>, effects: Effects<T>) {
         let Effects { finished, unread, wake_flags, run_pass } = effects;
         if wake_flags != 0 {
             // Before a call can return: the receiver has to find its message from then on.
@@ -302,7 +322,7 @@ impl<T: Send + 'static> SharedQueue<T> {
     }
 
     /// Calls `end` under the lock, for a call that needs its waker no more.
-    fn end_call<R>(
+    pub(super) fn end_call<R>(
         self: &Arc<Self>,
         place: &Place,
         end: impl FnOnce(&mut QueueState<T>, u64) -> R,
@@ -357,16 +377,23 @@ impl<T: Send + 'static> SharedQueue<T> {
     /// Ends the lane, after the last handle was dropped. Only forgotten calls have left values in the queue.
     pub(super) fn close(self: &Arc<Self>) {
         let mut state = self.lock();
-        let (sender, (values, outcomes, calls)) = (state.sender.take(), state.forget_calls());
+        let (owner, (values, outcomes, calls)) = (state.owner.take(), state.forget_calls());
         drop(state);
         Shard::remove_waker(self.lane.parker());
-        drop((sender, calls));
+        drop((owner, calls));
         drop_all_catching(outcomes);
         let mut panic = None;
         for value in values {
             drop_catching(value, &mut panic);
         }
         resume_panic(panic);
+    }
+}
+
+impl<T> From<Result<(), SendError<T>>> for Submitted<T> {
+    #[inline(always)]
+    fn from(result: Result<(), SendError<T>>) -> Self {
+        result.map_or_else(Self::Refused, |()| Self::Sent)
     }
 }
 
@@ -382,5 +409,20 @@ impl<T: Send + 'static> Wake for SharedQueue<T> {
 
     fn wake_by_ref(self: &Arc<Self>) {
         self.flush(None);
+    }
+}
+
+impl<T: Send + 'static> WatchedQueue for Arc<SharedQueue<T>> {
+    fn add_watcher(&self, waker: Waker) -> u64 {
+        let mut state = self.lock();
+        let id = state.add_watcher(waker);
+        // The queue parks, if it has not.
+        self.flush(Some(state));
+        id
+    }
+
+    fn remove_watcher(&self, id: u64) {
+        let waker = self.lock().remove_watcher(id);
+        drop(waker);
     }
 }

@@ -1,4 +1,4 @@
-//! The lock of a shared sender's queue. A thread that is suspended while it holds the lock does not stop the receiver.
+//! The lock of a shared lane's queue. A thread that is suspended while it holds the lock does not stop the receiver.
 //!
 //! ```text
 //!   waker                                   holder
@@ -12,7 +12,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use super::SharedQueue;
+use super::queue::SharedQueue;
 use super::state::QueueState;
 use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_yielding};
 

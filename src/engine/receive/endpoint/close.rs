@@ -1,0 +1,88 @@
+//! When a receiver closes: with its last source, unless it is kept open, or when it closes itself.
+//!
+//! A receiver that is kept open counts as a source of itself. One that closes itself refuses further sources, and ends
+//! those that it has, each in the way that its kind has already:
+//!
+//! | source | how it ends |
+//! |---|---|
+//! | a group | the receiver leaves it, after the broadcasts that were sent have their numbers |
+//! | a sender | a fence |
+//! | an outbox | its lane to this receiver is retired |
+//! | a forwarder | it forwards nothing more, and ends when it is dropped: only its owner can give up its numbers |
+
+use std::sync::Weak;
+
+use super::Endpoint;
+use crate::engine::board::{Change, Mark, MarkKind, Origin, Sent};
+use crate::engine::driver::Shard;
+use crate::engine::error::AddressError;
+use crate::sync::Arc;
+
+impl Endpoint {
+    /// Has the inbox closed, if the last sender has left that pass to the receiver.
+    pub(in crate::engine::receive) fn close_if_due(&self, shard: &Shard) {
+        if self.inbox.sources.have_ended() && !self.inbox.is_closed() {
+            shard.pass_for_try(|| true);
+        }
+    }
+
+    /// Keeps the receiver open until it [closes](Self::close) itself.
+    pub(in crate::engine::receive) fn keep_open(&self) -> Result<(), AddressError> {
+        let mut table = self.table.lock();
+        table.is_kept_open = table.is_kept_open || self.inbox.add_own_source();
+        if table.is_kept_open && !self.inbox.is_closed() {
+            Ok(())
+        } else {
+            Err(AddressError::Closed)
+        }
+    }
+
+    /// Refuses all further messages.
+    pub(in crate::engine::receive) fn close(self: &Arc<Self>, shard: &Shard) {
+        self.inbox.refuse_sources();
+        // A source without a bell that has not found the flag is listed after this.
+        drop(shard.lock_topology());
+        self.end_own_lanes(shard);
+        self.leave_each_group(shard);
+
+        // A receiver that has never had a source needs one whose end closes it.
+        let was_kept_open = std::mem::take(&mut self.table.lock().is_kept_open);
+        if (was_kept_open || self.inbox.add_source()) && self.inbox.sources.end() {
+            shard.post_close(&self.inbox);
+        }
+        shard.pass_until(|| self.inbox.is_closed());
+    }
+
+    fn end_own_lanes(&self, shard: &Shard) {
+        let own = self.lanes().into_iter().filter(|incoming| incoming.cursor.is_none());
+        let open: Vec<_> = own.map(|it| it.lane).filter(|it| !it.state().is_revoked()).collect();
+        open.iter().for_each(|lane| lane.state().refuse());
+
+        let mut senders = Vec::new();
+        for lane in &open {
+            let state = lane.state().clone();
+            if let Some(log) = lane.target_log() {
+                shard.submit_change(Change::RetireTarget { log: log.clone(), lane: state });
+            } else if !shard.is_follower() {
+                shard.post_join_for_receiver(lane.clone());
+                senders.push(Origin::Lane(state));
+            }
+        }
+        if !senders.is_empty() {
+            shard.submit_mark(&Mark::new(None, MarkKind::Revoke(senders)));
+        }
+        open.iter().for_each(|lane| lane.state().parker().wake());
+    }
+
+    fn leave_each_group(self: &Arc<Self>, shard: &Shard) {
+        let groups: Vec<_> = self.groups.lock().iter().filter_map(Weak::upgrade).collect();
+        let of_groups = self.lanes().into_iter().filter(|incoming| incoming.cursor.is_some());
+        let sent: Vec<_> = of_groups.map(|incoming| Sent::on(&*incoming.lane)).collect();
+        if !sent.iter().all(Sent::is_assigned) {
+            shard.pass_until(|| sent.iter().all(Sent::is_assigned));
+        }
+        for group in groups {
+            group.leave(self);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! What `SharedSender` and `SharedBroadcaster` have in common: a handle of the queue, and the calls of a thread.
+
+use std::time::Duration;
+
+use super::future::expect_seq;
+use super::owner::LaneOwner;
+use super::queue::{Place, SharedQueue, Submitted};
+use super::state::Outcome;
+use crate::engine::clock::Seq;
+use crate::engine::driver::Unfinished;
+use crate::engine::error::{SendError, SendTimeoutError, TrySendError};
+use crate::engine::send::members::GroupState;
+use crate::engine::send::no_receiver::NoReceiver;
+use crate::engine::send::writer::Writer;
+use crate::engine::wait::Deadline;
+use crate::sync::Arc;
+
+/// A handle of a shared lane. `To` names the receiver or the group.
+pub(super) struct SharedLane<T: Send + 'static, To> {
+    pub(super) queue: Arc<SharedQueue<T>>,
+    /// Ends the lane when the last handle is dropped. Wakers can keep the queue itself for longer.
+    lifetime: Arc<CloseOnDrop<T, To>>,
+}
+
+struct CloseOnDrop<T: Send + 'static, To> {
+    queue: Arc<SharedQueue<T>>,
+    to: To,
+}
+
+impl<T: Send + 'static, To> Drop for CloseOnDrop<T, To> {
+    fn drop(&mut self) {
+        self.queue.close();
+    }
+}
+
+impl<T: Send + 'static, To> SharedLane<T, To> {
+    pub(super) fn new(owner: LaneOwner<T>, to: To) -> Self {
+        let queue = SharedQueue::new(owner);
+        Self { lifetime: Arc::new(CloseOnDrop { queue: queue.clone(), to }), queue }
+    }
+
+    pub(super) fn to(&self) -> &To {
+        &self.lifetime.to
+    }
+
+    #[inline]
+    pub(super) fn send(&self, value: T) -> Result<(), SendError<T>> {
+        match self.queue.submit(value, false) {
+            Submitted::Sent => Ok(()),
+            Submitted::Refused(error) => Err(error),
+            Submitted::Queued(place) => self.wait(&place).map(drop),
+        }
+    }
+
+    pub(super) fn try_send(&self, value: T) -> Result<(), TrySendError<T>> {
+        match self.queue.try_send(value) {
+            Err(TrySendError::Full(value)) => {
+                self.queue.number_full_lane();
+                self.queue.try_send(value)
+            }
+            result => result,
+        }
+    }
+
+    pub(super) fn send_timeout(
+        &self,
+        value: T,
+        timeout: Duration,
+    ) -> Result<(), SendTimeoutError<T>> {
+        let place = match self.queue.submit(value, false) {
+            Submitted::Sent => return Ok(()),
+            Submitted::Refused(error) => return Err(error.into()),
+            Submitted::Queued(place) => place,
+        };
+        // The value may have left the queue at the last moment.
+        if self.queue.wait(&place, Deadline::after(timeout)) == Err(Unfinished::Timeout)
+            && let Some(value) = self.queue.dequeue(&place)
+        {
+            return Err(SendTimeoutError::Timeout(value));
+        }
+        self.queue.final_outcome(&place).map(drop).map_err(SendTimeoutError::from)
+    }
+
+    pub(super) fn send_stamped(&self, value: T) -> Result<Seq, SendError<T>> {
+        match self.queue.submit(value, true) {
+            Submitted::Refused(error) => Err(error),
+            Submitted::Queued(place) => self.wait(&place).map(expect_seq),
+            Submitted::Sent => unreachable!("a call that needs the number is queued"),
+        }
+    }
+
+    #[inline(never)]
+    fn wait(&self, place: &Place) -> Outcome<T> {
+        // Fails if the engine is closed.
+        self.queue.wait(place, None).ok();
+        self.queue.final_outcome(place)
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.queue.with_writer(Writer::is_closed)
+    }
+
+    /// Returns the wait until the lane is closed, or `group` has no member.
+    pub(super) fn no_receiver<'a>(&'a self, group: Option<&'a GroupState>) -> NoReceiver<'a> {
+        let Self { queue, .. } = self;
+        NoReceiver::new(queue.shard(), &queue.lane, group, self.is_closed()).in_queue(queue)
+    }
+}
+
+impl<T: Send + 'static, To> Clone for SharedLane<T, To> {
+    fn clone(&self) -> Self {
+        Self { queue: self.queue.clone(), lifetime: self.lifetime.clone() }
+    }
+}

@@ -1,0 +1,176 @@
+//! Free slots of a shared lane that a call has reserved, or waits for.
+
+use std::future::poll_fn;
+
+use super::locked::Locked;
+use super::queue::{Place, SharedQueue};
+use super::state::{Effects, Request};
+use crate::engine::driver::{TaskWait, Unfinished};
+use crate::engine::error::{Reason, SendError, TrySendError};
+use crate::sync::{Arc, ThreadBudget, back_off};
+
+/// Some slots. Dropping this gives them back, or ends the wait for them.
+pub(super) struct Slots<'a, T: Send + 'static> {
+    queue: &'a Arc<SharedQueue<T>>,
+    count: u64,
+    /// Set while the call may still be in the queue.
+    place: Option<Place>,
+}
+
+impl<'a, T: Send + 'static> Slots<'a, T> {
+    /// Takes over slots that were [kept](Self::keep).
+    pub(super) fn kept(queue: &'a Arc<SharedQueue<T>>, count: u64) -> Self {
+        Self { queue, count, place: None }
+    }
+
+    /// Leaves the slots reserved. The caller is responsible for them.
+    pub(super) fn keep(mut self) {
+        self.count = 0;
+    }
+
+    pub(super) fn reserve(
+        queue: &'a Arc<SharedQueue<T>>,
+        count: usize,
+    ) -> Result<Self, SendError<()>> {
+        let slots = Self::ask(queue, count)?;
+        let Some(place) = &slots.place else { return Ok(slots) };
+        let waited = queue.wait(place, None);
+        slots.finish_wait(waited)
+    }
+
+    pub(super) async fn reserve_async(
+        queue: &'a Arc<SharedQueue<T>>,
+        count: usize,
+    ) -> Result<Self, SendError<()>> {
+        // The call takes its place before the task yields. Otherwise later calls would pass it.
+        let (asked, mut budget) = (Self::ask(queue, count), ThreadBudget::default());
+        poll_fn(|cx| budget.poll_proceed(cx)).await;
+        let (slots, mut task_wait) = (asked?, TaskWait::default());
+        let Some(place) = &slots.place else { return Ok(slots) };
+        let waited = poll_fn(|cx| queue.poll(place, &mut task_wait, cx)).await;
+        slots.finish_wait(waited)
+    }
+
+    pub(super) fn try_reserve(
+        queue: &'a Arc<SharedQueue<T>>,
+        count: usize,
+    ) -> Result<Self, TrySendError<()>> {
+        let attempt = || Ok::<_, SendError<()>>(Self::take(queue, count)?.ok());
+        if let Some(slots) = attempt()? {
+            return Ok(slots);
+        }
+        queue.number_full_lane();
+        attempt()?.ok_or(TrySendError::Full(()))
+    }
+
+    /// Reserves the slots, or has the call wait for them in the queue.
+    fn ask(queue: &'a Arc<SharedQueue<T>>, count: usize) -> Result<Self, SendError<()>> {
+        Ok(Self::take(queue, count)?.unwrap_or_else(|state| {
+            let count = count as u64;
+            Self { queue, count, place: Some(queue.enqueue(state, Request::Reserve(count), false)) }
+        }))
+    }
+
+    /// Reserves the slots if they are there now, and no other call waits. Otherwise returns the locked queue.
+    fn take(
+        queue: &'a Arc<SharedQueue<T>>,
+        count: usize,
+    ) -> Result<Result<Self, Locked<'a, T>>, SendError<()>> {
+        let count = count as u64;
+        if count > queue.capacity {
+            return Err(SendError { value: (), reason: Reason::AboveCapacity });
+        }
+        let mut state = queue.look_for_slots(queue.lock(), count);
+        if state.detect_close() {
+            return Err(state.send_error(()));
+        }
+        if !state.admits(count) && count > 0 {
+            return Ok(Err(state));
+        }
+        state.reserved += count;
+        Ok(Ok(Self::kept(queue, count)))
+    }
+
+    fn finish_wait(mut self, waited: Result<(), Unfinished>) -> Result<Self, SendError<()>> {
+        let mut state = self.queue.lock();
+        if state.detect_close() || waited.is_err() {
+            return Err(state.send_error(()));
+        }
+        self.place = None;
+        Ok(self)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.count as usize
+    }
+
+    /// Takes one of the slots.
+    pub(super) fn split_off(&mut self) -> Option<Self> {
+        self.count = self.count.checked_sub(1)?;
+        Some(Self::kept(self.queue, 1))
+    }
+
+    /// Sends a value into the only slot, ahead of the calls that wait for slots of their own.
+    pub(super) fn send(self, value: T) -> Result<(), SendError<T>> {
+        let queue = self.queue;
+        let mut state = lock_without_awaited_seq(queue);
+        self.keep();
+        state.reserved -= 1;
+
+        let is_waited_for = !state.is_idle();
+        let sent = match state.publish(value) {
+            Ok(flags) => queue.finish_send(state, flags),
+            // Only a closed lane has lost its free slots.
+            Err(value) => Err({ state }.send_error(value)),
+        };
+        if is_waited_for {
+            queue.flush(None);
+        }
+        sent
+    }
+}
+
+/// Locks the queue when a value may follow the lane's last one. If a call waits for the number of that value, this has
+/// it assigned first: a permit must not wait for the user's next pass, or for the thread that flushes.
+fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> Locked<'_, T> {
+    let (mut state, mut attempt) = (queue.lock(), 0_u32);
+    while state.awaits_any_seq() && !state.detect_close() {
+        state.waiting_permits += 1;
+        let mut effects = Effects::new();
+        let is_decided = state.finish_seq_wait(&mut effects);
+        queue.run_effects(state, effects);
+
+        if !is_decided {
+            if queue.lane.has_bell() {
+                queue.shard().reserve_own(&queue.lane);
+            } else {
+                queue.shard().pass_or_request();
+            }
+            back_off(attempt);
+            attempt = attempt.saturating_add(1);
+        }
+        state = queue.lock();
+        state.waiting_permits -= 1;
+    }
+    state
+}
+
+impl<T: Send + 'static> Drop for Slots<'_, T> {
+    fn drop(&mut self) {
+        let Self { queue, count: count @ 1.., place } = self else { return };
+        let mut state = queue.lock();
+        let place = place.as_ref().map(|place| place.number);
+        let waker = place.and_then(|place| state.waker_of(place)?.take());
+        if place.and_then(|place| state.remove(place)).is_none() {
+            state.reserved -= *count;
+        }
+
+        // The slots, or the place at the front, can be what other calls wait for.
+        if state.is_idle() {
+            drop(state);
+        } else {
+            queue.flush(Some(state));
+        }
+        drop(waker);
+    }
+}

@@ -1,0 +1,147 @@
+//! A shared broadcaster: one order for all members, backpressure, old messages, and its end.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use mainspring::{Engine, Group, Reason, SharedBroadcaster};
+use parking_lot::Mutex;
+
+use crate::support::executors::{block_on, counter, poll_until_asleep};
+use crate::support::{by_hand, engines, repeats, seq, to_the_end};
+
+fn room<T: Clone + Send + Sync>(
+    engine: &Engine,
+    capacity: usize,
+) -> (Group<T>, SharedBroadcaster<T>) {
+    let group = engine.options().capacity(capacity).group().unwrap();
+    let all = group.broadcaster().into_shared();
+    (group, all)
+}
+
+/// Sends the values `author`, `author + 3` and so on, in all forms.
+fn write(all: &SharedBroadcaster<u64>, author: u64, count: u64) {
+    for nth in 0..count {
+        let value = 3 * nth + author;
+        match nth % 6 {
+            0 => _ = all.send_stamped(value).unwrap(),
+            1 => _ = block_on(all.send_stamped_async(value)).unwrap(),
+            2 => block_on(all.send_async(value)).unwrap(),
+            3 => assert_eq!(all.send_batch([value]).unwrap(), 1),
+            4 if all.try_send(value).is_ok() => {}
+            _ => all.send(value).unwrap(),
+        }
+    }
+}
+
+#[test]
+fn all_members_get_the_messages_of_all_threads_in_one_order() {
+    for engine in engines() {
+        to_the_end(move || {
+            let ((group, all), count) = (room(&engine, 2), repeats(1_000));
+            let (first, second) = (group.subscribe(), group.subscribe().into_shared());
+            let mut resting = group.subscribe_skipping();
+            for (author, all) in (0..).zip(vec![all; 3]) {
+                thread::spawn(move || write(&all, author, count));
+            }
+            let second = thread::spawn(|| Vec::from_iter(second));
+            let first = Vec::from_iter(first);
+            assert_eq!(first, second.join().unwrap());
+            for author in 0..3 {
+                let own = first.iter().filter(|(_, value)| value % 3 == author);
+                assert!(own.map(|(_, value)| value / 3).eq(0..count));
+            }
+            assert_eq!(resting.messages().count() as u64 + resting.missed(), 3 * count);
+        });
+    }
+}
+
+#[test]
+fn a_group_without_members_that_block_takes_any_number_of_messages() {
+    for engine in engines() {
+        to_the_end(move || {
+            let (group, all) = room(&engine, 4);
+            assert_eq!(all.send_batch(0..100).unwrap(), 100);
+            let skipping = group.subscribe_skipping();
+            assert_eq!(block_on(all.send_batch_async(100..200)).unwrap(), 100);
+            (200..300).for_each(|value| all.try_send(value).unwrap());
+            drop(all);
+            assert_eq!(skipping.into_iter().last().unwrap().1, 299);
+        });
+    }
+}
+
+#[test]
+fn a_manual_pass_sends_the_value_that_waits() {
+    let engine = by_hand();
+    let (group, all) = room(&engine, 2);
+    let mut skipping = group.subscribe_skipping();
+    all.send_batch([1, 2]).unwrap();
+    let mut sending = all.send_async(3);
+    poll_until_asleep(&mut sending, &counter().0);
+    engine.run_until_idle();
+    assert_eq!((skipping.try_recv(), skipping.try_recv()), (Ok((seq(2), 2)), Ok((seq(3), 3))));
+}
+
+#[test]
+fn the_slowest_member_blocks_until_it_is_removed() {
+    let (group, all) = room(&Engine::new(), 1);
+    let (mut fast, slow) = (group.subscribe(), group.subscribe());
+    all.send(1).unwrap();
+    assert_eq!(fast.recv(), Ok((seq(1), 1)));
+    assert!(all.send_timeout(2, Duration::from_millis(1)).unwrap_err().is_timeout());
+    assert_eq!((all.slowest().unwrap().member, all.len()), (slow.address(), 1));
+
+    let [mut cancelled, mut kept] = [2, 3].map(|value| all.send_async(value));
+    poll_until_asleep(&mut cancelled, &counter().0);
+    poll_until_asleep(&mut kept, &counter().0);
+    assert_eq!(cancelled.into_inner(), Some(2));
+    group.remove(&slow.address());
+    assert_eq!(fast.try_recv(), Ok((seq(2), 3)));
+}
+
+#[test]
+fn a_fence_returns_the_values_that_wait_and_closes_the_members() {
+    let engine = Engine::new();
+    let (group, all) = room(&engine, 1);
+    let member = group.subscribe();
+    all.send(1).unwrap();
+    let mut sending = all.send_async(2);
+    poll_until_asleep(&mut sending, &counter().0);
+    assert_eq!(group.broadcasters(), 1);
+
+    engine.marker().fence(&[all.source()]).unwrap().wait().unwrap();
+    let refused = block_on(sending).unwrap_err();
+    assert_eq!((refused.value, refused.reason, all.is_closed()), (2, Reason::Fenced, true));
+    assert_eq!((Vec::from_iter(member), group.broadcasters()), (vec![(seq(1), 1)], 0));
+}
+
+/// The destructor asks the broadcaster, which would be a deadlock under its lock. Then it panics.
+#[test]
+fn old_messages_are_dropped_outside_of_the_lock() {
+    type Place = Arc<Mutex<Option<SharedBroadcaster<Arc<Asking>>>>>;
+    struct Asking(Place);
+    impl Drop for Asking {
+        fn drop(&mut self) {
+            let all = self.0.lock().clone();
+            assert!(all.is_none_or(|all| all.is_closed()), "a destructor that panics");
+        }
+    }
+    to_the_end(|| {
+        let (group, all) = room(&Engine::new(), 1);
+        let (mut member, place) = (group.subscribe(), Arc::new(Mutex::new(Some(all.clone()))));
+        let message = || Arc::new(Asking(place.clone()));
+        let mut read = || assert_eq!(member.recv_batch_ref(1, |_, _| ()), Ok(1));
+        all.send(message()).unwrap();
+        read();
+        all.send(message()).unwrap();
+        read();
+        all.try_send(message()).unwrap();
+        // The member drops the last one, to make room for this.
+        let mut sending = all.send_async(message());
+        poll_until_asleep(&mut sending, &counter().0);
+        read();
+        assert_eq!(Arc::strong_count(&place), 2);
+        place.lock().take();
+    });
+}
