@@ -22,7 +22,7 @@ models! {
     a_poll_finds_what_the_length_counts, 3, 10;
     rings_last_while_a_stream_is_parked, 2, 500;
     a_task_wakes_for_an_idle_lane_that_does_not_ring, 3, 1000;
-    a_waiter_learns_of_a_lane_that_lists_itself, 2, 80;
+    a_waiter_learns_of_a_lane_that_lists_itself, 3, 80;
     a_task_wakes_for_the_first_message_of_a_second_lane, 2, 30;
     a_waiter_learns_of_a_first_message, 2, 50;
     a_single_message_of_another_lane_wakes_its_stamping_sender, 2, 50;

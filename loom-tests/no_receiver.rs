@@ -12,16 +12,17 @@ use crate::shards::used_channel;
 use crate::tasks::block_on;
 
 models! {
-    a_first_message_is_received_or_refused_by_a_receiver_that_closes, 1, 20;
-    a_receiver_closes_beside_a_clone_that_comes_and_goes, 1, 20;
+    a_first_message_is_received_or_refused_by_a_receiver_that_closes, 2, 20;
+    a_receiver_closes_beside_a_clone_that_comes_and_goes, 2, 20;
     a_suspended_close_meets_the_end_of_an_unused_clone, 1, 10;
-    a_receiver_that_closes_joins_no_group, 1, 10;
+    a_receiver_that_closes_joins_no_group, 2, 10;
+    a_message_is_received_or_refused_by_a_follower_that_closes, 2, 10;
     a_sender_wakes_when_its_receiver_goes, 2, 10;
-    a_shared_sender_wakes_when_it_is_fenced, 1, 10;
-    a_shared_broadcaster_wakes_when_its_last_member_goes, 1, 10;
+    a_shared_sender_wakes_when_it_is_fenced, 2, 10;
+    a_shared_broadcaster_wakes_when_its_last_member_goes, 2, 10;
     a_publisher_wakes_when_its_last_reader_goes, 2, 5;
-    a_permit_is_sent_beside_a_stamped_call, 1, 10;
-    a_shared_broadcaster_wakes_for_a_free_slot, 1, 10;
+    a_permit_is_sent_beside_a_stamped_call, 3, 10;
+    a_shared_broadcaster_wakes_for_a_free_slot, 2, 10;
 }
 
 fn a_first_message_is_received_or_refused_by_a_receiver_that_closes() {
@@ -75,6 +76,17 @@ fn a_receiver_that_closes_joins_no_group() {
     let (has_joined, group) = joining.join().unwrap();
     reach(if has_joined { "joined" } else { "refused" });
     assert!(group.is_empty());
+    assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
+}
+
+fn a_message_is_received_or_refused_by_a_follower_that_closes() {
+    must_reach(&["received", "refused"]);
+    let (mut forwarder, mut rx) = mainspring::Follower::new().channel();
+    let forwarding = thread::spawn(move || (forwarder.forward(Seq::new(1), 1).is_ok(), forwarder));
+    rx.close();
+    let (is_sent, _forwarder) = forwarding.join().unwrap();
+    reach(if is_sent { "received" } else { "refused" });
+    assert_eq!(rx.try_recv().is_ok(), is_sent);
     assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }
 

@@ -13,7 +13,7 @@ use crate::shards::stamp_by_pass;
 models! {
     progress_is_true_beside_a_receiver, 2, 100;
     progress_that_was_read_is_visible_to_others, 2, 40;
-    a_wait_for_progress_ends, 2, 50;
+    a_wait_for_progress_ends, 3, 50;
     a_wait_for_a_parked_receiver_ends_with_the_clock, 2, 190;
     a_dependent_receiver_wakes_for_progress, 3, 10_000;
     a_dependent_receiver_wakes_for_an_end, 2, 40;

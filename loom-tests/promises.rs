@@ -17,7 +17,7 @@ models! {
     o3_causal_after_the_clock, 2, 10;
     o5_clock_safety, 2, 5000;
     o5_with_a_backlog, 2, 200;
-    o5_with_overflow, 2, 2500;
+    o5_with_overflow, 3, 2500;
     o5_with_overflow_at_once, 2, 1000;
     o5_joining_late, 2, 700;
     o5_of_an_outbox, 2, 10_000;

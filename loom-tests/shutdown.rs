@@ -22,7 +22,7 @@ models! {
     a_fence_beside_a_close_returns_unsent_messages, 1, 100;
     a_stamping_sender_beside_a_close, 2, 50_000;
     a_blocked_sender_wakes_for_a_close, 2, 200;
-    a_close_wakes_for_a_receiver_that_has_all, 2, 10_000;
+    a_close_wakes_for_a_receiver_that_has_all, 3, 10_000;
     a_blocked_sender_wakes_for_a_close_before_the_drain, 2, 200;
     a_close_wakes_for_a_dropped_receiver, 2, 1000;
     a_message_that_waits_for_a_shared_lane_arrives, 3, 3_500;

@@ -1,5 +1,6 @@
 //! loom's atomics, locks and threads, under the names of `std.rs`, and the sites that can be weakened.
 
+use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Mutex as Plain, OnceLock};
 use std::task::Waker;
@@ -52,6 +53,36 @@ impl<T> UnsafeCell<T> {
     #[track_caller]
     pub(crate) fn with_mut<R>(&self, f: impl FnOnce(*mut T) -> R) -> R {
         self.0.with_mut(f)
+    }
+}
+
+impl<T> UnsafeCell<MaybeUninit<T>> {
+    pub(crate) fn uninit_slice(len: usize) -> Box<[Self]> {
+        (0..len).map(|_| Self::new(MaybeUninit::uninit())).collect()
+    }
+}
+
+/// A box that one thread sets. loom sees its publication, so another thread may use the atomics in it.
+pub(crate) struct OnceBox<T> {
+    value: once_cell::race::OnceBox<T>,
+    is_set: atomic::AtomicBool,
+}
+
+impl<T> Default for OnceBox<T> {
+    fn default() -> Self {
+        Self { value: once_cell::race::OnceBox::new(), is_set: atomic::AtomicBool::new(false) }
+    }
+}
+
+impl<T> OnceBox<T> {
+    pub(crate) fn get(&self) -> Option<&T> {
+        self.is_set.load(Ordering::Acquire).then(|| self.value.get()).flatten()
+    }
+
+    pub(crate) fn get_or_init(&self, make: impl FnOnce() -> Box<T>) -> &T {
+        let value = self.value.get_or_init(make);
+        self.is_set.store(true, Ordering::Release);
+        value
     }
 }
 

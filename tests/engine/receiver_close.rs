@@ -96,13 +96,48 @@ fn an_earlier_fence_keeps_its_reason() {
 }
 
 #[test]
-fn the_receiver_of_a_follower_refuses_its_forwarder() {
-    let (mut forwarder, rx) = Follower::new().channel();
-    forwarder.forward(seq(1), 1).unwrap();
-    rx.close();
-    assert_eq!(forwarder.forward(seq(2), 2).unwrap_err().reason, ForwardReason::Closed);
-    drop(forwarder);
-    assert_eq!(values(rx), [1]);
+fn with_manual_passes_a_member_that_closes_gets_what_was_sent() {
+    let engine = by_hand();
+    let (group, mut outbox) = (engine.group(), engine.outbox());
+    let (member, mut all) = (group.subscribe(), group.broadcaster());
+    let members = outbox.add_group(&group).unwrap();
+    engine.run_until_idle();
+    all.send_batch([1, 2]).unwrap();
+    outbox.send_all(members, 3).unwrap();
+    member.close();
+    engine.run_until_idle();
+    assert!(member.is_closed() && group.is_empty());
+    assert_eq!(values(member), [1, 2, 3]);
+}
+
+#[test]
+fn nothing_passes_a_stage_that_has_closed() {
+    let group = Engine::new().group();
+    let (mut stage, mut behind, mut all) =
+        (group.subscribe(), group.subscribe(), group.broadcaster());
+    behind.behind(&[stage.stage()]).unwrap();
+    all.send(1).unwrap();
+    stage.close();
+    all.send(2).unwrap();
+    let (handled, _) = stage.recv().unwrap();
+    stage.handled(handled);
+    assert!(stage.recv().is_err());
+    drop((stage, all));
+    assert_eq!(values(behind), [1]);
+}
+
+#[test]
+fn the_forwarder_of_a_closed_receiver_is_refused_and_holds_back_nothing() {
+    to_the_end(|| {
+        let follower = Follower::new();
+        let ((mut refused, closed), (mut other, mut rx)) = (follower.channel(), follower.channel());
+        let _unused = refused.clone();
+        refused.forward(seq(1), 1).unwrap();
+        closed.close();
+        assert_eq!(refused.forward(seq(2), 2).unwrap_err().reason, ForwardReason::Closed);
+        other.forward(seq(5), 5).unwrap();
+        assert_eq!((rx.recv(), values(closed)), (Ok((seq(5), 5)), vec![1]));
+    });
 }
 
 /// Senders come, send and go meanwhile. They keep the last of themselves until the receiver has ended.

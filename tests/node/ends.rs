@@ -186,6 +186,27 @@ fn one_subscription_drains_while_another_goes_on() {
 }
 
 #[test]
+fn a_subscriber_that_closes_gets_what_was_sent_and_counts_no_more() {
+    let (here, there) = pair();
+    let topic = here.topic::<u32>("messages").unwrap();
+    let all = topic.broadcaster().into_shared();
+    for node in [&here, &there] {
+        let theirs = node.topic::<u32>("messages").unwrap();
+        let (mut bare, mut tagged) =
+            (theirs.subscribe().unwrap(), theirs.subscribe_with_origin().unwrap());
+        done(topic.wait_for_subscribers(2)).unwrap();
+        bare.keep_open().unwrap();
+        all.send_batch(0..500).unwrap();
+        bare.close();
+        tagged.close();
+        assert_eq!(read_to_end(&mut bare), Vec::from_iter(0..500));
+        assert_eq!(read_to_end(&mut tagged).len(), 500);
+        assert!(all.wait_no_members(LONG));
+    }
+    assert_eq!(topic.stats().undelivered, 0);
+}
+
+#[test]
 fn a_subscriber_that_has_to_leave_the_group_gets_the_rest_and_closes() {
     let (here, there) = pair();
     let (topic, mut receiver) = connect::<u32>(&here, &there);

@@ -46,7 +46,8 @@ impl Shard {
     /// The caller holds the receiver's table, and adds the lane to it. So a thread that closes the engine or the
     /// receiver finds the lane there, or this call refuses it.
     pub(crate) fn admit_sender(&self, to: &Inbox) -> bool {
-        !self.global.is_closing() && self.engine.shutdown.get().is_none() && to.add_own_source()
+        let is_open = !self.global.is_closing() && self.engine.shutdown.get().is_none();
+        is_open && !to.is_refusing() && to.sources.add()
     }
 
     /// Posts the join of a lane with a bell, unless that has happened. Closes the lane if the engine has ended.

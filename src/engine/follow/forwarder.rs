@@ -388,7 +388,9 @@ impl<T: Send + 'static> Forwarder<T> {
         // The value stays outside of the closure, so that it is not dropped under the lock: that runs user code.
         let mut value = Some(value);
         let placed = to.publish(shard, number, || {
-            let taken = if has_free_slot { value.take()? } else { return Some(()) };
+            // A receiver that has closed itself has ended the lane.
+            let may_publish = has_free_slot && !producer.state().is_refused();
+            let taken = if may_publish { value.take()? } else { return Some(()) };
             let position = producer.tail();
             value = producer.push(taken).err();
             if value.is_none() {
@@ -401,6 +403,7 @@ impl<T: Send + 'static> Forwarder<T> {
             (None, Some(value)) => {
                 Err(ForwardError { seq, value, reason: ForwardReason::Duplicate })
             }
+            (_, Some(value)) if self.producer.state().is_refused() => Err(closed(seq, value)),
             (_, Some(value)) => Ok(Some(value)),
             (_, None) => {
                 let flags = self.producer.state().check_flags();

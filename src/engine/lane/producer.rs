@@ -8,7 +8,7 @@
 //! first move the published index, and then move the messages out. Nothing in between can panic, so no message is
 //! dropped twice.
 
-use std::mem::{MaybeUninit, needs_drop};
+use std::mem::needs_drop;
 use std::ops::Range;
 
 use super::drain::UnreadMessages;
@@ -234,8 +234,7 @@ impl<T> Producer<T> {
     }
 
     fn allocate(&self) {
-        let slots =
-            (0..self.lane.capacity).map(|_| UnsafeCell::new(MaybeUninit::uninit())).collect();
+        let slots = UnsafeCell::uninit_slice(self.lane.capacity());
         self.lane().slots.with_mut(|empty| {
             // SAFETY: nothing was published yet (limit is 0 only before the first message), so no consumer has a run,
             // and none reads `slots`. There is one producer, borrowed by its only owner.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use super::members::{GroupState, MemberOptions, Selectable};
+use super::members::{Ending, GroupState, MemberOptions, Selectable};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::receive::{Address, AnyGroup, Receiver, ReceiverSpec};
@@ -176,6 +176,9 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// Returns false if the receiver is no member.
     ///
+    /// A `send` returns before its broadcast has a number, so the receiver can miss the last ones that were sent. To rule
+    /// that out, send the last one by `send_stamped`, or let the receiver [close](Receiver::close).
+    ///
     /// An outbox can send to all members, and to one of them. The receiver still gets everything that an outbox has
     /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
     /// that was for it alone. To rule that out, call [`Outbox::stamped`](crate::Outbox::stamped) first.
@@ -195,7 +198,7 @@ impl<T: Send + 'static> Group<T> {
     /// A message that the receiver is reading at this moment stays valid, and its slot is not free before the receiver
     /// has finished: that is a message in a [`Ref`](crate::Ref), or in a batch by reference.
     pub fn remove(&self, member: &Address<T>) -> bool {
-        self.state.ask_owner_to_end(&member.endpoint, true)
+        self.state.ask_owner_to_end(&member.endpoint, Ending::Remove)
             || self.state.end_membership(&member.endpoint, true)
     }
 
@@ -217,7 +220,8 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns how many broadcasters the group has that were neither dropped nor fenced.
     ///
-    /// The clones of a [`SharedBroadcaster`](crate::SharedBroadcaster) count as one, and outboxes do not count.
+    /// The clones of a [`SharedBroadcaster`](crate::SharedBroadcaster) count as one, and outboxes do not count. The group
+    /// of a node's topic has one that belongs to the node, and keeps its subscribers open.
     ///
     /// A member that subscribes after the last broadcaster has gone waits for the next one. To end it instead, ask after
     /// it has subscribed. If a broadcaster is left then, the member closes by itself with the last one.

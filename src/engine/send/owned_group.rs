@@ -7,7 +7,7 @@
 //! - An outbox stops being a source of a former member without having to send again.
 
 use super::group::Group;
-use super::members::{MemberOptions, Owner, Selectable};
+use super::members::{Ending, GroupState, MemberOptions, Owner, Selectable};
 use crate::engine::board::{Change, Origin, Sent};
 use crate::engine::clock::Seq;
 use crate::engine::driver::PASSES_MAX;
@@ -22,18 +22,23 @@ fn sent_on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Vec<Sent> {
 }
 
 impl<T: Send + 'static> Group<T> {
-    /// Gives a new group its owner. [`leave`](Self::leave) and [`remove`](Self::remove) first ask `end_member`, with
-    /// the receiver's id and whether it is a removal. It returns whether the owner has ended the membership.
-    pub(crate) fn set_owner(&self, end_member: impl Fn(u64, bool) -> bool + Send + Sync + 'static) {
+    /// Gives a new group its owner. A call that would end a membership first asks `end_member`, with the receiver's id.
+    /// It returns whether the owner takes that over.
+    pub(crate) fn set_owner(
+        &self,
+        end_member: impl Fn(u64, Ending) -> bool + Send + Sync + 'static,
+    ) {
         self.state.owner.get_or_init(|| Owner::new(Box::new(end_member)));
+    }
+
+    /// Has a receiver ask the owner before it closes itself, although it is no member.
+    pub(crate) fn adopt(&self, receiver: &Address<T>) {
+        receiver.endpoint.add_group(Arc::<GroupState>::downgrade(&self.state));
     }
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        self.assign(&sent_on(self.state.lanes()));
-    }
-
-    fn assign(&self, sent: &[Sent]) {
+        let sent = sent_on(self.state.lanes());
         self.shard().pass_until(|| sent.iter().all(Sent::is_assigned));
     }
 
@@ -75,25 +80,12 @@ impl<T: Send + 'static> Group<T> {
         // The member still has the lane of a broadcaster that was dropped. The group has not.
         let lanes = member.endpoint.lanes().into_iter().map(|incoming| incoming.lane);
         let sent = sent_on(lanes.filter(|lane| lane.state().tally.get().is_some()));
-        self.assign(&sent);
-        self.dismiss_after(sent, member.clone(), PASSES_MAX, then);
-    }
-
-    fn dismiss_after(
-        &self,
-        sent: Vec<Sent>,
-        member: Address<T>,
-        passes: usize,
-        then: impl FnOnce(&Self) + Send + 'static,
-    ) {
-        if passes == 0 || sent.iter().all(Sent::is_assigned) {
-            self.end_membership(&member, false);
-            self.shard().pass_for_try(|| true);
-            return then(self);
-        }
-        let group = self.clone();
-        let again = move |_| group.dismiss_after(sent, member, passes - 1, then);
-        drop(Marker::new(self.shard().clone()).after_pass(Some(Box::new(again))));
+        let (group, member) = (self.clone(), member.clone());
+        Marker::new(self.shard().clone()).when_assigned(sent, move || {
+            group.end_membership(&member, false);
+            group.shard().pass_for_try(|| true);
+            then(&group);
+        });
     }
 
     /// Waits until a dismissed receiver is no member, and its last broadcasts have their sequence numbers.
@@ -159,5 +151,10 @@ impl<T: Send + 'static> Address<T> {
     /// A close does not wait for them or report them, and the member's depth and lag in the statistics are 0.
     pub(crate) fn set_internal(&self) {
         self.endpoint.set_internal();
+    }
+
+    /// Finishes a [close](Receiver::close) that the owner has taken over.
+    pub(crate) fn finish_close(&self) {
+        self.endpoint.close_at_once(&self.shard);
     }
 }

@@ -42,24 +42,17 @@ pub(super) struct Sleeper {
 }
 
 impl Sleeper {
-    #[inline]
-    fn load(&self) -> u32 {
-        // Relaxed: the thread reads its own number of the park, and a publisher's barrier orders its look.
-        self.word.load(Relaxed)
-    }
-
     /// Whether a thread sleeps, or is about to.
     #[inline]
     pub(super) fn has_thread(&self) -> bool {
-        self.load() & STATE != AWAKE
+        // Relaxed: a publisher's barrier orders it.
+        self.word.load(Relaxed) & STATE != AWAKE
     }
 
-    /// The calling thread is about to sleep. [`withdraw`](Self::withdraw) has to follow in any case.
+    /// The calling thread is about to sleep. [`withdraw`](Self::withdraw) has to follow each sleep.
     pub(super) fn announce(&self) -> Park {
-        let park = (self.load() | STATE).wrapping_add(1);
         // Relaxed: the barrier of the parking steps follows.
-        self.word.swap(park | ANNOUNCED, Relaxed);
-        Park(park)
+        Park(self.word.fetch_or(ANNOUNCED, Relaxed) & !STATE)
     }
 
     /// Sleeps until a wake-up since the announcement, or until the deadline.
@@ -75,9 +68,10 @@ impl Sleeper {
     }
 
     /// The calling thread does not sleep any more.
-    pub(super) fn withdraw(&self) {
+    pub(super) fn withdraw(&self, Park(park): Park) {
+        let next = park.wrapping_add(STATE + 1);
         // Acquire: pairs with `wake`.
-        self.word.fetch_and(!STATE, ord!("sleeper.woken", Acquire));
+        self.word.swap(next | AWAKE, ord!("sleeper.woken", Acquire));
     }
 
     /// Wakes the thread, if it has announced itself.

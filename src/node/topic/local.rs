@@ -76,6 +76,15 @@ impl Reader {
     }
 }
 
+/// Finishes the close of a subscriber's receiver, also if the node ends before the drain does.
+pub(super) struct CloseOnDrop(pub(super) Address<()>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.finish_close();
+    }
+}
+
 impl Local {
     /// Whether this is the id of the subscriber's receiver, or of the member.
     pub(super) fn has_id(&self, id: u64) -> bool {
@@ -108,15 +117,22 @@ impl Local {
         drop(follow);
     }
 
+    /// Waits until a drain has put everything into the subscriber's lanes. Returns whether nothing was lost.
+    pub(super) async fn handed_over(&self) -> bool {
+        let is_whole = self.subscription.links_ended().await;
+        match &self.route {
+            Route::Member => is_whole,
+            Route::Forwarder(member) => member.finished().await && is_whole,
+            Route::Worker { ended, .. } => {
+                ended.clone().changed().await.ok();
+                is_whole
+            }
+        }
+    }
+
     /// Waits for the end of a drain. Returns whether the subscriber has handled everything.
     pub(super) async fn drained(&self) -> bool {
-        let mut is_whole = self.subscription.links_ended().await;
-        if let Route::Worker { ended, .. } = &self.route {
-            ended.clone().changed().await.ok();
-        }
-        for reader in self.readers() {
-            is_whole &= reader.finished().await;
-        }
+        let is_whole = self.handed_over().await & self.receiver.finished().await;
         // A worker may have given up one of the last messages.
         is_whole && self.subscription.links_ended().await
     }

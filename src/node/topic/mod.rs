@@ -55,7 +55,6 @@ use std::time::Duration;
 use crate::node::codec::Message;
 use crate::node::connect::{Unreached, wait_for_all};
 use crate::node::identity::NodeId;
-use crate::node::reason::Ended;
 use crate::node::registry::AnyTopic;
 use crate::node::stats::TopicStats;
 use crate::sync::Waiting;
@@ -63,7 +62,7 @@ use crate::{Address, Broadcaster, Group, Receiver, Seq};
 use local::Reader;
 use remote::Remote;
 use state::TopicState;
-use subscription::{Phase, Plan, Standing};
+use subscription::{Plan, Standing};
 
 /// A [`Group`] whose members may be on other nodes.
 ///
@@ -252,8 +251,7 @@ impl<T: Message> Topic<T> {
     pub fn drain<U>(&self, subscriber: impl Into<Address<U>>) -> Waiting<bool> {
         let (state, id) = (self.state.clone(), subscriber.into().id());
         let Some(local) = state.local(id) else { return Waiting::new(async { false }) };
-        local.enter(Phase::Draining(Ended::Dropped));
-        state.dismiss_local(&local);
+        state.drain_local(&local);
         Waiting::new(async move {
             state.group.dismissed(&local.member).await;
             local.drained().await

@@ -16,6 +16,7 @@ use super::publish::require_pool;
 use super::reports::Reports;
 use super::state::{AnyMessages, Messages, Policy, Settings, TopicState};
 use crate::Group;
+use crate::engine::Ending;
 use crate::node::codec::{AnyEncoding, Codec, Encoding, Message};
 use crate::node::core::Core;
 use crate::node::identity::is_name;
@@ -358,8 +359,12 @@ fn new_topic(
 ) -> Arc<dyn AnyTopic> {
     let topic = Arc::<TopicState>::new_cyclic(|this| {
         let topic = this.clone();
-        group.set_owner(move |member, at_once| {
-            topic.upgrade().is_some_and(|topic| topic.remove(member, at_once))
+        group.set_owner(move |member, ending| {
+            topic.upgrade().is_some_and(|topic| match ending {
+                Ending::Leave => topic.remove(member, false),
+                Ending::Remove => topic.remove(member, true),
+                Ending::Close => topic.close_local(member),
+            })
         });
         let (source, messages) = new_parts(core, name, &group, &settings.policy);
         TopicState {

@@ -8,7 +8,7 @@ use mainspring::{Engine, Group, Reason, SharedBroadcaster};
 use parking_lot::Mutex;
 
 use crate::support::executors::{block_on, counter, poll_until_asleep};
-use crate::support::{by_hand, engines, repeats, seq, to_the_end};
+use crate::support::{OnDrop, by_hand, engines, repeats, seq, to_the_end};
 
 fn room<T: Clone + Send + Sync>(
     engine: &Engine,
@@ -137,11 +137,29 @@ fn old_messages_are_dropped_outside_of_the_lock() {
         all.send(message()).unwrap();
         read();
         all.try_send(message()).unwrap();
-        // The member drops the last one, to make room for this.
+        // The member makes room for this, and leaves the old message to the call.
         let mut sending = all.send_async(message());
         poll_until_asleep(&mut sending, &counter().0);
         read();
+        assert_eq!(Arc::strong_count(&place), 3);
+        assert!(block_on(sending).is_ok());
         assert_eq!(Arc::strong_count(&place), 2);
         place.lock().take();
+    });
+}
+
+#[test]
+fn the_destructor_of_an_old_message_can_send() {
+    to_the_end(|| {
+        let (group, all) = room(&Engine::new(), 1);
+        let (mut member, again) = (group.subscribe(), all.clone());
+        let nothing = || Arc::new(OnDrop::nothing());
+        assert!(
+            all.send(Arc::new(OnDrop::new(move || assert!(again.send(nothing()).is_ok())))).is_ok()
+        );
+        let mut sending = all.send_async(nothing());
+        poll_until_asleep(&mut sending, &counter().0);
+        let reading = thread::spawn(move || (0..3).all(|_| member.recv_ref().is_ok()));
+        assert!(block_on(sending).is_ok() && reading.join().unwrap());
     });
 }

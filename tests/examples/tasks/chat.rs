@@ -194,10 +194,17 @@ pub(crate) async fn serve(
             () = &mut shutdown => break,
             // The error of a client ends only its own connection.
             Some(_) = clients.join_next() => {}
-            accepted = listener.accept() => {
-                let name = format!("guest{}", guests.next().unwrap_or_default());
-                clients.spawn(run_client(name, rooms.clone(), accepted?.0));
-            }
+            accepted = listener.accept() => match accepted {
+                Ok((socket, _)) => {
+                    let name = format!("guest{}", guests.next().unwrap_or_default());
+                    clients.spawn(run_client(name, rooms.clone(), socket));
+                }
+                // The process may be out of descriptors until a client leaves.
+                Err(error) => {
+                    writeln!(io::stderr(), "cannot accept a client: {error}").ok();
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            },
         }
     }
 

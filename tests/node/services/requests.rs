@@ -103,6 +103,27 @@ fn an_answer_that_was_sent_outlasts_its_server() {
 }
 
 #[test]
+fn a_server_that_closes_answers_what_it_has_and_leaves_the_rest_to_another() {
+    far_and_near(|here, there| {
+        let (service, mut closing) = connect::<u32, u32>(here, there, 8);
+        let early = service.ask(0);
+        let (request, reply) = next(&mut closing);
+        let other = there.service::<u32, u32>("s").unwrap().serve().unwrap();
+        thread::spawn(|| {
+            other.into_iter().for_each(|(_, (request, reply))| _ = reply.send(request))
+        });
+        done(service.wait_for_servers(2)).unwrap();
+
+        closing.close();
+        reply.send(request).unwrap();
+        assert!(!closing.recv_timeout(LONG).unwrap_err().is_timeout());
+        assert_eq!(early.within(LONG).wait(), Ok(0));
+        let asks: Vec<_> = (0..16).map(|number| service.ask(number).within(LONG)).collect();
+        assert!(asks.into_iter().map(|ask| ask.wait().unwrap()).eq(0..16));
+    });
+}
+
+#[test]
 fn a_request_of_a_lost_server_goes_to_no_other_one() {
     far_and_near(|here, there| {
         let (service, mut lost) = connect::<u32, u32>(here, there, 1);

@@ -214,7 +214,7 @@ impl Shard {
                 Deadline::earlier(deadline, kind.poll_interval().and_then(Deadline::after)),
             );
         }
-        parker.unregister_thread();
+        parker.unregister_thread(park);
         self.unregister_from_clock(&mut clock_id);
         result
     }

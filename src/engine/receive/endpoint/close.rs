@@ -8,14 +8,18 @@
 //! | a group | the receiver leaves it, after the broadcasts that were sent have their numbers |
 //! | a sender | a fence |
 //! | an outbox | its lane to this receiver is retired |
-//! | a forwarder | it forwards nothing more, and ends when it is dropped: only its owner can give up its numbers |
+//! | a forwarder | its lane ends after what it has forwarded |
+//!
+//! The owner of a group, such as a node's topic, can have messages on their way that are in no lane yet. It may take
+//! the close over, and [finishes](Endpoint::close_at_once) it when it has handed these over.
 
 use std::sync::Weak;
 
-use super::Endpoint;
+use super::{AnyGroup, Endpoint};
 use crate::engine::board::{Change, Mark, MarkKind, Origin, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
+use crate::engine::event::Marker;
 use crate::sync::Arc;
 
 impl Endpoint {
@@ -37,8 +41,15 @@ impl Endpoint {
         }
     }
 
+    /// Refuses all further messages, or leaves that to the owner of a group.
+    pub(in crate::engine::receive) fn close(self: &Arc<Self>, shard: &Arc<Shard>) {
+        if !self.live_groups().iter().any(|group| group.ask_owner_to_close(self)) {
+            self.close_at_once(shard);
+        }
+    }
+
     /// Refuses all further messages.
-    pub(in crate::engine::receive) fn close(self: &Arc<Self>, shard: &Shard) {
+    pub(crate) fn close_at_once(self: &Arc<Self>, shard: &Arc<Shard>) {
         self.inbox.refuse_sources();
         // A source without a bell that has not found the flag is listed after this.
         drop(shard.lock_topology());
@@ -56,14 +67,20 @@ impl Endpoint {
     fn end_own_lanes(&self, shard: &Shard) {
         let own = self.lanes().into_iter().filter(|incoming| incoming.cursor.is_none());
         let open: Vec<_> = own.map(|it| it.lane).filter(|it| !it.state().is_revoked()).collect();
+        // A forwarder publishes under this lock, unless it finds the flag.
+        let forwarding = shard.is_follower().then(|| shard.engine.forward_lock.lock());
         open.iter().for_each(|lane| lane.state().refuse());
+        drop(forwarding);
 
         let mut senders = Vec::new();
         for lane in &open {
             let state = lane.state().clone();
             if let Some(log) = lane.target_log() {
                 shard.submit_change(Change::RetireTarget { log: log.clone(), lane: state });
-            } else if !shard.is_follower() {
+            } else if shard.is_follower() {
+                state.end(state.published().0);
+                shard.submit_change(Change::EndLane { lane: state });
+            } else {
                 shard.post_join_for_receiver(lane.clone());
                 senders.push(Origin::Lane(state));
             }
@@ -74,15 +91,25 @@ impl Endpoint {
         open.iter().for_each(|lane| lane.state().parker().wake());
     }
 
-    fn leave_each_group(self: &Arc<Self>, shard: &Shard) {
-        let groups: Vec<_> = self.groups.lock().iter().filter_map(Weak::upgrade).collect();
-        let of_groups = self.lanes().into_iter().filter(|incoming| incoming.cursor.is_some());
-        let sent: Vec<_> = of_groups.map(|incoming| Sent::on(&*incoming.lane)).collect();
-        if !sent.iter().all(Sent::is_assigned) {
-            shard.pass_until(|| sent.iter().all(Sent::is_assigned));
+    fn leave_each_group(self: &Arc<Self>, shard: &Arc<Shard>) {
+        if self.live_groups().is_empty() {
+            return;
         }
-        for group in groups {
-            group.leave(self);
-        }
+        let sent = self.lanes().iter().map(|incoming| Sent::on(&*incoming.lane)).collect();
+        let (endpoint, shard) = (self.clone(), shard.clone());
+        Marker::new(shard.clone()).when_assigned(sent, move || {
+            let mut groups = endpoint.live_groups();
+            groups.retain(|group| group.has_member(&endpoint));
+            // The receivers behind a stage must not get the broadcasts that it misses.
+            let ends_stage = !groups.is_empty() && endpoint.stop_stage_at(shard.clock().now());
+            groups.iter().for_each(|group| _ = group.leave(&endpoint));
+            if ends_stage {
+                endpoint.inbox.parker().wake();
+            }
+        });
+    }
+
+    fn live_groups(&self) -> Vec<Arc<dyn AnyGroup>> {
+        self.groups.lock().iter().filter_map(Weak::upgrade).collect()
     }
 }

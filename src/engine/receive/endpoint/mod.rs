@@ -100,6 +100,11 @@ pub(crate) trait AnyGroup: Send + Sync {
     /// Ends a membership. False if the receiver is no member.
     fn leave(&self, member: &Arc<Endpoint>) -> bool;
 
+    fn has_member(&self, receiver: &Arc<Endpoint>) -> bool;
+
+    /// The receiver closes itself. True if the group has an owner that takes this over.
+    fn ask_owner_to_close(&self, receiver: &Endpoint) -> bool;
+
     /// The receiver of a member was dropped.
     fn note_dropped_member(&self);
 }

@@ -50,12 +50,21 @@ pub(crate) struct GroupState {
 /// See `owned_group.rs`.
 pub(super) struct Owner {
     pub(super) tally: Arc<Tally>,
-    end_member: Box<dyn Fn(u64, bool) -> bool + Send + Sync>,
+    end_member: Box<dyn Fn(u64, Ending) -> bool + Send + Sync>,
     is_closed: AtomicBool,
 }
 
+/// The call by which the program ends a membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Leave,
+    Remove,
+    /// The receiver closes itself.
+    Close,
+}
+
 impl Owner {
-    pub(super) fn new(end_member: Box<dyn Fn(u64, bool) -> bool + Send + Sync>) -> Self {
+    pub(super) fn new(end_member: Box<dyn Fn(u64, Ending) -> bool + Send + Sync>) -> Self {
         Self { tally: Arc::default(), end_member, is_closed: AtomicBool::new(false) }
     }
 
@@ -99,8 +108,8 @@ impl GroupState {
     }
 
     /// Lets the owner end a membership. False if there is none, or it leaves that to the caller.
-    pub(super) fn ask_owner_to_end(&self, member: &Endpoint, at_once: bool) -> bool {
-        self.owner.get().is_some_and(|owner| (owner.end_member)(member.id, at_once))
+    pub(super) fn ask_owner_to_end(&self, member: &Endpoint, ending: Ending) -> bool {
+        self.owner.get().is_some_and(|owner| (owner.end_member)(member.id, ending))
     }
 
     pub(super) fn lanes(&self) -> Vec<Arc<dyn AnyLane>> {
@@ -390,7 +399,15 @@ impl GroupState {
 
 impl AnyGroup for GroupState {
     fn leave(&self, member: &Arc<Endpoint>) -> bool {
-        self.ask_owner_to_end(member, false) || self.end_membership(member, false)
+        self.ask_owner_to_end(member, Ending::Leave) || self.end_membership(member, false)
+    }
+
+    fn has_member(&self, receiver: &Arc<Endpoint>) -> bool {
+        self.lists.lock().position(receiver).is_some()
+    }
+
+    fn ask_owner_to_close(&self, receiver: &Endpoint) -> bool {
+        self.ask_owner_to_end(receiver, Ending::Close)
     }
 
     fn note_dropped_member(&self) {

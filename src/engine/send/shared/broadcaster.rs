@@ -43,9 +43,8 @@ use crate::engine::send::group::Group;
 ///
 /// # Memory
 ///
-/// The messages that all members have read are dropped when a call needs their slots. A thread that sends does that, or
-/// a member that frees a slot for a waiting call. If the messages have destructors, that thread first moves them into a
-/// list that it allocates. Only the panic hook hears of a destructor that panics.
+/// The messages that all members have read are dropped by a call that needs their slots. If they have destructors, they
+/// are first moved into a list, which is allocated. Only the panic hook hears of a destructor that panics.
 ///
 /// # Closing
 ///

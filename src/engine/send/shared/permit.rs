@@ -24,7 +24,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Blocking
     ///
-    /// Blocks the thread while the lane is full or earlier calls wait.
+    /// Blocks the thread while the lane is full or earlier calls wait. A task calls
+    /// [`reserve_async`](Self::reserve_async), whatever the compiler suggests for `reserve().await`.
     ///
     /// # Errors
     ///

@@ -132,13 +132,11 @@ impl<T: Send + 'static> SharedQueue<T> {
         slots: u64,
     ) -> Locked<'a, T> {
         loop {
-            let mut old = Vec::new();
-            state.look_for_slots(slots, &mut old);
-            if old.is_empty() {
+            state.look_for_slots(slots);
+            if state.old.is_empty() {
                 return state;
             }
-            drop(state);
-            drop_all_catching(old);
+            unlock_and_drop_old(state);
             state = self.lock();
         }
     }
@@ -330,7 +328,7 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut state = self.lock();
         let waker = state.waker_of(place.number).and_then(Option::take);
         let result = end(&mut state, place.number);
-        drop(state);
+        unlock_and_drop_old(state);
         drop(waker);
         result
     }
@@ -364,7 +362,9 @@ impl<T: Send + 'static> SharedQueue<T> {
         }
         let mut state = self.lock();
         if !state.awaits_seq(place.number) {
-            return state.take_outcome(place.number);
+            let outcome = state.take_outcome(place.number);
+            unlock_and_drop_old(state);
+            return outcome;
         }
         // In a closed engine, it is decided at once.
         let mut effects = Effects::new();
@@ -394,6 +394,15 @@ impl<T> From<Result<(), SendError<T>>> for Submitted<T> {
     #[inline(always)]
     fn from(result: Result<(), SendError<T>>) -> Self {
         result.map_or_else(Self::Refused, |()| Self::Sent)
+    }
+}
+
+#[inline]
+fn unlock_and_drop_old<T: Send + 'static>(mut state: Locked<'_, T>) {
+    if !state.old.is_empty() {
+        let old = mem::take(&mut state.old);
+        drop(state);
+        drop_all_catching(old);
     }
 }
 

@@ -28,6 +28,9 @@ pub(super) struct QueueState<T: Send + 'static> {
     last_place: u64,
     /// By place, the outcomes that calls have yet to take. A call that was sent and needs no number has no entry.
     outcomes: BTreeMap<u64, Outcome<T>>,
+    /// Old broadcasts whose slots a flush has taken. The next call that ends drops them: a flush can run in a member's
+    /// receive call, and a destructor that sends would wait for that flush.
+    pub(super) old: Vec<T>,
     /// How many of the lane's free slots belong to permits.
     pub(super) reserved: u64,
     /// How many permits wait for the number of `awaits_seq`. No call leaves the queue meanwhile.
@@ -75,7 +78,7 @@ pub(super) struct Call {
 pub(super) struct Effects<T> {
     /// The wakers of the calls that have an outcome now.
     pub(super) finished: SmallVec<[Waker; 4]>,
-    /// Values to drop: old broadcasts, messages that were never read, and refused values of calls that have given up.
+    /// Values to drop: messages that were never read, and refused values of calls that have given up.
     pub(super) unread: Vec<T>,
     /// The wake-up flags that the publications have found.
     pub(super) wake_flags: u32,
@@ -97,6 +100,7 @@ impl<T: Send + 'static> QueueState<T> {
             awaits_seq: None,
             last_place: 0,
             outcomes: BTreeMap::new(),
+            old: Vec::new(),
             reserved: 0,
             waiting_permits: 0,
             watchers: BTreeMap::new(),
@@ -180,19 +184,21 @@ impl<T: Send + 'static> QueueState<T> {
         self.is_queued_at_full_lane() || self.available() < self.queued.len() as u64 + slots
     }
 
-    /// Reads how far the receivers have come, if that can help a new call. Old broadcasts go to `old`.
+    /// Reads how far the receivers have come, if that can help a new call.
     #[inline]
-    pub(super) fn look_for_slots(&mut self, slots: u64, old: &mut Vec<T>) {
+    pub(super) fn look_for_slots(&mut self, slots: u64) {
         if !self.is_queued_at_full_lane() {
-            self.has_slots(self.queued.len() as u64 + slots, old);
+            self.has_slots(self.queued.len() as u64 + slots);
         }
     }
 
     /// Whether so many slots are available. Reads how far the receivers have come only if it seems not so.
     #[inline(always)]
-    fn has_slots(&mut self, slots: u64, old: &mut Vec<T>) -> bool {
+    fn has_slots(&mut self, slots: u64) -> bool {
         self.available() >= slots || {
-            self.writer().into_iter().for_each(|it| it.producer.find_free_slot_locked(old));
+            if let Some(owner) = &mut self.owner {
+                owner.writer_mut().producer.find_free_slot_locked(&mut self.old);
+            }
             self.available() >= slots
         }
     }
@@ -307,11 +313,12 @@ impl<T: Send + 'static> QueueState<T> {
         self.dequeue(place).or_else(|| self.take_outcome(place).err().map(SendError::into_inner))
     }
 
-    /// Ends all calls, which were forgotten. Returns the values that are still queued, the outcomes, and the calls.
+    /// Ends all calls, which were forgotten. Returns the values that are left, the outcomes, and the calls.
     pub(super) fn forget_calls(&mut self) -> (Vec<T>, Vec<Outcome<T>>, Vec<Call>) {
         let (mut calls, queued): (Vec<_>, Vec<_>) = self.queued.drain(..).unzip();
         calls.extend(self.awaits_seq.take());
-        let values = queued.into_iter().filter_map(Request::into_value).collect();
+        let values =
+            self.old.drain(..).chain(queued.into_iter().filter_map(Request::into_value)).collect();
         (values, std::mem::take(&mut self.outcomes).into_values().collect(), calls)
     }
 
@@ -325,7 +332,7 @@ impl<T: Send + 'static> QueueState<T> {
             }
             let has_moved = match self.awaits_seq {
                 Some(_) => self.finish_seq_wait(effects),
-                None => self.has_slots_for_first(effects) && self.move_first(effects),
+                None => self.has_slots_for_first() && self.move_first(effects),
             };
             if !has_moved {
                 return has_changed | (!self.watchers.is_empty() && self.wake_watchers(effects));
@@ -335,9 +342,9 @@ impl<T: Send + 'static> QueueState<T> {
     }
 
     #[inline(always)]
-    fn has_slots_for_first(&mut self, effects: &mut Effects<T>) -> bool {
+    fn has_slots_for_first(&mut self) -> bool {
         let Some((_, request)) = self.queued.front() else { return false };
-        self.waiting_permits == 0 && self.has_slots(request.slots(), &mut effects.unread)
+        self.waiting_permits == 0 && self.has_slots(request.slots())
     }
 
     /// Wakes the watchers if the lane may have no receiver. Each of them looks for itself. True if so.

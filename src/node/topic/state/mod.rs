@@ -19,7 +19,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::feed::{Pace, Slow};
-use super::local::Local;
+use super::local::{CloseOnDrop, Local};
 use super::loss::Gap;
 use super::pool::Pool;
 use super::presence::{Presence, SubscriberCount};
@@ -176,6 +176,28 @@ impl TopicState {
             Some(worker) => self.change_workers(&worker.pool, || worker.drain()),
             None => self.dismiss_member(&remote.address),
         }
+    }
+
+    /// A subscriber of this node takes nothing new from any node.
+    pub(super) fn drain_local(&self, local: &Local) {
+        local.enter(Phase::Draining(Ended::Dropped));
+        self.dismiss_local(local);
+    }
+
+    /// Drains a subscriber of this node whose receiver closes itself, and then lets it close. False if there is none.
+    pub(super) fn close_local(&self, receiver: u64) -> bool {
+        let Some(local) = self.local(receiver).filter(|it| it.receiver.address.id() == receiver)
+        else {
+            return false;
+        };
+        self.drain_local(&local);
+        let (group, closing) = (self.group.clone(), CloseOnDrop(local.receiver.address.clone()));
+        self.core.tasks.spawn(async move {
+            group.dismissed(&local.member).await;
+            local.handed_over().await;
+            drop(closing);
+        });
+        true
     }
 
     /// A subscriber of this node takes nothing new from this node. It gets what was sent before.

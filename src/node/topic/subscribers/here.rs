@@ -192,6 +192,7 @@ impl TopicState {
             let to = Arc::new(Destination { topic, subscription, address, source });
             Arc::new(move |peer: &Arc<Peer>| follow(&to, peer)) as Follow
         });
+        self.group.adopt(&receiver.address);
         let dropped = subscription.progress.reached(Seq::MAX);
 
         // Under the lock, so that the end of the node finds it.
