@@ -124,15 +124,21 @@ fn a_suspended_waiter_stops_no_sender() {
 }
 
 /// A thread calls `recv` until it has the other sender's message. It can be asleep before either sender begins.
-fn wake_beside_suspended(mut tx: Sender<u64>, mut recv: impl FnMut() -> u64 + Send + 'static) {
+/// No end is dropped meanwhile: that would multiply the executions, and wake the thread as well.
+fn wake_beside_suspended(tx: Sender<u64>, mut recv: impl FnMut() -> u64 + Send + 'static) {
     let mut other = tx.clone();
-    let receiver = thread::spawn(move || while recv() != OTHERS[0] {});
+    let receiver = thread::spawn(move || {
+        while recv() != OTHERS[0] {}
+        recv
+    });
     thread::yield_now();
+    let (tx, mut finished) = (Arc::new(std::sync::Mutex::new(tx)), None);
+    let suspended = tx.clone();
     while_suspended(
-        move || _ = tx.send(1),
+        move || suspended.lock().unwrap().send(1).unwrap(),
         || {
             other.send(OTHERS[0]).unwrap();
-            receiver.join().unwrap();
+            finished = Some(receiver.join().unwrap());
         },
     );
 }

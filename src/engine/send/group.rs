@@ -176,8 +176,8 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// Returns false if the receiver is no member.
     ///
-    /// A `send` returns before its broadcast has a number, so the receiver can miss the last ones that were sent. To rule
-    /// that out, send the last one by `send_stamped`, or let the receiver [close](Receiver::close).
+    /// A `send` returns before its broadcast has a number, so the receiver can miss the last ones that were sent. To
+    /// rule that out, send the last one by `send_stamped`, or let the receiver [close](Receiver::close).
     ///
     /// An outbox can send to all members, and to one of them. The receiver still gets everything that an outbox has
     /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
@@ -220,11 +220,11 @@ impl<T: Send + 'static> Group<T> {
 
     /// Returns how many broadcasters the group has that were neither dropped nor fenced.
     ///
-    /// The clones of a [`SharedBroadcaster`](crate::SharedBroadcaster) count as one, and outboxes do not count. The group
-    /// of a node's topic has one that belongs to the node, and keeps its subscribers open.
+    /// The clones of a [`SharedBroadcaster`](crate::SharedBroadcaster) count as one, and outboxes do not count. The
+    /// group of a node's topic has one that belongs to the node, and keeps its subscribers open.
     ///
-    /// A member that subscribes after the last broadcaster has gone waits for the next one. To end it instead, ask after
-    /// it has subscribed. If a broadcaster is left then, the member closes by itself with the last one.
+    /// A member that subscribes after the last broadcaster has gone waits for the next one. To end it instead, ask
+    /// after it has subscribed. If a broadcaster is left then, the member closes by itself with the last one.
     ///
     /// ```
     /// let room = mainspring::Engine::new().group::<u32>();

@@ -81,7 +81,8 @@ impl<T: Send + 'static> Broadcaster<T> {
         self.writer.no_receiver(Some(&self.group.state)).wait_async().await;
     }
 
-    /// Waits until the group has no member, or the broadcaster is [closed](Self#closing). False if `timeout` ends first.
+    /// Waits until the group has no member, or the broadcaster is [closed](Self#closing). False if `timeout` ends
+    /// first.
     ///
     /// ```
     /// use std::time::Duration;

@@ -193,7 +193,8 @@ impl<T> Deref for Snapshot<T> {
     #[inline]
     fn deref(&self) -> &T {
         let value = self.version().value.with(|value| {
-            // SAFETY: the version has its number, or is not withdrawable. So its value is only read while it has owners.
+            // SAFETY: the version has its number, or is not withdrawable. So its value is only read while it has
+            // owners.
             unsafe { &*value }
         });
         value.as_ref().expect("a state has its value as long as it has owners")

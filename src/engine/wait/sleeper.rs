@@ -11,8 +11,9 @@
 //! finds WAKING makes the system call, too, since the first one may never get there. The number of the park keeps a
 //! late waker from marking a later park.
 //!
-//! *Orderings.* A wake-up releases what the waker has published, so the thread's next look finds it. Nothing else relies
-//! on that: a look that missed it would be followed by the parking steps, which find it (see [`parker`](super::parker)).
+//! *Orderings.* A wake-up releases what the waker has published, so the thread's next look finds it. Nothing else
+//! relies on that: a look that missed it would be followed by the parking steps, which find it (see
+//! [`parker`](super::parker)).
 
 use super::deadline::Deadline;
 use crate::sync::atomic::AtomicU32;

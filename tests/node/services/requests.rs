@@ -110,7 +110,7 @@ fn a_server_that_closes_answers_what_it_has_and_leaves_the_rest_to_another() {
         let (request, reply) = next(&mut closing);
         let other = there.service::<u32, u32>("s").unwrap().serve().unwrap();
         thread::spawn(|| {
-            other.into_iter().for_each(|(_, (request, reply))| _ = reply.send(request))
+            other.into_iter().for_each(|(_, (request, reply))| _ = reply.send(request));
         });
         done(service.wait_for_servers(2)).unwrap();
 

@@ -14,8 +14,9 @@ impl Progress {
     /// Returns how far it has come. Unlike [`wait_for`](Self::wait_for), this tells a worker that is done from one that
     /// has died. A worker that ends without asking for another message has not handled its last one.
     ///
-    /// The workers of a [`SharedReceiver`](crate::SharedReceiver#progress) have one progress, which passes a message when
-    /// any of them asks for the next. To learn that one of those has died, send a [`Reply`](crate::Reply) with the job.
+    /// The workers of a [`SharedReceiver`](crate::SharedReceiver#progress) have one progress, which passes a message
+    /// when any of them asks for the next. To learn that one of those has died, send a [`Reply`](crate::Reply) with the
+    /// job.
     ///
     /// ```
     /// use mainspring::error::HandledError;

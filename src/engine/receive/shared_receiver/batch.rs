@@ -10,7 +10,8 @@ use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 impl<T: Send + 'static> SharedReceiver<T> {
     /// Waits for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
     ///
-    /// Other handles receive while `f` runs. The batch ends when there is no message, or another call waits for the next.
+    /// Other handles receive while `f` runs. The batch ends when there is no message, or another call waits for the
+    /// next.
     ///
     /// ```
     /// let (mut tx, rx) = mainspring::Engine::new().channel();

@@ -65,8 +65,8 @@ impl<T: Send + 'static> Stream for SharedReceiver<T> {
     /// The next message for this handle; `None` when the receiver has closed.
     ///
     /// A pending stream keeps its place among the calls, also if the future of `next()` is dropped. If it is not polled
-    /// again, it delays one message [as a forgotten future does](SharedReceiving#cancel-safety). So in a `select!` whose
-    /// other branches take long, use [`recv_async`](Self::recv_async).
+    /// again, it delays one message [as a forgotten future does](SharedReceiving#cancel-safety). So in a `select!`
+    /// whose other branches take long, use [`recv_async`](Self::recv_async).
     ///
     /// ```
     /// # smol::block_on(async {

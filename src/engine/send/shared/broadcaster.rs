@@ -256,7 +256,8 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
         self.lane.no_receiver(Some(&self.group().state)).wait_async().await;
     }
 
-    /// Waits until the group has no member, or the broadcaster is [closed](Self#closing). False if `timeout` ends first.
+    /// Waits until the group has no member, or the broadcaster is [closed](Self#closing). False if `timeout` ends
+    /// first.
     ///
     /// ```
     /// use std::time::Duration;

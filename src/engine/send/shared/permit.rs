@@ -122,8 +122,8 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Errors
     ///
-    /// [`Full`](TrySendError::Full) if the lane has too few free slots or an earlier call waits, or another variant if the
-    /// sender is [closed](Self#closing), or `count` is above its capacity.
+    /// [`Full`](TrySendError::Full) if the lane has too few free slots or an earlier call waits, or another variant if
+    /// the sender is [closed](Self#closing), or `count` is above its capacity.
     pub fn try_reserve_many(
         &self,
         count: usize,
