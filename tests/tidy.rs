@@ -46,6 +46,7 @@ const UNSAFE: &[&str] = &[
     "src/supervise/handler.rs",
     "src/sync/cache.rs",
     "src/sync/signals.rs",
+    "src/sync/std.rs",
     "benches/slots.rs",
     "perf/c/src/shell.rs",
     "perf/src/scenario/suspended.rs",
