@@ -25,7 +25,8 @@
 //! |---|---|
 //! | send to one receiver | [`Engine::channel`], [`Sender`], [`Receiver`]; [`SharedSender`] sends by `&self` |
 //! | send to several receivers in one order | [`Outbox`] |
-//! | send to all members of a group, or to one by key or by turn | [`Group`], [`Broadcaster`], [`SharedBroadcaster`], [`Outbox`] |
+//! | send to all members of a group | [`Group`], [`Broadcaster`]; [`SharedBroadcaster`] sends by `&self` |
+//! | send to one member, by key or by turn | [`Group`], [`Outbox`] |
 //! | wait until a message has its number, or is handled | [`Clock`], [`Progress`] |
 //! | keep a receiver behind others, or read several as one | [`Receiver::behind`], [`Merge`] |
 //! | ask a question and get an answer (a oneshot channel) | [`Engine::reply`], [`Reply`], [`Answer`] |

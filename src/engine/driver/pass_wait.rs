@@ -19,6 +19,7 @@
 
 use super::mode::Drive;
 use super::{Caller, Condition, Shard, WaitFor};
+use crate::engine::board::{Mark, MarkKind, Sent};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, back_off, pause};
@@ -141,6 +142,33 @@ impl Shard {
                 break;
             }
         }
+    }
+
+    /// Runs passes until these messages have their sequence numbers, and calls `then`. If only the program drives the
+    /// engine, one of its next passes makes that call. A follower does not wait for a forwarder that is behind.
+    pub(crate) fn when_assigned(
+        self: &Arc<Self>,
+        sent: Vec<Sent>,
+        then: impl FnOnce() + Send + 'static,
+    ) {
+        self.pass_until(|| sent.iter().all(Sent::is_assigned));
+        let passes = if self.is_follower() { 0 } else { PASSES_MAX };
+        self.call_within(passes, sent, Box::new(then));
+    }
+
+    fn call_within(
+        self: &Arc<Self>,
+        passes: usize,
+        sent: Vec<Sent>,
+        then: Box<dyn FnOnce() + Send>,
+    ) {
+        if passes == 0 || sent.iter().all(Sent::is_assigned) {
+            return then();
+        }
+        let shard = self.clone();
+        let again = Box::new(move |_| shard.call_within(passes - 1, sent, then));
+        // A gate over no source gets its number at the end of the next pass.
+        self.submit_mark(&Mark::new(Some(again), MarkKind::Gate(Vec::new())));
     }
 
     /// Returns when a pass has ended that has begun after the call, or when the engine is closed.

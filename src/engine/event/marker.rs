@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::ticket::{Prepared, Ticket};
-use crate::engine::board::{Callback, Mark, MarkKind, Origin, Sent};
+use crate::engine::board::{Callback, Mark, MarkKind, Origin};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{PASSES_MAX, Shard};
+use crate::engine::driver::Shard;
 use crate::engine::error::{AddressError, NotifyError, WaitError};
 use crate::engine::lane::Notice;
 use crate::engine::receive::Address;
@@ -340,26 +340,8 @@ impl Marker {
     }
 
     /// Submits a mark that gets its number at the end of the next pass of the marker's shard.
-    pub(crate) fn after_pass(&self, callback: Option<Callback>) -> Ticket {
-        Prepared::new(self.shard.clone(), Mark::new(callback, MarkKind::Gate(Vec::new()))).fire()
-    }
-
-    /// Runs passes until these messages have their sequence numbers, and calls `then`. If only the program drives the
-    /// engine, one of its next passes makes that call. A follower does not wait for a forwarder that is behind.
-    pub(crate) fn when_assigned(self, sent: Vec<Sent>, then: impl FnOnce() + Send + 'static) {
-        self.shard.pass_until(|| sent.iter().all(Sent::is_assigned));
-        let passes = if self.shard.is_follower() { 0 } else { PASSES_MAX };
-        self.within_passes(passes, sent, Box::new(then));
-    }
-
-    fn within_passes(&self, passes: usize, sent: Vec<Sent>, then: Box<dyn FnOnce() + Send>) {
-        if passes == 0 || sent.iter().all(Sent::is_assigned) {
-            return then();
-        }
-        let marker = self.clone();
-        drop(
-            self.after_pass(Some(Box::new(move |_| marker.within_passes(passes - 1, sent, then)))),
-        );
+    pub(crate) fn after_pass(&self) -> Ticket {
+        Prepared::new(self.shard.clone(), Mark::new(None, MarkKind::Gate(Vec::new()))).fire()
     }
 
     /// Prepares a gate or a fence, with a part for each shard of its sources.

@@ -81,7 +81,7 @@ impl<T: Send + 'static> Group<T> {
         let lanes = member.endpoint.lanes().into_iter().map(|incoming| incoming.lane);
         let sent = sent_on(lanes.filter(|lane| lane.state().tally.get().is_some()));
         let (group, member) = (self.clone(), member.clone());
-        Marker::new(self.shard().clone()).when_assigned(sent, move || {
+        self.shard().when_assigned(sent, move || {
             group.end_membership(&member, false);
             group.shard().pass_for_try(|| true);
             then(&group);
@@ -92,7 +92,7 @@ impl<T: Send + 'static> Group<T> {
     pub(crate) async fn dismissed(&self, member: &Address<T>) {
         for _ in 0..2 * PASSES_MAX {
             let is_due = self.members().contains(member) || member.unassigned_broadcasts() > 0;
-            if !is_due || Marker::new(self.shard().clone()).after_pass(None).await.is_err() {
+            if !is_due || Marker::new(self.shard().clone()).after_pass().await.is_err() {
                 break;
             }
         }

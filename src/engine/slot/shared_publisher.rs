@@ -185,7 +185,7 @@ impl<T: Send + Sync + 'static> SharedPublisher<T> {
     /// Returns whether a state would reach no reader.
     ///
     /// That is so if the slot has no [`Latest`](crate::Latest), if this publisher is fenced, or if the engine is
-    /// closed. A [`Slot`](crate::Slot) can create another reader at any time.
+    /// closed. A [`Slot`] can create another reader at any time.
     ///
     /// ```
     /// let slot = mainspring::Engine::new().slot();

@@ -19,7 +19,6 @@ use super::{AnyGroup, Endpoint};
 use crate::engine::board::{Change, Mark, MarkKind, Origin, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::event::Marker;
 use crate::sync::Arc;
 
 impl Endpoint {
@@ -96,12 +95,12 @@ impl Endpoint {
             return;
         }
         let sent = self.lanes().iter().map(|incoming| Sent::on(&*incoming.lane)).collect();
-        let (endpoint, shard) = (self.clone(), shard.clone());
-        Marker::new(shard.clone()).when_assigned(sent, move || {
+        let (endpoint, own_shard) = (self.clone(), shard.clone());
+        shard.when_assigned(sent, move || {
             let mut groups = endpoint.live_groups();
             groups.retain(|group| group.has_member(&endpoint));
             // The receivers behind a stage must not get the broadcasts that it misses.
-            let ends_stage = !groups.is_empty() && endpoint.stop_stage_at(shard.clock().now());
+            let ends_stage = !groups.is_empty() && endpoint.stop_stage_at(own_shard.clock().now());
             groups.iter().for_each(|group| _ = group.leave(&endpoint));
             if ends_stage {
                 endpoint.inbox.parker().wake();

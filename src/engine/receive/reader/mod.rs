@@ -8,7 +8,7 @@
 //! | [`look`] | the one function by which each form of receiving finds its next run |
 //! | [`news`], [`own_runs`] | finding a lane with new messages; numbering those of a sender |
 //! | [`next_run`], [`gaps`] | the run or notice that comes next; what a skipping member has lost |
-//! | [`lanes`], [`run_seqs`] | the read ends of the lanes; the numbers within a run |
+//! | [`lanes`], [`key_set`], [`run_seqs`] | the read ends of the lanes; sets of their keys; the numbers within a run |
 //! | [`pacing`] | letting the messages of a burst gather |
 //! | [`wake_ups`] | preparing the lanes for a park |
 

@@ -12,7 +12,7 @@
 //! the call runs again, or whether its future is ever polled again.
 //!
 //! **A waker never waits for the queue**, since that thread can be the receiver. If it finds the queue locked, it
-//! leaves the flush to the holder: see [`locked`].
+//! leaves the flush to the holder.
 //!
 //! **Outcomes.** Each queued call has a *place*, which counts these calls. At any moment, under the queue's lock, a
 //! value is in the queue, or in the lane, or its call has the outcome. [`state`] has all of that.
@@ -29,7 +29,7 @@
 //!
 //! In reading order:
 //!
-//! - [`owner`], [`state`], [`locked`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
+//! - [`owner`], [`state`], [`queue`]: the lane, the calls that wait, their lock, and the flush.
 //! - [`queued`], [`future`]: how a thread and a task wait in the queue.
 //! - [`slots`], [`batch`], [`handle`]: reserving, batches, and all that the two handles share.
 //! - [`sender`], [`permit`], [`broadcaster`]: the public types.
@@ -38,7 +38,6 @@ mod batch;
 mod broadcaster;
 mod future;
 mod handle;
-mod locked;
 mod owner;
 mod permit;
 mod queue;

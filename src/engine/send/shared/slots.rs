@@ -2,8 +2,7 @@
 
 use std::future::poll_fn;
 
-use super::locked::Locked;
-use super::queue::{Place, SharedQueue};
+use super::queue::{Locked, Place, SharedQueue};
 use super::state::{Effects, Request};
 use crate::engine::driver::{TaskWait, Unfinished};
 use crate::engine::error::{Reason, SendError, TrySendError};

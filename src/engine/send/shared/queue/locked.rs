@@ -12,12 +12,12 @@
 
 use std::ops::{Deref, DerefMut};
 
-use super::queue::SharedQueue;
-use super::state::QueueState;
+use super::SharedQueue;
+use crate::engine::send::shared::state::QueueState;
 use crate::sync::{Arc, Guard, Ordering::Relaxed, lock_yielding};
 
 /// The locked state of a queue.
-pub(super) struct Locked<'a, T: Send + 'static> {
+pub(in crate::engine::send::shared) struct Locked<'a, T: Send + 'static> {
     state: Guard<'a, QueueState<T>>,
     /// Dropped after the lock is released.
     _flush: FlushIfLeft<'a, T>,
@@ -27,7 +27,7 @@ struct FlushIfLeft<'a, T: Send + 'static>(&'a Arc<SharedQueue<T>>);
 
 impl<T: Send + 'static> SharedQueue<T> {
     #[inline(always)]
-    pub(super) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
+    pub(in crate::engine::send::shared) fn lock(self: &Arc<Self>) -> Locked<'_, T> {
         Locked { state: lock_yielding(&self.state), _flush: FlushIfLeft(self) }
     }
 

@@ -1,9 +1,14 @@
 //! The queue in front of a shared lane: how a call enters it, how it is flushed, and how a call learns its outcome.
+//!
+//! A waker that finds the queue locked leaves the flush to the holder: see [`locked`].
+
+mod locked;
+
+pub(super) use locked::Locked;
 
 use std::mem;
 use std::task::{Wake, Waker};
 
-use super::locked::Locked;
 use super::owner::LaneOwner;
 use super::state::{Effects, Outcome, QueueState, Request};
 use crate::engine::driver::{Numbering, Shard, WaitFor};
@@ -23,11 +28,11 @@ pub(super) struct SharedQueue<T: Send + 'static> {
     shard: Arc<Shard>,
     pub(super) lane: Arc<LaneState>,
     pub(super) capacity: u64,
-    pub(super) state: Mutex<QueueState<T>>,
+    state: Mutex<QueueState<T>>,
     /// Held by the thread that flushes the queue, also while it has released `state`.
     flusher: CombiningLock<()>,
     /// A thread has found `state` locked, and has left its flush to the holder.
-    pub(super) is_flush_left: AtomicBool,
+    is_flush_left: AtomicBool,
     /// A copy of [`QueueState::served`] as of the last flush, so that a call need not lock to look.
     served: AtomicU64,
 }
