@@ -207,6 +207,24 @@ fn a_subscriber_that_closes_gets_what_was_sent_and_counts_no_more() {
 }
 
 #[test]
+fn a_subscriber_that_closes_ends_its_other_senders_also_if_its_node_leaves_meanwhile() {
+    for leaves in [false, true] {
+        let (here, there) = pair();
+        let (topic, mut receiver) = connect::<u32>(&here, &there);
+        let mut own = there.engine().sender(&receiver.address()).unwrap();
+        // More than the subscriber's lane holds, so that the drain waits for the reader.
+        topic.broadcaster().send_batch(0..1500).unwrap();
+        own.send(u32::MAX).unwrap();
+        receiver.close();
+        if leaves {
+            drop(there);
+        }
+        assert!(read_to_end(&mut receiver).contains(&u32::MAX));
+        assert!(own.send(0).is_err());
+    }
+}
+
+#[test]
 fn a_subscriber_that_has_to_leave_the_group_gets_the_rest_and_closes() {
     let (here, there) = pair();
     let (topic, mut receiver) = connect::<u32>(&here, &there);

@@ -24,8 +24,9 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, back_off, pause};
 
-/// A change of the topology can postpone a lane to the next pass. A lane that is still behind after so many passes
-/// belongs to an engine that only its program drives.
+/// A change of the topology can postpone a lane to the next pass, which goes on with it whatever changes meanwhile. A
+/// broadcaster can wait one more pass for the sender that it was before. So a lane that is still behind after so many
+/// requests for a pass belongs to an engine that only its program drives.
 pub(crate) const PASSES_MAX: usize = 8;
 
 /// The callers that wait for a pass.

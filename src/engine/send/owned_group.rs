@@ -155,6 +155,6 @@ impl<T: Send + 'static> Address<T> {
 
     /// Finishes a [close](Receiver::close) that the owner has taken over.
     pub(crate) fn finish_close(&self) {
-        self.endpoint.close_at_once(&self.shard);
+        self.endpoint.finish_close(&self.shard);
     }
 }

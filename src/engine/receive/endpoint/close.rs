@@ -11,7 +11,7 @@
 //! | a forwarder | its lane ends after what it has forwarded |
 //!
 //! The owner of a group, such as a node's topic, can have messages on their way that are in no lane yet. It may take
-//! the close over, and [finishes](Endpoint::close_at_once) it when it has handed these over.
+//! the close over, and [finishes](Endpoint::finish_close) it when it has handed these over.
 
 use std::sync::Weak;
 
@@ -43,12 +43,12 @@ impl Endpoint {
     /// Refuses all further messages, or leaves that to the owner of a group.
     pub(in crate::engine::receive) fn close(self: &Arc<Self>, shard: &Arc<Shard>) {
         if !self.live_groups().iter().any(|group| group.ask_owner_to_close(self)) {
-            self.close_at_once(shard);
+            self.finish_close(shard);
         }
     }
 
-    /// Refuses all further messages.
-    pub(crate) fn close_at_once(self: &Arc<Self>, shard: &Arc<Shard>) {
+    /// Refuses all further messages, and runs the passes that end the sources.
+    pub(crate) fn finish_close(self: &Arc<Self>, shard: &Arc<Shard>) {
         self.inbox.refuse_sources();
         // A source without a bell that has not found the flag is listed after this.
         drop(shard.lock_topology());
