@@ -2,7 +2,8 @@
 //!
 //! Each message gets the next sequence number of its [`Engine`], whichever channel carries it. Every receiver can read
 //! the clock, which says: "you have received everything for you up to number t". So each part of a program knows how
-//! far the others have come. Supervisors, topics between machines, shared objects and sockets stand on that clock.
+//! far the others have come. A journal, supervisors, topics between machines, shared objects and sockets stand on that
+//! clock.
 //!
 //! ```
 //! use mainspring::{Engine, Event};
@@ -33,6 +34,7 @@
 //! | give an event that is no message a sequence number | [`Marker`], [`Notice`] |
 //! | publish or watch the latest value | [`Slot`], [`Publisher`], [`Latest`]; [`Cut`] reads many as of one number |
 //! | deliver in an order that is given elsewhere | [`Follower`], [`Forwarder`] |
+//! | store the order on disk, recover from it, replay it | [`journal`] |
 //! | choose sizes, and the thread that does the work | [`Engine::builder`], [`Drive`] |
 //! | see which receiver is slow | [`Engine::stats`] |
 //! | end everything in order | [`Engine::close`] |
@@ -53,6 +55,12 @@ struct Readme;
 mod sync;
 
 mod base;
+#[cfg(any(feature = "net", all(feature = "journal", unix)))]
+#[cfg_attr(
+    not(feature = "net"),
+    expect(dead_code, unused_imports, reason = "only nodes need some of it")
+)]
+mod codec;
 #[cfg_attr(
     not(feature = "net"),
     expect(dead_code, unused_imports, reason = "only nodes use some of the engine's hooks")
@@ -64,6 +72,9 @@ mod engine;
 mod ffi;
 
 pub mod cluster;
+#[cfg(all(feature = "journal", unix))]
+#[cfg_attr(docsrs, doc(cfg(all(feature = "journal", unix))))]
+pub mod journal;
 pub mod manual;
 #[cfg(feature = "net")]
 #[cfg_attr(docsrs, doc(cfg(feature = "net")))]
@@ -77,6 +88,8 @@ pub mod sp;
 pub mod supervise;
 
 // A link of the manual to a layer that this build lacks leads to this page, which lists the features.
+#[cfg(all(doc, not(all(feature = "journal", unix))))]
+use crate as journal;
 #[cfg(all(doc, not(feature = "net")))]
 use crate as node;
 #[cfg(all(doc, not(feature = "object")))]

@@ -17,6 +17,9 @@ mod frames;
 #[cfg(target_os = "linux")]
 #[path = "allocation/hot.rs"]
 mod hot;
+#[cfg(all(feature = "journal", unix))]
+#[path = "allocation/journal.rs"]
+mod journal;
 #[cfg(feature = "net")]
 #[path = "allocation/node.rs"]
 mod node;

@@ -185,7 +185,11 @@ fn the_command_uses_no_hidden_item() {
     let mut hidden = Vec::new();
     for file in files().iter().filter(|file| file.is_library()) {
         for rest in file.text.split("#[doc(hidden)]").skip(1) {
-            let item = rest.split_once("pub ").unwrap().1.split(['(', ';']).next().unwrap();
+            // A method of a trait has no `pub`.
+            let is_method = rest.trim_start().starts_with("fn ");
+            let item =
+                if is_method { rest.trim_start() } else { rest.split_once("pub ").unwrap().1 };
+            let item = item.split(['(', ';']).next().unwrap();
             let names = item.rsplit_once("::").or_else(|| item.split_once(' ')).unwrap().1;
             hidden.extend(words(names));
         }
@@ -287,6 +291,7 @@ fn time_is_read_in_one_place() {
                 "src/engine/wait/deadline.rs",
                 "src/cluster/runtime.rs",
                 "src/ffi/waiter/mod.rs",
+                "src/journal/files/disk.rs",
                 "src/node/time.rs",
                 "src/object/time.rs",
                 "src/supervise/spawner.rs",
@@ -298,7 +303,9 @@ fn time_is_read_in_one_place() {
             {
                 complain(number, "one file of each layer reads the time");
             }
-            if file.path != "src/sync/std.rs" && has("thread::sleep") {
+            // No event tells a journal's reader of a writer in another process.
+            let sleeps = ["src/sync/std.rs", "src/journal/files/disk.rs"];
+            if !sleeps.contains(&file.path.as_str()) && has("thread::sleep") {
                 complain(number, "sleep where an event can be awaited");
             }
         }

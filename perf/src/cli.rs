@@ -35,8 +35,8 @@ Examples:
   cargo perf membership                         clusters of foca and of mainspring, simulated
 
 perf/figures measures what docs/performance.md shows. For engine, ordered, node, feed, sp, objects,
-c, supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N begins no
-round after N seconds.
+c, journal, supervise, membership and route, PERF_STORE=DIR stores the figures, and PERF_SECONDS=N
+begins no round after N seconds.
 
 Exit status: 0 if all runs succeeded, 1 if a run failed (lost messages, a wrong sum, a hang) or was
 interrupted, 2 if the command line is wrong.";
@@ -138,6 +138,11 @@ pub(crate) enum Command {
     /// Compares shared objects with hakuban's. Needs OpenSSL installed.
     Objects {
         #[arg(default_value_t = 15, help = "How often each library has its turn")]
+        rounds: u32,
+    },
+    /// Compares the journal with a bare loop, okaywal and raft-engine. PERF_DISK=DIR chooses the disk.
+    Journal {
+        #[arg(default_value_t = 15, help = "How often each log has its turn")]
         rounds: u32,
     },
     /// Compares the C interface with Rust and with libzmq. Needs libzmq installed.

@@ -132,6 +132,7 @@ fn run(Cli { command, args }: Cli, out: &mut impl Write) -> Result<()> {
             "libzmq3-dev libnng-dev libnanomsg-dev",
         )?,
         Command::C { rounds } => run_apart("c", &[rounds.into()], "libzmq3-dev")?,
+        Command::Journal { rounds } => run_apart("journal", &[rounds.into()], "gcc")?,
         Command::Objects { rounds } => run_apart("objects", &[rounds.into()], "libssl-dev")?,
     }
     Ok(())

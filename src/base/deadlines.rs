@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// At most one deadline for each key. Keys with the same deadline are due in their own order.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Deadlines<Time, Key> {
     by_time: BTreeSet<(Time, Key)>,
     /// The same pairs as in `by_time`.
@@ -28,6 +28,12 @@ impl<Time: Copy + Ord, Key: Clone + Ord> Deadlines<Time, Key> {
         if let Some(at) = self.by_key.remove(&key) {
             self.by_time.remove(&(at, key));
         }
+    }
+
+    /// Returns the deadline of each key.
+    #[cfg(all(feature = "journal", unix))]
+    pub(crate) fn by_key(&self) -> &BTreeMap<Key, Time> {
+        &self.by_key
     }
 
     /// Returns the earliest deadline.

@@ -55,7 +55,7 @@ pub(crate) fn escape(text: &str, put: &mut impl FnMut(&[u8])) {
 }
 
 /// Encodes piece by piece, so that a long line needs no second copy of itself.
-fn write_base64(text: &[u8], put: &mut impl FnMut(&[u8])) {
+pub(crate) fn write_base64(text: &[u8], put: &mut impl FnMut(&[u8])) {
     const PIECE: usize = 3 * 256;
     let mut encoded = [0; 4 * 256];
     for piece in text.chunks(PIECE) {

@@ -26,8 +26,8 @@ Examples:
   mainspring man route | man -l -
   mainspring man > ~/.local/share/man/man1/mainspring.1")]
 pub(crate) struct ManArgs {
-    /// The command that the page explains [default: the overview]
-    command: Option<String>,
+    /// The command that the page explains, such as `route` or `journal cat` [default: the overview]
+    command: Vec<String>,
 }
 
 pub(crate) fn completions(args: &CompletionsArgs, mut cli: Command) -> io::Result<()> {
@@ -40,12 +40,13 @@ pub(crate) fn completions(args: &CompletionsArgs, mut cli: Command) -> io::Resul
 pub(crate) fn man(args: &ManArgs, cli: Command) -> io::Result<()> {
     let mut cli = cli.disable_help_subcommand(true);
     cli.build();
-    let page = match &args.command {
-        None => cli,
-        Some(name) => cli.find_subcommand(name).cloned().unwrap_or_else(|| {
-            cli.error(ErrorKind::InvalidSubcommand, format!("there is no command {name:?}")).exit()
-        }),
-    };
+    let page = args.command.iter().fold(cli, |mut outer, name| {
+        outer.find_subcommand(name).cloned().unwrap_or_else(|| {
+            outer
+                .error(ErrorKind::InvalidSubcommand, format!("there is no command {name:?}"))
+                .exit()
+        })
+    });
     let source = concat!("mainspring ", env!("CARGO_PKG_VERSION"));
     // Examples and exit codes stand in columns, which `man` must not fill.
     let columns =

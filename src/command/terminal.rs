@@ -6,6 +6,9 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, IsTerminal};
+use std::ops::Range;
+
+use comfy_table::{CellAlignment, presets};
 
 use super::stderr;
 
@@ -23,6 +26,36 @@ pub(crate) fn printable(text: &str) -> String {
 /// Whether a character steers a terminal, or reverses the direction of the text behind it.
 fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Columns without borders, with the control characters of each cell escaped.
+pub(crate) struct Table(comfy_table::Table);
+
+impl Table {
+    /// The columns with the indices `figures` are aligned at their right ends.
+    pub(crate) fn new(header: &[&str], figures: Range<usize>) -> Self {
+        let mut table = comfy_table::Table::new();
+        table.load_style(presets::NOTHING);
+        table.set_header(header);
+        for column in table.column_iter_mut().take(figures.end).skip(figures.start) {
+            column.set_cell_alignment(CellAlignment::Right);
+        }
+        Self(table)
+    }
+
+    pub(crate) fn add_row(&mut self, cells: impl IntoIterator<Item: AsRef<str>>) {
+        self.0.add_row(cells.into_iter().map(|cell| printable(cell.as_ref())));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
 }
 
 /// How control characters in data are written.

@@ -3,6 +3,7 @@
 #![cfg(all(feature = "cli", not(loom), target_os = "linux"))]
 
 mod demo;
+mod journal;
 mod node;
 #[path = "../support/ports.rs"]
 mod ports;

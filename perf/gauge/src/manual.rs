@@ -17,11 +17,12 @@ const PLOT: &str = "docs/speed.svg";
 const LATENCY_PLOT: &str = "docs/latency.svg";
 
 /// Each of these parts has a record, and a table in [`PERFORMANCE`]. The part `latency` has a form of its own.
-const PARTS: [&str; 17] = [
+const PARTS: [&str; 18] = [
     "engine",
     "ordered",
     "ablation",
     "bytes",
+    "journal",
     "node",
     "brokers",
     "services",

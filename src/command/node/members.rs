@@ -13,10 +13,9 @@ use super::connection::{Connection, ConnectionArgs};
 use super::early_end::{FAREWELL, OnEarlyEnd};
 use super::error::Error;
 use super::silence::is_connected;
-use super::table::Table;
 use crate::command::digits::group_digits;
 use crate::command::json::print_line;
-use crate::command::terminal::say;
+use crate::command::terminal::{Table, say};
 
 /// How often the table is drawn.
 const INTERVAL: Duration = Duration::from_secs(1);

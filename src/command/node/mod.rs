@@ -16,7 +16,6 @@
 //! | `publish/` | sends lines |
 //! | `subscribe.rs` | prints what others send |
 //! | `service/` | sends requests, and answers them by a program |
-//! | `table.rs` | the tables of `members` and `objects` |
 //! | `members.rs` | shows the cluster |
 //! | `object/` | the commands for objects, and the router |
 
@@ -32,7 +31,6 @@ mod refusals;
 mod service;
 mod silence;
 mod subscribe;
-mod table;
 
 pub(crate) use error::Error;
 pub(crate) use members::{Args as MembersArgs, run as members};

@@ -19,6 +19,9 @@ use std::time::Duration;
 use super::{OutboxStats, Stats};
 use crate::engine::board::{HeldUp, ReceiverStats};
 
+/// The last line of a text.
+pub(crate) const END: &str = "# EOF\n";
+
 /// A family, and how to read its value from the report on a receiver or an outbox.
 type Metric<T> = (Family, fn(&T) -> Option<Value>);
 
@@ -114,7 +117,7 @@ impl Stats {
             Some((Labels { receiver: Some(receiver), ..labels }, 1_u64.into()))
         });
         HELD_BY.write(out, held)?;
-        out.write_str("# EOF\n")
+        out.write_str(END)
     }
 
     /// Returns the report in the OpenMetrics text format: see [`open_metrics`](Self::open_metrics).

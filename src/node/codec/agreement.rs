@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use super::compact::{Shape, trace};
 use super::format::{Format, Method};
-use super::message::Message;
-use super::named::{Codec, JSON, Json, POSTCARD, Postcard};
+use crate::codec::compact::{Shape, trace};
+use crate::codec::message::Message;
+use crate::codec::named::{Codec, JSON, Json, POSTCARD, Postcard};
 
 const NAME_BYTES_MAX: usize = 255;
 
@@ -80,7 +81,7 @@ impl<T: Message> Encoding<T> {
         let offer = if TypeId::of::<T>() == TypeId::of::<Bytes>() {
             Offer::new(RAW, Vec::new())
         } else {
-            Offer::new(SHAPE, shape.fingerprint())
+            Offer::new(SHAPE, fingerprint(&shape))
         };
         Self { offer, shape: Arc::new(shape), codec: None }
     }
@@ -138,6 +139,11 @@ impl<T: Message> Encoding<T> {
         }
         (ours.follows(theirs) || theirs.follows(ours)).then(own_codec)
     }
+}
+
+fn fingerprint(shape: &Shape) -> Vec<u8> {
+    let bytes = postcard::to_stdvec(shape).expect("all lengths of a shape are known");
+    digest(&SHA256, &bytes).as_ref().to_vec()
 }
 
 /// An [`Encoding`] of any type.

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::compact::{self, Fit, Shape};
 use super::described;
-use super::error::{EncodeError, Error, Result, catching};
-use super::message::Message;
-use super::named::{Codec, Postcard};
-use super::tokens::compare;
-use super::tuples::{AMBIGUOUS, Likeness};
 use crate::base::varint;
+use crate::codec::compact::{self, Fit, Shape};
+use crate::codec::error::{Error, Result, catching};
+use crate::codec::message::Message;
+use crate::codec::named::{Codec, Postcard};
+use crate::codec::tokens::compare;
+use crate::codec::tuples::{AMBIGUOUS, Likeness};
 
 /// The first byte of an automatic message in postcard.
 const COMPACT: u8 = 0;
@@ -28,6 +28,19 @@ const NAMED_BYTES: usize = 256;
 
 const CHANGED: &str = "the type reads this message as another value, as an ambiguous untagged enum does, \
      or a tuple that omits a field before another one";
+
+/// Why a message is not sent.
+#[derive(Debug, PartialEq)]
+pub(in crate::node) enum EncodeError {
+    TooLarge { len: usize },
+    Failed(String),
+}
+
+impl From<Error> for Box<EncodeError> {
+    fn from(error: Error) -> Self {
+        Self::new(EncodeError::Failed(error.to_string()))
+    }
+}
 
 /// The error is boxed, so that the result of each message stays in a register.
 type Encoded = Result<(), Box<EncodeError>>;

@@ -2,34 +2,23 @@
 //!
 //! The two ends of a link exchange offers, and each derives its format from both. Without a named codec, a message is
 //! in postcard if it fits a shape that both ends have, and in CBOR otherwise. `docs/wire.md` has the bytes.
+//! Postcard, JSON and the shapes are in `src/codec`.
 //!
 //! | File | Subject |
 //! |---|---|
-//! | `message`, `error`, `depth` | what a topic carries; why a message is refused; the limit of nesting |
-//! | `compact/` | postcard, and the shapes of types |
-//! | `tokens`, `described/` | a value as tokens; those tokens in CBOR |
-//! | `tuples`, `observed` | whether a tuple with omitted fields keeps its value; what JSON leaves unfilled |
-//! | `named` | the trait for codecs, postcard and JSON |
+//! | `described/` | a value in CBOR |
 //! | `format`, `agreement` | one end of a link; how the ends choose |
 //! | `decoding` | what a test and the fuzzer check for any bytes |
 
 mod agreement;
-mod compact;
 #[cfg(test)]
 mod decoding;
-mod depth;
 mod described;
-mod error;
 mod format;
-mod message;
-mod named;
-mod observed;
-mod tokens;
-mod tuples;
 
 pub(super) use agreement::{Agreed, AnyEncoding, Encoding, Mismatch, Offer};
-pub use depth::DEPTH_MAX;
-pub(super) use error::EncodeError;
-pub(super) use format::{Format, size_of_message};
-pub use message::Message;
-pub use named::{Codec, Json, Postcard};
+pub(super) use format::{EncodeError, Format, size_of_message};
+
+pub use crate::codec::depth::DEPTH_MAX;
+pub use crate::codec::message::Message;
+pub use crate::codec::named::{Codec, Json, Postcard};

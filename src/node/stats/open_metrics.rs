@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Write};
 
 use super::{NodeStats, PoolStats, SubscriberStats, TopicStats};
-use crate::engine::open_metrics::{Escaped, Family, Value, counter, gauge, seconds};
+use crate::engine::open_metrics::{END, Escaped, Family, Value, counter, gauge, seconds};
 use crate::node::identity::NodeId;
-
-/// The last line of a text.
-const END: &str = "# EOF\n";
 
 /// A family, and how to read its value from the report on a topic, a pool or a subscriber.
 type Metric<T, V = u64> = (Family, fn(&T) -> V);

@@ -1,4 +1,4 @@
-//! The program of the README: two channels, one order, one clock.
+//! The program of the README: two channels, read in the order in which things happened.
 
 #![expect(clippy::print_stdout, reason = "an example")]
 
@@ -6,14 +6,21 @@ use mainspring::Engine;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let engine = Engine::new();
-    let (mut orders, mut desk) = engine.channel::<&str>();
-    let (mut quotes, mut chart) = engine.channel::<f64>();
+    let (mut orders, placed) = engine.channel::<u32>();
+    let (mut cancels, cancelled) = engine.channel::<u32>();
 
-    orders.send_stamped("buy")?; // waits for its sequence number
-    std::thread::spawn(move || quotes.send(1.25));
+    // A gateway places order 7, cancels it, and places order 8.
+    std::thread::spawn(move || {
+        orders.send_stamped(7)?; // returns when the message has its number
+        cancels.send_stamped(7)?;
+        orders.send_stamped(8)
+    });
 
-    println!("{:?}", desk.recv()?); // (Seq(1), "buy")
-    println!("{:?}", chart.recv()?); // (Seq(2), 1.25)
-    println!("{:?}", desk.recv_event()?); // Clock(Seq(2))
+    // A select over two channels could bring the cancel first, or last. A merge cannot.
+    let placed = placed.map(|id| format!("place {id}"));
+    let mut matcher = placed.merge(cancelled.map(|id| format!("cancel {id}")))?;
+    println!("{:?}", matcher.recv()?); // (Seq(1), "place 7")
+    println!("{:?}", matcher.recv()?); // (Seq(2), "cancel 7")
+    println!("{:?}", matcher.recv()?); // (Seq(3), "place 8")
     Ok(())
 }

@@ -15,6 +15,8 @@ mod signals;
 mod actor;
 mod ask;
 mod chat;
+#[cfg(all(feature = "journal", unix))]
+mod exchange;
 mod hello;
 mod market_data;
 mod membership;

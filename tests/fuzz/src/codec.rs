@@ -12,6 +12,9 @@ mod node {
 }
 
 // What the codecs import.
+#[path = "../../../src/codec/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "the fuzzer names no codec")]
+mod codec;
 #[path = "../../../src/base"]
 #[allow(dead_code, reason = "the links need more of it")]
 mod base {

@@ -95,7 +95,7 @@ fn rustdoc_target(target: &str, docs: &Path) -> Result<Option<String>> {
 /// Returns the module that shows a page.
 fn module_of(page: &str) -> String {
     match page {
-        "supervise" | "cluster" | "node" | "object" | "sp" => page.to_owned(),
+        "supervise" | "journal" | "cluster" | "node" | "object" | "sp" => page.to_owned(),
         "engine" => "manual::how_it_works".to_owned(),
         "events" => "manual::own_events".to_owned(),
         _ => format!("manual::{page}"),

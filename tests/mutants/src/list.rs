@@ -59,10 +59,11 @@ pub(crate) enum Suite {
 }
 
 /// The suites that a test's name begins with.
-const NAMED_SUITES: [(&str, Suite); 7] = [
+const NAMED_SUITES: [(&str, Suite); 8] = [
     ("loom", Suite::Loom),
     ("histories", Suite::Histories),
     ("supervise", Suite::Layer("supervise", "")),
+    ("journal", Suite::Layer("journal", "journal")),
     ("node", Suite::Layer("node", "net,tokio")),
     ("object", Suite::Layer("object", "net,object")),
     ("tree", Suite::Layer("tree", "net,websocket")),
@@ -143,7 +144,7 @@ fn is_name(name: &str) -> bool {
 }
 
 /// The layers that have mutants. Each is a folder of `src/`.
-pub(crate) const LAYERS: [&str; 5] = ["engine", "supervise", "node", "object", "sp"];
+pub(crate) const LAYERS: [&str; 6] = ["engine", "supervise", "journal", "node", "object", "sp"];
 
 impl Mutant {
     /// The layer of its file. A file below all layers counts for the layer of the mutant's first test.

@@ -9,8 +9,7 @@ use super::{ExchangeArgs, Place};
 use crate::command::digits::group_digits;
 use crate::command::json::print_line;
 use crate::command::node::error::Error;
-use crate::command::node::table::Table;
-use crate::command::terminal::printable;
+use crate::command::terminal::{Table, printable};
 
 /// Show the shared objects of the cluster or of a router, with their exposers, observers and states.
 #[derive(Debug, clap::Args)]

@@ -68,8 +68,8 @@ pub(super) trait MergeInput<M>: Send + Sync {
     /// Whether [`peek`](Self::peek) has found a notice.
     fn has_notice(&self) -> bool;
 
-    /// Whether that notice is a gap.
-    fn has_gap(&self) -> bool;
+    /// Whether that notice is a gap that calls for messages pass over.
+    fn passes_gap(&self) -> bool;
 
     /// Takes the notice that [`peek`](Self::peek) has found.
     fn take_notice(&mut self) -> Option<(Seq, Notice)>;
@@ -98,6 +98,8 @@ struct MappedReceiver<T: Send + 'static, M, F> {
     last: Option<MakeLast<M>>,
     /// The sequence number of that message, once the receiver has closed.
     end: Option<u64>,
+    /// Whether the merge stops in front of a gap, as it does in front of any other notice.
+    shows_gaps: bool,
 }
 
 impl<T: Send + 'static> Receiver<T> {
@@ -106,10 +108,11 @@ impl<T: Send + 'static> Receiver<T> {
         mut self,
         map: impl FnMut(T) -> M + Send + Sync + 'static,
         last: Option<MakeLast<M>>,
+        shows_gaps: bool,
     ) -> Box<dyn MergeInput<M>> {
         self.waiter.restart();
         self.events.withdraw();
-        Box::new(MappedReceiver { receiver: self, map, last, end: None })
+        Box::new(MappedReceiver { receiver: self, map, last, end: None, shows_gaps })
     }
 }
 
@@ -224,8 +227,8 @@ where
         Some((seq, (self.map)(value)))
     }
 
-    fn has_gap(&self) -> bool {
-        self.receiver.events.has_gap()
+    fn passes_gap(&self) -> bool {
+        !self.shows_gaps && self.receiver.events.has_gap()
     }
 
     fn has_notice(&self) -> bool {

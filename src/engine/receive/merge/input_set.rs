@@ -379,8 +379,8 @@ impl<M: 'static> InputSet<M> {
     pub(super) fn select_past_gaps(&mut self, shard: &Shard) -> Selection {
         loop {
             let selection = self.select(shard);
-            let has_gap = |index: usize| self.inputs[index].input.has_gap();
-            if selection != Selection::Notice || !self.current.is_some_and(has_gap) {
+            let passes_gap = |index: usize| self.inputs[index].input.passes_gap();
+            if selection != Selection::Notice || !self.current.is_some_and(passes_gap) {
                 return selection;
             }
             self.take_notice();

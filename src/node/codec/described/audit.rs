@@ -8,8 +8,8 @@ use std::collections::{BTreeSet, HashMap};
 use serde::Serialize;
 
 use super::cbor::Input;
-use crate::node::codec::error::{Error, Result};
-use crate::node::codec::tokens::{Number, Token, tokenize};
+use crate::codec::error::{Error, Result};
+use crate::codec::tokens::{Number, Token, tokenize};
 
 impl Number {
     fn nearest_f64(self) -> f64 {

@@ -3,8 +3,8 @@
 use ciborium_ll::{Decoder, Encoder, Header, simple, tag};
 use serde::Serialize;
 
-use crate::node::codec::error::{Error, Result};
-use crate::node::codec::tokens::{Number, Token, tokenize};
+use crate::codec::error::{Error, Result};
+use crate::codec::tokens::{Number, Token, tokenize};
 
 /// The tag of a `Some` around null. Any other value stands for its own `Some`.
 const SOME: u64 = 6;

@@ -7,11 +7,11 @@ use serde::de::{
 
 use super::audit::{Audit, no_known_field};
 use super::cbor::{Input, malformed};
-use crate::node::codec::depth::{Depth, on_large_stack};
-use crate::node::codec::error::{Error, Result};
-use crate::node::codec::message::Message;
-use crate::node::codec::tokens::{Number, Token};
-use crate::node::codec::tuples::{Form, Kind, Unfilled, note};
+use crate::codec::depth::{Depth, on_large_stack};
+use crate::codec::error::{Error, Result};
+use crate::codec::message::Message;
+use crate::codec::tokens::{Number, Token};
+use crate::codec::tuples::{Form, Kind, Unfilled, note};
 
 type Names = &'static [&'static str];
 

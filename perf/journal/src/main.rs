@@ -1,0 +1,131 @@
+//! `cargo perf journal`: the journal beside other durable logs. The argument is how many rounds, 15 by default.
+//!
+//! The files are in `target`, or in the folder `PERF_DISK`. That has to be a real disk: in memory, a sync is free.
+//! [`logs`] has the contenders. They take turns, each with a new folder, and each round passes over all trials.
+
+mod logs;
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gauge::{Better, Measure, Probe, Sample, Tally};
+
+use logs::{Bare, Log, Okaywal, Ours, OursTyped, RaftEngine};
+
+type Result<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+const METHOD: &str = "Each contender syncs each batch to the same disk. Our messages are arrays, unless a row names \
+    another type; the struct has six fields, and stands beside 64 bytes. In a stream, ours is timed from `send` to a \
+    reader's `recv`, with the default capacity; a peer writes 1,024 records at a time, and reads nothing. One record \
+    is timed from `send_stamped` until `wait_for` returns, as a median of 300. Reading opens the log for writing, and \
+    reads 16 or 32 MiB from the page cache; a peer has an entry for each record.";
+
+/// The bytes of the records of one stream. They fit into the first file of each log.
+const STREAM_BYTES: usize = 32 << 20;
+const SINGLE_RECORDS: usize = 300;
+
+type Peers = &'static [(&'static str, &'static dyn Log)];
+
+const STREAMS: Peers = &[("write and fdatasync", &Bare), ("raft-engine", &RaftEngine)];
+const BARE: Peers = &[STREAMS[0]];
+const SINGLES: Peers = &[("okaywal", &Okaywal)];
+const READS: Peers = &[("okaywal", &Okaywal), ("raft-engine", &RaftEngine)];
+
+const SMALL: &dyn Log = &Ours::<[u8; 64]>(PhantomData);
+const LARGE: &dyn Log = &Ours::<[u8; 1024]>(PhantomData);
+const VECTORS: &dyn Log = &Ours::<Vec<u8>>(PhantomData);
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Stream,
+    Single,
+    Read,
+}
+
+struct Trial {
+    what: &'static str,
+    kind: Kind,
+    /// The bytes of a record.
+    size: usize,
+    ours: &'static dyn Log,
+    peers: Peers,
+}
+
+const TRIALS: &[Trial] = &[
+    Trial::new("stream of 64 bytes, records/s", Kind::Stream, 64, SMALL, STREAMS),
+    Trial::new("stream of 1 KiB, records/s", Kind::Stream, 1024, LARGE, STREAMS),
+    Trial::new("stream of a `Vec` of 64 bytes in `Raw`", Kind::Stream, 64, VECTORS, BARE),
+    Trial::new("stream of a struct in `Postcard`", Kind::Stream, 64, &OursTyped, BARE),
+    Trial::new("one record of 64 bytes, µs", Kind::Single, 64, SMALL, SINGLES),
+    Trial::new("one record of 1 KiB, µs", Kind::Single, 1024, LARGE, SINGLES),
+    Trial::new("open and read 64 bytes, records/s", Kind::Read, 64, SMALL, READS),
+    Trial::new("open and read 1 KiB, records/s", Kind::Read, 1024, LARGE, READS),
+];
+
+impl Trial {
+    const fn new(
+        what: &'static str,
+        kind: Kind,
+        size: usize,
+        ours: &'static dyn Log,
+        peers: Peers,
+    ) -> Self {
+        Self { what, kind, size, ours, peers }
+    }
+
+    fn measure(&self) -> Measure<'static> {
+        let better = if matches!(self.kind, Kind::Single) { Better::Less } else { Better::More };
+        Measure { what: self.what, better }
+    }
+
+    fn run(&self, log: &dyn Log, folder: &Path) -> Result<f64> {
+        let count = STREAM_BYTES / self.size.max(128);
+        let rate = |time: Duration| count as f64 / time.as_secs_f64();
+        match self.kind {
+            Kind::Stream => log.stream(folder, self.size, count).map(rate),
+            Kind::Single => {
+                let times = log.one_by_one(folder, self.size, SINGLE_RECORDS)?;
+                Ok(gauge::median(times.iter().map(|time| time.as_secs_f64() * 1e6)))
+            }
+            Kind::Read => {
+                log.stream(folder, self.size, count)?;
+                log.read(folder, count).map(rate)
+            }
+        }
+    }
+}
+
+fn main() -> Result {
+    let rounds = match std::env::args().nth(1).map(|it| it.parse()) {
+        None => 15,
+        Some(Ok(rounds @ 1..=1000)) => rounds,
+        _ => return Err("usage: cargo perf journal [ROUNDS]".into()),
+    };
+    let disk = std::env::var_os("PERF_DISK").map_or_else(|| "target".into(), PathBuf::from);
+    fs::create_dir_all(&disk)?;
+
+    let mut tally = Tally::new("journal", METHOD.into())?;
+    for peer in ["okaywal", "raft-engine"] {
+        tally.version(peer, gauge::locked_version(include_str!("../Cargo.lock"), peer));
+    }
+    let mut probe = Probe::default();
+    while let Some(round) = tally.next_round(rounds) {
+        for trial in TRIALS {
+            let contenders = [&[("mainspring", trial.ours)], trial.peers].concat();
+            for index in gauge::in_turn(round, contenders.len()) {
+                let (name, log) = contenders[index];
+                let folder = tempfile::tempdir_in(&disk)?;
+                let (value, line_ns) = probe.around(|| trial.run(log, folder.path()));
+                tally.add(trial.measure(), name, Sample { value: value?, line_ns: Some(line_ns) });
+
+                // The next contender must not pay for the deletion.
+                folder.close()?;
+                File::open(&disk)?.sync_all()?;
+            }
+        }
+    }
+    Ok(tally.finish(&mut std::io::stdout())?)
+}

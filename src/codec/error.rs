@@ -1,0 +1,67 @@
+//! Why a message cannot be encoded or decoded.
+
+use std::any::Any;
+use std::fmt::{self, Display};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The bytes of a reason. serde quotes the value that it refuses, which can be as large as the message.
+const REASON_MAX: usize = 500;
+
+pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// The error of all serializers and deserializers here. It is a text, because serde's errors are.
+///
+/// It is one pointer, so that a result with a number fits into two registers.
+#[derive(Debug)]
+pub(crate) struct Error(Box<Box<str>>);
+
+impl Error {
+    #[cold]
+    pub(crate) fn new(reason: impl Display) -> Self {
+        let reason = reason.to_string();
+        Self(Box::new(reason[..reason.floor_char_boundary(REASON_MAX)].into()))
+    }
+
+    pub(crate) fn left_over(bytes: usize) -> Self {
+        Self::new(format_args!("{bytes} bytes of the message are left over"))
+    }
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl serde::ser::Error for Error {
+    fn custom<T: Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+}
+
+impl serde::de::Error for Error {
+    fn custom<T: Display>(reason: T) -> Self {
+        Self::new(reason)
+    }
+}
+
+/// Runs the user's code, and returns its panic as an error.
+#[inline]
+pub(crate) fn catching<T, E: From<Error>>(run: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    match catch_unwind(AssertUnwindSafe(run)) {
+        Ok(result) => result,
+        Err(panic) => Err(error_of_panic(&*panic).into()),
+    }
+}
+
+#[cold]
+fn error_of_panic(panic: &(dyn Any + Send)) -> Error {
+    Error::new(format_args!("panicked: {}", panic_message(panic)))
+}
+
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}

@@ -1,0 +1,18 @@
+//! Values as bytes, for nodes and journals. A value is read back equal, or it is refused with a reason.
+//!
+//! | File | Subject |
+//! |---|---|
+//! | `message`, `error`, `depth` | which types there are; why a value is refused; the limit of nesting |
+//! | `compact/` | postcard, and the shapes of types |
+//! | `tokens` | a value as tokens, by which two values are compared |
+//! | `tuples`, `observed` | whether a tuple with omitted fields keeps its value; what JSON leaves unfilled |
+//! | `named` | the trait for codecs, postcard and JSON |
+
+pub(crate) mod compact;
+pub(crate) mod depth;
+pub(crate) mod error;
+pub(crate) mod message;
+pub(crate) mod named;
+mod observed;
+pub(crate) mod tokens;
+pub(crate) mod tuples;

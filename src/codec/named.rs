@@ -1,0 +1,171 @@
+//! The codecs that a topic or a journal can name.
+
+use super::compact::{self, Fit, Shape};
+use super::error::{Error, Result};
+use super::message::Message;
+use super::observed;
+use super::tokens::{compare, tokenize};
+use super::tuples::{AMBIGUOUS, Likeness, Unfilled};
+
+pub(crate) const POSTCARD: &str = "postcard";
+pub(crate) const JSON: &str = "json";
+
+pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::codecs) has an example.
+///
+/// In a topic, an error or a panic makes one message undelivered, and the next ones pass. A [journal](crate::journal)
+/// ends, and its readers cannot get past a record that fails to decode. A codec for a recursive type must limit the
+/// depth itself.
+pub trait Codec<T>: Send + Sync + 'static {
+    /// Returns the name that two nodes compare, and that a journal stores. It has 1 to 255 bytes.
+    fn name(&self) -> &str;
+
+    /// Appends a message to `out`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the format cannot hold the message.
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError>;
+
+    /// Returns the message that `bytes` hold.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are not exactly one message.
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError>;
+
+    /// Returns a codec for the same bytes that encodes faster, and takes a while to make.
+    #[doc(hidden)]
+    fn prepared_for_many(&self) -> Option<Box<dyn Codec<T>>> {
+        None
+    }
+}
+
+/// The codec named `postcard`, for the [format](https://postcard.jamesmunns.com/wire-format) of that name.
+///
+/// It refuses a message that postcard would change, such as one with a skipped field.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Postcard;
+
+impl Postcard {
+    /// Appends a message. A message that does not fit the shape of its own type is read back and compared.
+    pub(crate) fn write<T: Message>(message: &T, shape: &Shape, out: &mut Vec<u8>) -> Result {
+        let start = out.len();
+        match compact::write(message, shape, out)? {
+            Fit::Exact => Ok(()),
+            Fit::Partial | Fit::Sparse(_) | Fit::Unproven => {
+                // Postcard takes the next bytes for a field that was omitted, so it leaves none unfilled.
+                let copy = Self::read(&out[start..]).map(|copy| (copy, Vec::new()));
+                check(POSTCARD, message, copy)
+            }
+            Fit::Unwritable => {
+                Err(Error::new("postcard cannot hold `flatten`, or a sequence of unknown length"))
+            }
+        }
+    }
+
+    pub(crate) fn read<T: Message>(bytes: &[u8]) -> Result<T> {
+        compact::read(bytes, |message, left_over| {
+            // Nothing is lost if the type writes the same bytes, as it can with `skip_deserializing`.
+            let mut again = Vec::new();
+            compact::write(&message, &Shape::default(), &mut again)?;
+            if again == bytes { Ok(message) } else { Err(Error::left_over(left_over)) }
+        })
+    }
+}
+
+impl<T: Message> Codec<T> for Postcard {
+    fn name(&self) -> &str {
+        POSTCARD
+    }
+
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
+        Ok(Self::write(message, &Shape::default(), out)?)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
+        Ok(Self::read(bytes)?)
+    }
+
+    fn prepared_for_many(&self) -> Option<Box<dyn Codec<T>>> {
+        Some(Box::new(ShapedPostcard(compact::trace::<T>())))
+    }
+}
+
+/// [`Postcard`] with the shape of one type. It refuses the same messages, and compares most of them by their bytes.
+struct ShapedPostcard(Shape);
+
+impl ShapedPostcard {
+    /// Appends a message, and returns whether it is read back equal. False can also mean that the bytes do not tell.
+    fn write_and_compare<T: Message>(&self, message: &T, out: &mut Vec<u8>) -> Result<bool> {
+        let start = out.len();
+        if compact::write(message, &self.0, out)? != Fit::Exact {
+            return Ok(false);
+        }
+        // A type can refuse or change a value that fits its shape.
+        let (copy, end) = (Postcard::read::<T>(&out[start..])?, out.len());
+        let is_equal =
+            compact::write(&copy, &self.0, out)? == Fit::Exact && out[start..end] == out[end..];
+        out.truncate(end);
+        Ok(is_equal)
+    }
+}
+
+impl<T: Message> Codec<T> for ShapedPostcard {
+    fn name(&self) -> &str {
+        POSTCARD
+    }
+
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
+        let start = out.len();
+        if let Ok(true) = self.write_and_compare(message, out) {
+            return Ok(());
+        }
+        out.truncate(start);
+        Postcard.encode(message, out)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
+        Postcard.decode(bytes)
+    }
+}
+
+/// The codec named `json`: a message is one line of JSON, as the commands `publish` and `subscribe` pass it on.
+///
+/// It refuses a message that JSON would change, such as one with NaN or `Some(None)`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Json;
+
+impl<T: Message> Codec<T> for Json {
+    fn name(&self) -> &str {
+        JSON
+    }
+
+    fn encode(&self, message: &T, out: &mut Vec<u8>) -> Result<(), AnyError> {
+        // The tokenizer limits the depth, and serde_json's writer does not.
+        tokenize(message, &mut |_| {})?;
+        let start = out.len();
+        serde_json::to_writer(&mut *out, message)?;
+        let mut reader = serde_json::Deserializer::from_slice(&out[start..]);
+        let copy = observed::read(&mut reader).and_then(|copy| reader.end().map(|()| copy));
+        let copy = copy.map_err(Error::new);
+        Ok(check("JSON", message, copy)?)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
+        Ok(serde_json::from_slice(bytes)?)
+    }
+}
+
+/// Fails unless the copy that was read back is equal to the original.
+fn check<T: Message>(format: &str, original: &T, copy: Result<(T, Vec<Unfilled>)>) -> Result {
+    match copy {
+        Ok((copy, unfilled)) => match compare(original, &copy, &unfilled)? {
+            Likeness::Equal => Ok(()),
+            Likeness::Ambiguous => Err(Error::new(AMBIGUOUS)),
+            Likeness::Changed => Err(Error::new(format_args!("{format} would change the value"))),
+        },
+        Err(error) => Err(Error::new(format_args!("{format} cannot hold the value: {error}"))),
+    }
+}

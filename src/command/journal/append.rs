@@ -1,0 +1,167 @@
+//! `mainspring journal append`: stores the lines of standard input.
+
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::value_parser;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use mainspring::journal::{self, Codec, Journal, RECORD_BYTES_MAX, Raw};
+use mainspring::{Engine, Sender};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+
+use super::{Error, LINES};
+use crate::command::bar::draw_target;
+use crate::command::signal::Signal;
+use crate::command::terminal::say;
+use crate::command::values::size_within;
+
+const READ_BYTES: usize = 64 << 10;
+/// The lines that can gather while the disk syncs.
+const CAPACITY: usize = 1 << 16;
+/// After so many bytes, the command waits for the disk. The capacity alone would allow a terabyte of long lines.
+const UNSYNCED_BYTES_MAX: usize = 32 << 20;
+/// How often a command without input checks whether the journal has failed.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Store the lines of standard input. It ends with 0 only when all of them are on the disk.
+///
+/// A line is stored as it is, whatever its bytes are, and may have 16 MiB. The lines that have come are synced at once,
+/// so the command can run for a long time.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct Args {
+    /// The folder of the journal; it is created if it does not exist
+    #[arg(value_name = "DIR", value_parser = value_parser!(PathBuf))]
+    folder: PathBuf,
+
+    /// Size at which a new segment begins
+    #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = size_within(1, 1 << 31))]
+    segment_size: u64,
+
+    /// Show only errors
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+const AFTER_HELP: &str = "\
+Examples:
+  mainspring journal append events < events.log
+  mainspring subscribe orders | mainspring journal append orders
+
+Exit status: 0 if all lines are on the disk, 1 if not, 2 for wrong usage, and 129, 130 or 143 after a
+signal. After an early end, the message tells how many lines are on the disk.";
+
+pub(super) fn run(args: &Args) -> Result<(), Error> {
+    let signals = catch_signals().map_err(Error::Input)?;
+    let builder = Journal::open(&args.folder, LINES, Raw)?;
+    let stored = builder.stored_schema();
+    if (&*stored.name, &*stored.codec) != (LINES, Raw.name()) {
+        return Err(Error::OtherSchema(stored.clone()));
+    }
+
+    let before = builder.last();
+    let engine = Engine::builder().capacity(CAPACITY).start_after(before).build();
+    let engine = engine.map_err(|_| journal::Error::Ahead { last: before })?;
+    let (lines, input) = engine.channel();
+    let builder = builder.segment_bytes(args.segment_size as u32).input(input, |line| line);
+    let journal = builder.start(&engine)?;
+
+    let bar = if args.quiet { ProgressBar::hidden() } else { spinner() };
+    let sent =
+        Sending { lines, journal: &journal, count: 0, unsynced_bytes: 0 }.run(&signals, &bar);
+    let closed = journal.close();
+    drop(bar);
+
+    // A failure of the journal is the cause of a send that has failed.
+    let count = journal.stats().records;
+    let last = closed.map_err(Error::from).and_then(|last| sent.map(|()| last));
+    let last = last.map_err(|cause| Error::Stored(count, cause.into()))?;
+    if !args.quiet {
+        say(format_args!("lines stored: {count}; the last number is {last}"));
+    }
+    Ok(())
+}
+
+fn catch_signals() -> io::Result<Vec<(Signal, UnixStream)>> {
+    let signals = [Signal::Hangup, Signal::Interrupt, Signal::Terminate];
+    let heeded = signals.into_iter().filter(|signal| !signal.is_ignored());
+    heeded.map(|signal| Ok((signal, signal.catch()?))).collect()
+}
+
+fn spinner() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {human_pos} lines on the disk, {elapsed}");
+    ProgressBar::with_draw_target(None, draw_target())
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
+        .with_finish(ProgressFinish::AndClear)
+}
+
+struct Sending<'a> {
+    lines: Sender<Vec<u8>>,
+    journal: &'a Journal<Vec<u8>>,
+    count: u64,
+    unsynced_bytes: usize,
+}
+
+impl Sending<'_> {
+    /// Sends the lines until the input ends. After a signal or an error, the last line is left out unless it is whole.
+    fn run(mut self, signals: &[(Signal, UnixStream)], bar: &ProgressBar) -> Result<(), Error> {
+        let mut buffer = vec![0; READ_BYTES];
+        let mut line = Vec::new();
+        loop {
+            bar.set_position(self.journal.stats().records);
+            self.journal.failure().map_or(Ok(()), Err)?;
+            let Some(len) = read_input(signals, &mut buffer)? else { continue };
+            if len == 0 {
+                return if line.is_empty() { Ok(()) } else { self.send(line) };
+            }
+
+            for part in buffer[..len].split_inclusive(|byte| *byte == b'\n') {
+                let text = part.strip_suffix(b"\n");
+                line.extend_from_slice(text.unwrap_or(part));
+                if line.len() > RECORD_BYTES_MAX {
+                    return Err(Error::LongLine(self.count + 1));
+                }
+                if text.is_some() {
+                    self.send(std::mem::take(&mut line))?;
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, line: Vec<u8>) -> Result<(), Error> {
+        self.count += 1;
+        self.unsynced_bytes += line.len();
+        if self.unsynced_bytes < UNSYNCED_BYTES_MAX {
+            return self.lines.send(line).map_err(|_| journal::Error::Closed.into());
+        }
+        let seq = self.lines.send_stamped(line).map_err(|_| journal::Error::Closed)?;
+        self.journal.wait_for(seq)?;
+        self.unsynced_bytes = 0;
+        Ok(())
+    }
+}
+
+/// Reads from standard input. Returns none if nothing has come for a moment, and fails after a signal.
+fn read_input(signals: &[(Signal, UnixStream)], buffer: &mut [u8]) -> Result<Option<usize>, Error> {
+    let stdin = io::stdin();
+    let sockets = signals.iter().map(|(_, socket)| PollFd::new(socket, PollFlags::IN));
+    let mut entries: Vec<_> = sockets.chain([PollFd::new(&stdin, PollFlags::IN)]).collect();
+    let limit = Timespec::try_from(LOOK).ok();
+    let read = match poll(&mut entries, limit.as_ref()) {
+        Ok(0) => return Ok(None),
+        Ok(_) => {
+            match signals.iter().zip(&entries).find(|(_, entry)| !entry.revents().is_empty()) {
+                Some(((signal, _), _)) => return Err(Error::Signal(*signal)),
+                None => rustix::io::read(&stdin, buffer),
+            }
+        }
+        Err(error) => Err(error),
+    };
+    match read {
+        Err(Errno::INTR | Errno::AGAIN) => Ok(None),
+        read => read.map(Some).map_err(|error| Error::Input(error.into())),
+    }
+}

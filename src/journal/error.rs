@@ -1,0 +1,218 @@
+//! The errors of a journal.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::{error, fmt, io};
+
+use super::entry::{RECORD_BYTES_MAX, Schema};
+use crate::{Seq, StageEnded};
+
+pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// Why a call of a journal has failed, or why its writer has ended.
+///
+/// Each waiter and each reader gets a clone of the error that has ended the writer.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Error {
+    /// A call of the system has failed.
+    Io {
+        /// What was tried, such as `sync`.
+        action: &'static str,
+        /// The file or the folder.
+        file: PathBuf,
+        /// The error of the system.
+        source: Arc<io::Error>,
+    },
+    /// The disk is full, or a quota or a limit on the size of files is reached.
+    Full {
+        /// The file or the folder that needed the space.
+        file: PathBuf,
+    },
+    /// Another writer has the journal open, in this process or in another one.
+    InUse {
+        /// The journal's folder.
+        folder: PathBuf,
+    },
+    /// The folder does not exist, or has no segment.
+    NoJournal {
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// Bytes that were synced have changed, or are gone. Nothing was changed; [`cut`](super::cut) moves them aside.
+    Damaged {
+        /// The segment, or the file `head`.
+        file: PathBuf,
+        /// Where the first bad block or header begins.
+        offset: u64,
+        /// The last good number.
+        after: Seq,
+    },
+    /// A segment is missing, or the segment before it has lost its last blocks.
+    Missing {
+        /// The segment that would go on after the last good number.
+        file: PathBuf,
+        /// The last good number.
+        after: Seq,
+    },
+    /// A snapshot has changed since it was saved, or belongs to another journal.
+    DamagedSnapshot {
+        /// The snapshot.
+        file: PathBuf,
+    },
+    /// A file has a version of the format that this release does not know.
+    Version {
+        /// The segment or the snapshot.
+        file: PathBuf,
+        /// Its version.
+        version: u32,
+    },
+    /// A segment belongs to another journal than the segments before it.
+    OtherJournal {
+        /// The segment.
+        file: PathBuf,
+    },
+    /// The next records have another schema or codec than the reader.
+    OtherSchema {
+        /// What the reader was opened with.
+        expected: Box<Schema>,
+        /// What the records have.
+        found: Box<Schema>,
+        /// The last number before these records.
+        after: Seq,
+    },
+    /// The name of a schema or of a codec is empty, or longer than 255 bytes.
+    Name {
+        /// The name.
+        name: String,
+    },
+    /// The records that were asked for are deleted.
+    Pruned {
+        /// The lowest number after which a reader can begin.
+        first: Seq,
+    },
+    /// The number that was given lies beyond the last record.
+    Ahead {
+        /// The number of the last record.
+        last: Seq,
+    },
+    /// A call of `prune` would delete records that no snapshot covers.
+    Unsaved {
+        /// The number of the newest snapshot; 0 without one.
+        newest: Seq,
+    },
+    /// The sequence numbers do not rise: the engine has started too low, or two inputs have got one broadcast.
+    Order {
+        /// The number of the message, or the engine's clock.
+        seq: Seq,
+        /// The number of the last record.
+        last: Seq,
+    },
+    /// The codec cannot encode or decode a message.
+    Codec {
+        /// The number of the message.
+        seq: Seq,
+        /// The error of the codec.
+        source: Arc<dyn error::Error + Send + Sync>,
+    },
+    /// An encoded message has more than [`RECORD_BYTES_MAX`] bytes.
+    TooLarge {
+        /// The number of the message.
+        seq: Seq,
+        /// Its size.
+        bytes: usize,
+    },
+    /// An input is behind a stage that has ended early, so its further messages never come.
+    Stage(StageEnded),
+    /// The writer has panicked: in the codec, in the function of an input, or in the destructor of a message.
+    Panicked {
+        /// The message of the panic.
+        message: String,
+    },
+    /// An input belongs to another engine.
+    Foreign,
+    /// The journal has closed before it reached the number.
+    Closed,
+    /// The time is up.
+    Timeout,
+}
+
+impl Error {
+    /// Returns the error for a failed call of the system.
+    pub(super) fn of_call(action: &'static str, file: PathBuf, source: io::Error) -> Self {
+        use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+        match source.kind() {
+            StorageFull | QuotaExceeded | FileTooLarge => Self::Full { file },
+            _ => Self::Io { action, file, source: Arc::new(source) },
+        }
+    }
+
+    /// Returns whether stored records or a snapshot are spoilt or gone. [`cut`](super::cut) mends these errors.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::Missing { .. } | Self::DamagedSnapshot { .. })
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io { action, file, source } => write!(f, "cannot {action} {file:?}: {source}"),
+            Self::Full { file } => {
+                write!(f, "no space for {file:?}: the disk is full, or a limit is reached")
+            }
+            Self::InUse { folder } => write!(f, "another writer has the journal {folder:?} open"),
+            Self::NoJournal { folder } => write!(f, "there is no journal in {folder:?}"),
+            Self::Damaged { file, offset, after } => {
+                write!(f, "{file:?} is damaged at offset {offset}; the last good number is {after}")
+            }
+            Self::Missing { file, after } => write!(
+                f,
+                "the records after number {after} are missing: \
+                 there is no {file:?}, and no other segment goes on there"
+            ),
+            Self::DamagedSnapshot { file } => write!(f, "the snapshot {file:?} is damaged"),
+            Self::Version { file, version } => {
+                write!(f, "{file:?} has version {version} of the format, which is unknown here")
+            }
+            Self::OtherJournal { file } => {
+                write!(f, "{file:?} belongs to another journal than the segments before it")
+            }
+            Self::OtherSchema { expected, found, after } => write!(
+                f,
+                "the records after number {after} have the schema {found}, not {expected}"
+            ),
+            Self::Name { name } => {
+                write!(f, "the name of a schema or codec needs 1 to 255 bytes: {name:?}")
+            }
+            Self::Pruned { first } => write!(f, "the records up to number {first} are pruned"),
+            Self::Ahead { last } => write!(f, "the journal ends earlier, at number {last}"),
+            Self::Unsaved { newest } => {
+                write!(f, "no snapshot covers the records after number {newest}, so they must stay")
+            }
+            Self::Order { seq, last } => write!(
+                f,
+                "number {seq} cannot follow the record {last}: the engine has to start after the \
+                 journal's last number, and no two inputs may get the same broadcast"
+            ),
+            Self::Codec { seq, source } => write!(f, "the codec refuses message {seq}: {source}"),
+            Self::TooLarge { seq, bytes } => {
+                write!(f, "message {seq} has {bytes} bytes; a record holds {RECORD_BYTES_MAX}")
+            }
+            Self::Stage(ended) => write!(f, "an input of the journal is cut off: {ended}"),
+            Self::Panicked { message } => write!(f, "the journal's writer has panicked: {message}"),
+            Self::Foreign => f.write_str("an input of the journal belongs to another engine"),
+            Self::Closed => f.write_str("the journal has closed before it reached the number"),
+            Self::Timeout => f.write_str("the time is up"),
+        }
+    }
+}
+
+impl error::Error for Error {
+    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
+        match self {
+            Self::Io { source, .. } => Some(&**source),
+            Self::Codec { source, .. } => Some(&**source),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! The bytes of a journal, version 1. `docs/wire.md` lists them. All numbers are little-endian.
+//!
+//! Each sum is a CRC-32. It begins with the journal's id, and for a block also with the number of its segment. A block
+//! has its own offset. So a block that the file system has left over from elsewhere is never valid.
+
+use std::time::{Duration, SystemTime};
+
+use crate::Seq;
+use crate::base::varint;
+use crate::journal::entry::{RECORD_BYTES_MAX, Record, Schema};
+
+const SEGMENT_MAGIC: [u8; 8] = *b"MSPR-LOG";
+const SNAPSHOT_MAGIC: [u8; 8] = *b"MSPR-SNP";
+const VERSION: u32 = 1;
+const SUM_BYTES: usize = 4;
+
+/// The kinds of records, in the two lowest bits of a length.
+const MESSAGE: u64 = 0;
+const TICK: u64 = 1;
+const GAP: u64 = 2;
+
+/// A block takes no further record when its body has so many bytes.
+const BODY_BYTES_FULL: usize = 4 << 20;
+/// The largest body: one that is nearly full, and the largest record with its two varints.
+const BODY_BYTES_MAX: usize = BODY_BYTES_FULL + RECORD_BYTES_MAX + 20;
+
+/// The random number of a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::journal) struct Id(pub(super) u64);
+
+/// The state with which a sum begins.
+#[derive(Clone, Copy)]
+pub(super) struct Seed(u32);
+
+impl Seed {
+    const NONE: Self = Self(0);
+
+    fn of(id: Id) -> Self {
+        Self(Self::NONE.sum(&id.0.to_le_bytes()))
+    }
+
+    fn sum(self, bytes: &[u8]) -> u32 {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
+        hasher.update(bytes);
+        hasher.finalize()
+    }
+
+    /// Appends the sum of the bytes to them.
+    fn seal(self, mut bytes: Vec<u8>) -> Vec<u8> {
+        bytes.extend(self.sum(&bytes).to_le_bytes());
+        bytes
+    }
+
+    /// Returns the bytes before their sum, if that is right.
+    fn unseal(self, bytes: &[u8]) -> Option<&[u8]> {
+        let (bytes, sum) = bytes.split_last_chunk()?;
+        (self.sum(bytes) == u32::from_le_bytes(*sum)).then_some(bytes)
+    }
+}
+
+/// Nanoseconds since 1970, which last until the year 2554.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::journal) struct Time(u64);
+
+impl From<SystemTime> for Time {
+    fn from(time: SystemTime) -> Self {
+        let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        Self(since.as_nanos().try_into().unwrap_or(u64::MAX))
+    }
+}
+
+impl From<Time> for SystemTime {
+    fn from(time: Time) -> Self {
+        Self::UNIX_EPOCH + Duration::from_nanos(time.0)
+    }
+}
+
+/// Takes fields from the front of some bytes.
+struct Fields<'a>(&'a [u8]);
+
+impl Fields<'_> {
+    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.0.split_off(..N)?.try_into().ok()
+    }
+
+    fn u32(&mut self) -> Option<u32> {
+        self.array().map(u32::from_le_bytes)
+    }
+
+    fn u64(&mut self) -> Option<u64> {
+        self.array().map(u64::from_le_bytes)
+    }
+
+    fn name(&mut self) -> Option<String> {
+        let [len] = self.array()?;
+        str::from_utf8(self.0.split_off(..len.into())?).ok().map(str::to_owned)
+    }
+
+    /// Takes the beginning of a file.
+    fn magic(&mut self, magic: [u8; 8]) -> Result<(), Unreadable> {
+        match (self.array(), self.u32()) {
+            (Some(found), Some(VERSION)) if found == magic => Ok(()),
+            (Some(found), Some(version)) if found == magic => Err(Unreadable::Version(version)),
+            _ => Err(Unreadable::Damaged),
+        }
+    }
+}
+
+/// Why the beginning of a file is refused.
+pub(super) enum Unreadable {
+    Damaged,
+    Version(u32),
+}
+
+/// The beginning of a segment.
+#[derive(Clone, Debug)]
+pub(super) struct SegmentHeader {
+    pub(super) id: Id,
+    /// The last number before this segment, which is also its name.
+    pub(super) after: Seq,
+    /// The time of that record. No block of the segment is earlier.
+    pub(super) time: Time,
+    pub(super) schema: Schema,
+}
+
+impl SegmentHeader {
+    /// The bytes of a header beside its two names.
+    const FIXED_BYTES: usize = 38 + SUM_BYTES;
+    pub(super) const BYTES_MAX: usize = Self::FIXED_BYTES + 2 * u8::MAX as usize;
+
+    pub(super) fn len(&self) -> usize {
+        Self::FIXED_BYTES + self.schema.name.len() + self.schema.codec.len()
+    }
+
+    pub(super) fn seed(&self) -> Seed {
+        Seed(Seed::of(self.id).sum(&self.after.get().to_le_bytes()))
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut bytes = [&SEGMENT_MAGIC[..], &VERSION.to_le_bytes()].concat();
+        for number in [self.id.0, self.after.get(), self.time.0] {
+            bytes.extend(number.to_le_bytes());
+        }
+        for name in [&self.schema.name, &self.schema.codec] {
+            bytes.push(name.len().try_into().expect("opening has checked the names"));
+            bytes.extend(name.as_bytes());
+        }
+        Seed::NONE.seal(bytes)
+    }
+
+    /// Reads a header from the first bytes of a file.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
+        let mut fields = Fields(bytes);
+        fields.magic(SEGMENT_MAGIC)?;
+        let mut decode_rest = || {
+            let header = Self {
+                id: Id(fields.u64()?),
+                after: Seq::new(fields.u64()?),
+                time: Time(fields.u64()?),
+                schema: Schema { name: fields.name()?, codec: fields.name()? },
+            };
+            Seed::NONE.unseal(bytes.get(..header.len())?).and(Some(header))
+        };
+        decode_rest().ok_or(Unreadable::Damaged)
+    }
+}
+
+/// The beginning of a block.
+#[derive(Clone, Copy)]
+pub(super) struct BlockHeader {
+    pub(super) body_len: usize,
+    /// The number of its last record.
+    pub(super) last: Seq,
+    pub(super) time: Time,
+    body_sum: u32,
+}
+
+impl BlockHeader {
+    pub(super) const BYTES: usize = 32;
+
+    /// Reads the header that is at this offset of its segment. None unless it is valid there.
+    #[inline]
+    pub(super) fn decode(bytes: &[u8], offset: u64, seed: Seed) -> Option<Self> {
+        let bytes = bytes.get(..Self::BYTES)?;
+        let mut fields = Fields(bytes);
+        // The offset comes first: recovery tries each offset behind a bad block.
+        if u64::from(fields.u32()?) != offset || seed.unseal(bytes).is_none() {
+            return None;
+        }
+        let header = Self {
+            body_len: fields.u32()? as usize,
+            last: Seq::new(fields.u64()?),
+            time: Time(fields.u64()?),
+            body_sum: fields.u32()?,
+        };
+        (1..=BODY_BYTES_MAX).contains(&header.body_len).then_some(header)
+    }
+
+    /// Returns the bytes of the whole block.
+    pub(super) fn block_len(&self) -> usize {
+        Self::BYTES + self.body_len
+    }
+
+    pub(super) fn has_body(&self, body: &[u8], seed: Seed) -> bool {
+        body.len() == self.body_len && seed.sum(body) == self.body_sum
+    }
+}
+
+/// The block that the writer fills.
+pub(in crate::journal) struct BlockBuffer {
+    /// Space for the header, then the records.
+    bytes: Vec<u8>,
+    /// The number of the last record, also if that is in an earlier block.
+    last: Seq,
+}
+
+impl BlockBuffer {
+    pub(in crate::journal) fn after(last: Seq) -> Self {
+        Self { bytes: vec![0; BlockHeader::BYTES], last }
+    }
+
+    pub(in crate::journal) fn last(&self) -> Seq {
+        self.last
+    }
+
+    pub(in crate::journal) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    pub(in crate::journal) fn has_records(&self) -> bool {
+        self.len() > BlockHeader::BYTES
+    }
+
+    pub(in crate::journal) fn is_full(&self) -> bool {
+        self.len() >= BlockHeader::BYTES + BODY_BYTES_FULL
+    }
+
+    /// Adds a record. Its number is above the last one, and a message is within its limit.
+    #[inline]
+    pub(in crate::journal) fn push(&mut self, seq: Seq, record: Record<&[u8]>) {
+        let count;
+        let (kind, payload) = match record {
+            Record::Message(bytes) => (MESSAGE, bytes),
+            Record::Tick => (TICK, &[][..]),
+            Record::Gap(missed) => {
+                count = missed.to_le_bytes();
+                (GAP, &count[..])
+            }
+        };
+        varint::put(&mut self.bytes, seq.get() - self.last.get());
+        varint::put(&mut self.bytes, (payload.len() as u64) << 2 | kind);
+        self.bytes.extend_from_slice(payload);
+        self.last = seq;
+    }
+
+    /// Writes the header, and returns the whole block.
+    pub(super) fn seal(&mut self, offset: u64, time: Time, seed: Seed) -> &[u8] {
+        let (header, body) = self.bytes.split_at_mut(BlockHeader::BYTES);
+        let offset = u32::try_from(offset).expect("a segment ends below 4 GiB");
+        header[..4].copy_from_slice(&offset.to_le_bytes());
+        header[4..8].copy_from_slice(&(body.len() as u32).to_le_bytes());
+        header[8..16].copy_from_slice(&self.last.get().to_le_bytes());
+        header[16..24].copy_from_slice(&time.0.to_le_bytes());
+        header[24..28].copy_from_slice(&seed.sum(body).to_le_bytes());
+        let sum = seed.sum(&header[..28]);
+        header[28..].copy_from_slice(&sum.to_le_bytes());
+        &self.bytes
+    }
+
+    pub(in crate::journal) fn clear(&mut self) {
+        self.bytes.truncate(BlockHeader::BYTES);
+    }
+}
+
+/// Takes the record that follows number `before` from the front of a block's body. None if the bytes are no record.
+#[inline]
+pub(super) fn take_record<'a>(body: &mut &'a [u8], before: Seq) -> Option<(Seq, Record<&'a [u8]>)> {
+    let step = varint::take(body).ok()?.filter(|step| *step > 0)?;
+    let kind_and_len = varint::take(body).ok()??;
+    let payload = body.split_off(..usize::try_from(kind_and_len >> 2).ok()?)?;
+    let record = match kind_and_len & 3 {
+        MESSAGE => Record::Message(payload),
+        TICK if payload.is_empty() => Record::Tick,
+        GAP => Record::Gap(u64::from_le_bytes(payload.try_into().ok()?)),
+        _ => return None,
+    };
+    Some((Seq::new(before.get().checked_add(step)?), record))
+}
+
+/// How far a journal is synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::journal) struct Head {
+    /// The name of the last segment.
+    pub(super) segment: Seq,
+    /// Where its last synced block ends.
+    pub(super) offset: u64,
+    pub(in crate::journal) last: Seq,
+}
+
+impl Head {
+    pub(super) const BYTES: usize = 24 + SUM_BYTES;
+
+    pub(super) fn encode(&self, id: Id) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(Self::BYTES);
+        for number in [self.segment.get(), self.offset, self.last.get()] {
+            bytes.extend(number.to_le_bytes());
+        }
+        Seed::of(id).seal(bytes)
+    }
+
+    pub(super) fn decode(bytes: &[u8], id: Id) -> Option<Self> {
+        let mut fields = Fields(Seed::of(id).unseal(bytes)?);
+        Some(Self {
+            segment: Seq::new(fields.u64()?),
+            offset: fields.u64()?,
+            last: Seq::new(fields.u64()?),
+        })
+    }
+}
+
+/// Returns what stands in front of a snapshot's state, and what stands behind it.
+pub(super) fn frame_snapshot(id: Id, seq: Seq, state: &[u8]) -> (Vec<u8>, [u8; SUM_BYTES]) {
+    let front = [&SNAPSHOT_MAGIC[..], &VERSION.to_le_bytes(), &seq.get().to_le_bytes()].concat();
+    let sum = Seed(Seed::of(id).sum(&front)).sum(state);
+    (front, sum.to_le_bytes())
+}
+
+/// Returns the state within the bytes of the snapshot with this number.
+pub(super) fn unframe_snapshot(
+    id: Id,
+    seq: Seq,
+    mut bytes: Vec<u8>,
+) -> Result<Vec<u8>, Unreadable> {
+    let mut fields = Fields(&bytes);
+    fields.magic(SNAPSHOT_MAGIC)?;
+    let has_number = fields.u64() == Some(seq.get());
+    let start = bytes.len() - fields.0.len();
+    match Seed::of(id).unseal(&bytes).map(<[u8]>::len) {
+        Some(end) if has_number && end >= start => {
+            bytes.truncate(end);
+            bytes.drain(..start);
+            Ok(bytes)
+        }
+        _ => Err(Unreadable::Damaged),
+    }
+}

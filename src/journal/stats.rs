@@ -1,0 +1,70 @@
+//! What a journal has written, and how long the disk has taken.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Seq;
+
+/// A report on a running journal, from [`Journal::stats`](super::Journal::stats). The counts begin at its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Stats {
+    /// The number of the last record on the disk.
+    pub last: Seq,
+    /// The records that were synced: messages, ticks and gaps.
+    pub records: u64,
+    /// How many of the records are gaps.
+    pub gaps: u64,
+    /// The bytes of the records and of their blocks.
+    pub bytes: u64,
+    /// The syncs of blocks. Each has one block.
+    pub syncs: u64,
+    /// The time for writing and syncing all blocks.
+    pub sync_time: Duration,
+    /// The time for writing and syncing the slowest block.
+    pub sync_time_max: Duration,
+    /// Whether an error has ended the writer.
+    pub has_failed: bool,
+}
+
+#[cfg(feature = "openmetrics")]
+#[cfg_attr(docsrs, doc(cfg(feature = "openmetrics")))]
+impl Stats {
+    /// Returns the report in the OpenMetrics text format, as a whole exposition.
+    ///
+    /// [The manual](super#statistics) lists the families.
+    pub fn to_open_metrics(&self) -> String {
+        let mut text = String::new();
+        self.add_to_open_metrics(&mut text);
+        text
+    }
+
+    /// Adds the report to an exposition, such as that of an engine or a node. A text can hold one journal.
+    ///
+    /// ```
+    /// let mut text = mainspring::Engine::new().stats().to_open_metrics();
+    /// mainspring::journal::Stats::default().add_to_open_metrics(&mut text);
+    /// assert!(text.contains("mainspring_clock 0\n") && text.contains("mainspring_journal_last 0\n"));
+    /// assert_eq!(text.matches("# EOF").count(), 1);
+    /// ```
+    pub fn add_to_open_metrics(&self, text: &mut String) {
+        use crate::engine::open_metrics::{END, Value, counter, gauge, seconds};
+
+        let samples: [(_, Value); _] = [
+            (gauge("journal_last", "The last number on the disk."), self.last.get().into()),
+            (counter("journal_records", "Records that were synced."), self.records.into()),
+            (counter("journal_gaps", "Records that stand for lost messages."), self.gaps.into()),
+            (counter("journal_bytes", "Bytes that were synced."), self.bytes.into()),
+            (counter("journal_syncs", "Blocks that were synced."), self.syncs.into()),
+            (counter("journal_sync_seconds", "Time for all blocks."), self.sync_time.into()),
+            (seconds("journal_sync_max_seconds", "The slowest block."), self.sync_time_max.into()),
+            (gauge("journal_failed", "1 after an error."), u64::from(self.has_failed).into()),
+        ];
+        text.truncate(text.strip_suffix(END).map_or(text.len(), str::len));
+        for (family, value) in samples {
+            family.write(text, [("", value)]).expect("a string takes everything");
+        }
+        text.push_str(END);
+    }
+}

@@ -1,0 +1,238 @@
+//! The thread of a journal: it merges the inputs, and writes one block after the other.
+//!
+//! ```text
+//!   wait for a message ─▶ take what is there ─▶ write ─▶ sync ─▶ write the head ─▶ wake the waiters
+//! ```
+//!
+//! The lanes of the inputs are the only buffer. While the disk syncs, they gather the next block. Any error ends the
+//! thread for good. The records in front of a message that it refuses are still written.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use super::entry::{RECORD_BYTES_MAX, Record};
+use super::error::{Error, Result};
+use super::files::{Appender, BlockBuffer};
+use super::shared::Shared;
+use super::stats::Stats;
+use crate::base::log;
+use crate::codec::error::panic_message;
+use crate::codec::named::Codec;
+use crate::engine::now;
+use crate::sync::drop_catching;
+use crate::{Event, Merge, Notice, Seq, StageEnded, TryRecvError};
+
+/// The messages that are taken between two looks at the clock.
+const BATCH_MAX: usize = 1024;
+/// How long a block gathers while the senders keep up with the writer. This bounds the delay of its first record.
+const GATHER_MAX: Duration = Duration::from_millis(5);
+
+/// What the merge of the inputs yields.
+pub(super) enum Input<T> {
+    Message(T),
+    /// One of the program's inputs has closed, and all its messages have come.
+    Ended,
+    Tick,
+    /// The input of the ticks has closed, which is the request to close the journal.
+    Close,
+}
+
+/// The settings of the thread.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    pub(super) segment_bytes: u64,
+    /// The pause of an idle writer that polls.
+    pub(super) poll: Option<Duration>,
+}
+
+pub(super) struct Writer<T> {
+    codec: Arc<dyn Codec<T>>,
+    shared: Arc<Shared>,
+    settings: Settings,
+    /// None after an error of the disk.
+    appender: Option<Appender>,
+    block: BlockBuffer,
+    /// The bytes of one message. A user's codec must not reach the records before it.
+    encoded: Vec<u8>,
+    /// The counts include the block that is being filled.
+    stats: Stats,
+    /// The program's inputs that have not ended.
+    open_inputs: usize,
+    is_close_requested: bool,
+    /// How the writer ends. It takes no further message then.
+    end: Option<Result>,
+}
+
+impl<T: Send + 'static> Writer<T> {
+    pub(super) fn new(
+        codec: Arc<dyn Codec<T>>,
+        shared: Arc<Shared>,
+        settings: Settings,
+        appender: Appender,
+        open_inputs: usize,
+    ) -> Self {
+        Self {
+            block: BlockBuffer::after(appender.head().last),
+            encoded: Vec::new(),
+            stats: shared.stats(),
+            appender: Some(appender),
+            codec,
+            shared,
+            settings,
+            open_inputs,
+            is_close_requested: false,
+            end: None,
+        }
+    }
+
+    /// Records the inputs until they end or something fails. Then publishes the end.
+    pub(super) fn run(mut self, mut inputs: Merge<Input<T>>) {
+        let recording = catch_unwind(AssertUnwindSafe(|| {
+            while self.end.is_none() {
+                self.gather(&mut inputs);
+                self.commit();
+            }
+        }));
+        if let Err(panic) = recording {
+            self.fail(Error::Panicked { message: panic_message(&*panic).into() });
+            self.commit();
+        }
+        if let Some(Err(error)) = self.appender.take().map(Appender::finish) {
+            self.fail(error);
+        }
+
+        // A caller that learns of the end finds its senders closed.
+        drop_catching(inputs, &mut None);
+        let end = self.end.take().unwrap_or(Ok(()));
+        if let Err(error) = &end {
+            log!(ERROR, cause = error; "the journal has ended");
+        }
+        self.shared.end(end);
+    }
+
+    /// Waits for an input, and adds it and those behind it to the block.
+    fn gather(&mut self, inputs: &mut Merge<Input<T>>) {
+        let mut began = None;
+        while self.end.is_none() {
+            let waits = !self.block.has_records() && self.settings.poll.is_none();
+            let take = |seq, input| self.take(seq, input);
+            let taken = if waits {
+                inputs.recv_batch(BATCH_MAX, take).map_err(TryRecvError::from)
+            } else {
+                inputs.try_recv_batch(BATCH_MAX, take)
+            };
+            match taken {
+                Ok(_) => {}
+                Err(TryRecvError::Notice) => match inputs.try_recv_event() {
+                    Ok(Event::Notice(seq, notice)) => self.take_notice(seq, &notice),
+                    Ok(Event::Message(seq, input)) => self.take(seq, input),
+                    Ok(Event::Clock(_)) | Err(_) => {}
+                },
+                Err(TryRecvError::Empty) if self.block.has_records() => return,
+                // The handle unparks the thread for a close.
+                Err(TryRecvError::Empty) => {
+                    thread::park_timeout(self.settings.poll.unwrap_or_default());
+                }
+                Err(TryRecvError::Closed) => _ = self.end.get_or_insert(Ok(())),
+            }
+
+            if std::mem::take(&mut self.is_close_requested) {
+                inputs.close();
+            }
+            if self.block.has_records() && now() - *began.get_or_insert_with(now) >= GATHER_MAX {
+                return;
+            }
+        }
+    }
+
+    #[inline]
+    fn take(&mut self, seq: Seq, input: Input<T>) {
+        match input {
+            _ if self.end.is_some() => {}
+            Input::Message(message) => self.add(seq, Record::Message(&message)),
+            Input::Tick => self.add(seq, Record::Tick),
+            Input::Close => self.is_close_requested = true,
+            Input::Ended => {
+                self.open_inputs -= 1;
+                self.end = (self.open_inputs == 0).then_some(Ok(()));
+            }
+        }
+    }
+
+    /// Records a gap. Other notices are values of any type, and are not recorded.
+    fn take_notice(&mut self, seq: Seq, notice: &Notice) {
+        if let Some(missed) = notice.missed {
+            self.add(seq, Record::Gap(missed));
+        } else if let Some(ended) = notice.get::<StageEnded>() {
+            self.fail(Error::Stage(ended.clone()));
+        }
+    }
+
+    #[inline]
+    fn add(&mut self, seq: Seq, record: Record<&T>) {
+        match self.push(seq, record) {
+            Ok(()) if self.block.is_full() => self.commit(),
+            Ok(()) => {}
+            Err(error) => self.fail(error),
+        }
+    }
+
+    #[inline]
+    fn push(&mut self, seq: Seq, record: Record<&T>) -> Result {
+        if seq <= self.block.last() {
+            return Err(Error::Order { seq, last: self.block.last() });
+        }
+        let record = match record {
+            Record::Message(message) => {
+                self.encoded.clear();
+                let encoded = self.codec.encode(message, &mut self.encoded);
+                encoded.map_err(|source| Error::Codec { seq, source: source.into() })?;
+                if self.encoded.len() > RECORD_BYTES_MAX {
+                    return Err(Error::TooLarge { seq, bytes: self.encoded.len() });
+                }
+                Record::Message(&self.encoded[..])
+            }
+            Record::Tick => Record::Tick,
+            Record::Gap(missed) => {
+                self.stats.gaps += 1;
+                Record::Gap(missed)
+            }
+        };
+        self.block.push(seq, record);
+        self.stats.records += 1;
+        Ok(())
+    }
+
+    /// Writes the block, if it has records, and publishes it.
+    fn commit(&mut self) {
+        let Some(appender) = self.appender.as_mut().filter(|_| self.block.has_records()) else {
+            return;
+        };
+        let began = now();
+        if let Err(error) = appender.append(&mut self.block, self.settings.segment_bytes) {
+            self.appender = None;
+            // This loss comes before that of a message which was refused meanwhile.
+            self.end = Some(Err(error));
+            return;
+        }
+
+        let (stats, took) = (&mut self.stats, now() - began);
+        stats.last = self.block.last();
+        stats.bytes += self.block.len() as u64;
+        stats.syncs += 1;
+        stats.sync_time += took;
+        stats.sync_time_max = stats.sync_time_max.max(took);
+        self.block.clear();
+        self.shared.publish(appender.head(), appender.time().into(), stats);
+    }
+
+    /// Ends the writer with an error, unless it has one.
+    #[cold]
+    fn fail(&mut self, error: Error) {
+        if !matches!(self.end, Some(Err(_))) {
+            self.end = Some(Err(error));
+        }
+    }
+}

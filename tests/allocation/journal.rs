@@ -1,0 +1,52 @@
+//! Opening, reading and checking a journal take the same memory, however long it is.
+
+use mainspring::journal::{self, Codec, Journal, Reader};
+use mainspring::{Engine, Seq};
+
+use super::{asked_by, kept_by};
+
+type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Stores 1 KiB for each message, and decodes it without memory.
+struct Padding;
+
+impl Codec<()> for Padding {
+    fn name(&self) -> &str {
+        "padding"
+    }
+
+    fn encode(&self, (): &(), out: &mut Vec<u8>) -> Result<(), AnyError> {
+        out.extend_from_slice(&[7; 1024]);
+        Ok(())
+    }
+
+    fn decode(&self, _: &[u8]) -> Result<(), AnyError> {
+        Ok(())
+    }
+}
+
+/// All that is ever requested is a bound on what is held at one time.
+#[test]
+fn a_journal_of_ten_times_the_size_is_opened_and_read_with_the_same_memory() {
+    for records in [1_000, 10_000] {
+        let (folder, engine) = (tempfile::tempdir().unwrap(), Engine::new());
+        let open = || Journal::open(folder.path(), "padded", Padding).unwrap();
+        let (mut sender, input) = engine.channel();
+        let journal = open().input(input, |it| it).start(&engine).unwrap();
+        for _ in 0..records / 100 {
+            sender.send_batch([(); 99]).unwrap();
+            journal.wait_for(sender.send_stamped(()).unwrap()).unwrap();
+        }
+        drop(journal);
+
+        let (_, opening) = asked_by(|| drop(open()));
+        let (_, checking) = asked_by(|| drop(journal::check(folder.path(), |_, _| {}).unwrap()));
+        let mut reader = Reader::open(folder.path(), "padded", Padding, Seq::ZERO).unwrap();
+        let read_all =
+            || assert_eq!(std::iter::from_fn(|| reader.try_recv().unwrap()).count(), records);
+        let mut reading = 0;
+        let kept = kept_by(|| reading = asked_by(read_all).1);
+        assert!(opening < 400 << 10 && checking < 300 << 10, "{opening} and {checking} bytes");
+        assert!(reading < 140 << 10 && kept > 100 << 10, "{reading} and {kept} bytes");
+    }
+}

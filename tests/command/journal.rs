@@ -1,0 +1,203 @@
+//! `mainspring journal`: `append`, `cat` and `check`.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
+use std::time::UNIX_EPOCH;
+
+use mainspring::Engine;
+use mainspring::journal::{Codec, Journal, Json, Postcard};
+use serde_json::{Value, json};
+
+use crate::process::heed_signals;
+use crate::signals::send_signal;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_mainspring");
+
+/// A command that is killed when the test ends, also if the test fails.
+struct Running(Option<Child>);
+
+impl Running {
+    fn start(folder: &Path, words: &str) -> Self {
+        Self::of(Command::new(PROGRAM).arg("journal").args(words.split(' ')).arg(folder))
+    }
+
+    fn of(command: &mut Command) -> Self {
+        heed_signals();
+        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        Self(Some(command.spawn().unwrap()))
+    }
+
+    fn child(&mut self) -> &mut Child {
+        self.0.as_mut().unwrap()
+    }
+
+    /// A command that has failed does not read its whole input.
+    fn write(&mut self, input: &[u8]) {
+        self.child().stdin.as_mut().unwrap().write_all(input).ok();
+    }
+
+    fn finish(mut self) -> Output {
+        self.0.take().unwrap().wait_with_output().unwrap()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.as_mut().map(|child| child.kill().and_then(|()| child.wait()));
+    }
+}
+
+/// Runs a command that has to end with this code. Returns its output and its messages.
+#[track_caller]
+fn run(folder: &Path, words: &str, input: &[u8], code: i32) -> (Vec<u8>, String) {
+    let mut command = Running::start(folder, words);
+    command.write(input);
+    let Output { status, stdout, stderr } = command.finish();
+    let said = String::from_utf8(stderr).unwrap();
+    assert_eq!(status.code(), Some(code), "{words}: {said}");
+    (stdout, said)
+}
+
+fn objects(folder: &Path) -> Vec<Value> {
+    let (printed, _) = run(folder, "cat --json", b"", 0);
+    let parse = |line: String| {
+        let mut object: Value = serde_json::from_str(&line).unwrap();
+        let time = object.as_object_mut().unwrap().remove("time").unwrap();
+        humantime::parse_rfc3339(time.as_str().unwrap()).unwrap();
+        object
+    };
+    printed.lines().map(Result::unwrap).map(parse).collect()
+}
+
+#[test]
+fn lines_come_back_byte_for_byte_and_a_second_append_goes_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = &folder.path().join("new");
+    let first = b"plain\n\n\"quoted\"\r\n\xff\x00\x1b[2J\n";
+    assert_eq!(run(path, "append", first, 0).1, "lines stored: 4; the last number is 4\n");
+    assert_eq!(run(path, "append --quiet", b"without an end", 0).1, "");
+
+    assert_eq!(run(path, "cat", b"", 0).0, [&first[..], b"without an end\n"].concat());
+    assert_eq!(run(path, "cat --after 4", b"", 0).0, b"without an end\n");
+    assert_eq!(
+        objects(path)[2..4],
+        [json!({"seq": 3, "text": "\"quoted\"\r"}), json!({"seq": 4, "base64": "/wAbWzJK"})]
+    );
+    assert!(run(path, "cat --after 6", b"", 1).1.contains("ends earlier, at number 5"));
+    for words in ["cat", "check", "check --cut"] {
+        assert!(run(folder.path(), words, b"", 1).1.contains("there is no journal"));
+    }
+}
+
+#[test]
+fn cat_shows_the_records_of_any_journal_and_append_refuses_it() {
+    fn record(folder: &Path, codec: impl Codec<(u8, String)>) {
+        let builder = Journal::open(folder, "pairs/1", codec).unwrap();
+        let engine = Engine::builder().capacity(1).start_after(builder.last()).build().unwrap();
+        let group = engine.group();
+        let (member, mut sender) = (group.subscribe_skipping(), group.broadcaster());
+        let sent = [1, 2].map(|it| sender.send_stamped((it, "a\nb".to_owned())).unwrap());
+        let journal = builder.input(member, |it| it).start(&engine).unwrap();
+        journal.wait_for(sent[1]).unwrap();
+        journal.read_after(sent[1]).unwrap().recv_by(Some(UNIX_EPOCH)).unwrap();
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    record(folder.path(), Json);
+    record(folder.path(), Postcard);
+    let (printed, said) = run(folder.path(), "cat", b"", 0);
+    assert_eq!(printed, b"[2,\"a\\nb\"]\n\\x02\\x03a\\nb\n");
+    assert!(said.starts_with("warning: a gap at number 1; lost messages: 1\n"), "{said}");
+    let objects = objects(folder.path());
+    assert_eq!(
+        objects[..2],
+        [json!({"seq": 1, "gap": 1}), json!({"seq": 2, "value": [2, "a\nb"]})]
+    );
+    assert_eq!(
+        objects[4..],
+        [json!({"seq": 5, "base64": "AgNhCmI="}), json!({"seq": 6, "tick": true})]
+    );
+
+    assert!(run(folder.path(), "append", b"line\n", 1).1.contains("has the schema \"pairs/1\""));
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 4);
+}
+
+#[test]
+fn a_follower_gets_each_line_at_once_across_writers_and_ends_with_its_reader() {
+    let folder = tempfile::tempdir().unwrap();
+    run(folder.path(), "append", b"", 0);
+    let mut follower = Running::start(folder.path(), "cat --follow");
+    let mut followed = BufReader::new(follower.child().stdout.take().unwrap()).lines();
+
+    for (signal, code) in [("INT", Some(130)), ("KILL", None), ("TERM", Some(143))] {
+        let mut writer = Running::start(folder.path(), "append --segment-size 1");
+        writer.write(format!("before {signal}\nno whole line").as_bytes());
+        assert_eq!(followed.next().unwrap().unwrap(), format!("before {signal}"));
+        assert!(run(folder.path(), "append", b"", 1).1.contains("another writer"));
+        run(folder.path(), "check", b"", 0);
+
+        send_signal(writer.child(), signal);
+        let Output { status, stderr, .. } = writer.finish();
+        assert_eq!(status.code(), code);
+        assert_eq!(stderr.ends_with(b"lines that are on the disk: 1\n"), code.is_some());
+    }
+    drop(followed);
+    assert_eq!(follower.finish().status.code(), Some(141));
+}
+
+#[test]
+fn a_line_that_is_too_long_or_a_full_disk_ends_append_with_the_count_of_stored_lines() {
+    let folder = tempfile::tempdir().unwrap();
+    let input = [&b"first\n"[..], &vec![b'x'; (16 << 20) + 1], b"\nthird\n"].concat();
+    let (_, said) = run(folder.path(), "append", &input, 1);
+    assert_eq!(said, "error: line 2 is longer than 16 MiB; lines that are on the disk: 1\n");
+
+    // A limit on the size of files acts as a full disk. The command notices it although its input stays open.
+    let script = "trap '' XFSZ; ulimit -f 1; exec \"$0\" journal append \"$1\"";
+    let mut limited =
+        Running::of(Command::new("sh").args(["-c", script, PROGRAM]).arg(folder.path()));
+    limited.write(&[&[b'x'; 5000][..], b"\n"].concat());
+    let _input = limited.child().stdin.take();
+    let Output { status, stderr, .. } = limited.finish();
+    let said = String::from_utf8(stderr).unwrap();
+    assert!(status.code() == Some(1) && said.contains("the disk is full"), "{said}");
+
+    run(folder.path(), "append", b"second\n", 0);
+    assert_eq!(run(folder.path(), "cat", b"", 0).0, b"first\nsecond\n");
+}
+
+#[test]
+fn check_prints_the_segments_finds_damage_and_cuts_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    for lines in ["a\nb\n", "c\n", "d\n"] {
+        run(path, "append --segment-size 1", lines.as_bytes(), 0);
+    }
+    let table = String::from_utf8(run(path, "check", b"", 0).0).unwrap();
+    assert!(table.contains("00000000000000000003.log  lines/1  bytes"), "{table}");
+    assert!(
+        table.ends_with("records: 4; gaps among them: 0; last number: 4\nno damage\n"),
+        "{table}"
+    );
+
+    let file = path.join("00000000000000000002.log");
+    let mut bytes = fs::read(&file).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&file, bytes).unwrap();
+    let damage = "2.log\" is damaged at offset 54; the last good number is 2";
+    let (printed, said) = run(path, "cat", b"", 1);
+    assert!(printed == b"a\nb\n" && said.contains(damage), "{said}");
+    assert!(run(path, "check", b"", 1).1.contains(damage));
+
+    let report: Value = serde_json::from_slice(&run(path, "check --cut --json", b"", 1).0).unwrap();
+    assert_eq!((&report["last"], report["moved"].as_array().unwrap().len()), (&json!(2), 2));
+    run(path, "check --cut", b"", 0);
+    run(path, "append", b"e\n", 0);
+    assert_eq!(run(path, "cat", b"", 0).0, b"a\nb\ne\n");
+
+    fs::remove_file(path.join("00000000000000000000.log")).unwrap();
+    assert!(run(path, "cat", b"", 0).1.contains("are pruned"));
+    run(path, "cat --after 0", b"", 1);
+}

@@ -1,0 +1,155 @@
+//! A small exchange that survives `kill -9`: gateways, a matcher with orders that expire, snapshots, and a second
+//! process that follows.
+//!
+//! ```text
+//!   clients ──▶ gateways ──▶ journal ──▶ matcher ──▶ gateways ──▶ clients
+//!                               └──────▶ follower, in another process
+//! ```
+//!
+//! `cargo run --example exchange --features journal` starts all of it, with two made-up traders. Kill it, and run it
+//! again: it prints the book that it had. `nc` makes you a client; [`gateway`] has the lines.
+//!
+//! The matcher reads its inputs from the journal, so an answer means that the request is on the disk. Recovery is the
+//! same loop, and so are the follower and the test that replays a day.
+
+#![expect(clippy::print_stdout, reason = "an example")]
+
+mod book;
+mod gateway;
+
+use std::net::SocketAddr;
+use std::process::{Command, ExitCode, Stdio};
+use std::time::Duration;
+use std::{env, io, thread};
+
+use mainspring::journal::{self, Journal, Postcard, Reader, latest_snapshot};
+use mainspring::{Engine, Seq};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+
+use book::{Book, Input, SCHEMA};
+use gateway::Clients;
+
+type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Both are small, so that a short run has snapshots and prunes.
+const SNAPSHOT_EVERY: u64 = 100;
+const SEGMENT_BYTES: u32 = 16 << 10;
+
+const USAGE: &str =
+    "usage: exchange [FOLDER] [--no-traders]; the folder is target/exchange by default";
+
+fn main() -> ExitCode {
+    let words: Vec<_> = env::args().skip(1).collect();
+    let result = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => run("target/exchange", true),
+        ["--no-traders"] => run("target/exchange", false),
+        [folder] if !folder.starts_with('-') => run(folder, true),
+        [folder, "--no-traders"] => run(folder, false),
+        [folder, "--follow"] => follow(folder),
+        _ => Err(USAGE.into()),
+    };
+    result
+        .inspect_err(|error| eprintln!("error: {error}"))
+        .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+#[tokio::main]
+async fn run(folder: &str, has_traders: bool) -> Result {
+    let journal = Journal::open(folder, SCHEMA, Postcard)?.segment_bytes(SEGMENT_BYTES);
+    let recovered = journal.last();
+    let engine = Engine::builder().start_after(recovered).build()?;
+    let (requests, input) = engine.channel();
+    let journal = journal.input(input, |it| it).start(&engine)?;
+
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    println!("process {} serves {address}; its journal is {folder}", std::process::id());
+    // The follower ends when its input closes, and so with this process.
+    let mut follower = Command::new(env::current_exe()?);
+    let mut follower = follower.args([folder, "--follow"]).stdin(Stdio::piped()).spawn()?;
+
+    let clients = Clients::default();
+    let gateways = tokio::spawn(gateway::accept(listener, requests.into_shared(), clients.clone()));
+    for side in ["buy", "sell"].into_iter().filter(|_| has_traders) {
+        tokio::spawn(trade(address, side));
+    }
+
+    // This thread is none of the runtime's workers, so it may block.
+    let matched = run_matcher(folder, &journal, recovered, &clients);
+    follower.wait()?;
+    matched?;
+    // The journal has ended without an error, so the gateways have gone.
+    Ok(gateways.await??)
+}
+
+fn load(folder: &str) -> Result<(Seq, Book)> {
+    let Some((seq, state)) = latest_snapshot(folder)? else { return Ok(Default::default()) };
+    Ok((seq, serde_json::from_slice(&state)?))
+}
+
+/// Applies the stored inputs, and then the new ones. The answers to the stored ones were given before.
+fn run_matcher(
+    folder: &str,
+    journal: &Journal<Input>,
+    recovered: Seq,
+    clients: &Clients,
+) -> Result {
+    let (mut saved, mut book) = load(folder)?;
+    let mut inputs = journal.read_after(saved)?;
+    loop {
+        if inputs.position() == recovered {
+            println!("recovered up to {recovered}, from a snapshot at {saved}: {book}");
+        }
+        let Some(entry) = inputs.recv_by(book.next_expiry())? else { return Ok(()) };
+        let seq = entry.seq;
+        book.apply(entry, |client, line| {
+            if seq > recovered {
+                clients.tell(client, line);
+            }
+        });
+
+        if seq.get() - saved.get() >= SNAPSHOT_EVERY {
+            journal.save(seq, &serde_json::to_vec(&book)?)?;
+            // The snapshot before stays usable.
+            journal.prune(std::mem::replace(&mut saved, seq))?;
+        }
+    }
+}
+
+/// Keeps a copy of the book, and prints what each client is told.
+fn follow(folder: &str) -> Result {
+    thread::spawn(|| {
+        io::copy(&mut io::stdin(), &mut io::sink()).ok();
+        std::process::exit(0)
+    });
+    loop {
+        let (saved, mut book) = load(folder)?;
+        let mut copy = || -> std::result::Result<(), journal::Error> {
+            let mut inputs = Reader::open(folder, SCHEMA, Postcard, saved)?;
+            while let Some(entry) = inputs.recv()? {
+                let seq = entry.seq;
+                book.apply(entry, |client, line| println!("follower at {seq}: {client:?}: {line}"));
+            }
+            Ok(())
+        };
+        // A follower that has fallen behind the pruning begins again at the newest snapshot.
+        match copy() {
+            Err(journal::Error::Pruned { .. }) => {}
+            end => return Ok(end?),
+        }
+    }
+}
+
+/// A client that places two orders a second, and ignores its answers.
+async fn trade(exchange: SocketAddr, side: &str) -> io::Result<()> {
+    let (mut answers, mut requests) = TcpStream::connect(exchange).await?.into_split();
+    tokio::spawn(async move { tokio::io::copy(&mut answers, &mut tokio::io::sink()).await });
+    requests.write_all(format!("{side}er\n").as_bytes()).await?;
+    let mut pace = tokio::time::interval(Duration::from_millis(500));
+    loop {
+        pace.tick().await;
+        let price = fastrand::u32(..10) + if side == "buy" { 93 } else { 99 };
+        requests.write_all(format!("{side} {price} {}\n", fastrand::u32(1..8)).as_bytes()).await?;
+    }
+}

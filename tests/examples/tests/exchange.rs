@@ -1,0 +1,107 @@
+//! The exchange comes back from a kill with the same book, and a recorded day replays to the same answers.
+
+#[expect(dead_code, reason = "a replay waits for no timer")]
+#[path = "../tasks/exchange/book.rs"]
+mod book;
+
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
+
+use mainspring::Seq;
+use mainspring::journal::{Postcard, Reader};
+
+/// The example with its follower. It is killed when this is dropped.
+struct Exchange {
+    child: Child,
+    printed: Lines<BufReader<ChildStdout>>,
+    address: String,
+}
+
+impl Exchange {
+    fn start(folder: &Path) -> Self {
+        // `cargo test` builds the examples, unless it is told to run a single file.
+        let tests = std::env::current_exe().unwrap();
+        let mut command = Command::new(tests.ancestors().nth(2).unwrap().join("examples/exchange"));
+        let mut child =
+            command.arg(folder).arg("--no-traders").stdout(Stdio::piped()).spawn().unwrap();
+        let mut printed = BufReader::new(child.stdout.take().unwrap()).lines();
+        let address = printed.next().unwrap().unwrap().split([' ', ';']).nth(3).unwrap().to_owned();
+        Self { child, printed, address }
+    }
+
+    /// Connects a client. The result sends a request, unless that is empty, and returns the next answer.
+    fn client(&self, name: &str) -> impl FnMut(&str) -> String + use<> {
+        let mut socket = TcpStream::connect(&self.address).unwrap();
+        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let mut answers = BufReader::new(socket.try_clone().unwrap()).lines();
+        socket.write_all(format!("{name}\n").as_bytes()).unwrap();
+        move |request| {
+            if !request.is_empty() {
+                socket.write_all(format!("{request}\n").as_bytes()).unwrap();
+            }
+            answers.next().unwrap().unwrap()
+        }
+    }
+
+    fn next_line_with(&mut self, text: &str) -> String {
+        self.printed.by_ref().map(Result::unwrap).find(|line| line.contains(text)).unwrap()
+    }
+}
+
+impl Drop for Exchange {
+    fn drop(&mut self) {
+        self.child.kill().and_then(|()| self.child.wait()).ok();
+        // The output ends with the follower.
+        self.printed.by_ref().for_each(drop);
+    }
+}
+
+#[test]
+fn after_a_kill_the_exchange_and_its_follower_have_the_same_book() {
+    let folder = tempfile::tempdir().unwrap();
+    let exchange = Exchange::start(folder.path());
+    let (mut buyer, mut seller) = (exchange.client("buyer"), exchange.client("seller"));
+    assert!(buyer("anything").starts_with("say: "));
+    assert_eq!(
+        (buyer("buy 90 0.01"), buyer("")),
+        ("order 1 rests".into(), "order 1 expired".into())
+    );
+    assert_eq!(buyer("buy 99 3600"), "order 3 rests");
+    assert_eq!(seller("cancel 3"), "order 3 is not yours, or has ended");
+    assert_eq!(
+        (seller("sell 95 1"), buyer("")),
+        ("order 5 filled at 99".into(), "order 3 filled at 99".into())
+    );
+    (0..110).for_each(|index| {
+        assert!(seller(&format!("sell {} 3600", 100 + index)).ends_with("rests"));
+    });
+    let book = buyer("book");
+    assert!(book.starts_with("book of 110, 6: Sell 100, 7: Sell 101"), "{book}");
+    drop(exchange);
+
+    let mut exchange = Exchange::start(folder.path());
+    let recovered = exchange.next_line_with("recovered");
+    assert_eq!(recovered, format!("recovered up to 116, from a snapshot at 100: {book}"));
+    let mut seller = exchange.client("seller");
+    assert_eq!((seller("book"), seller("cancel 6")), (book.clone(), "order 6 cancelled".into()));
+    assert!(exchange.next_line_with("follower at 117").ends_with(&book));
+}
+
+/// `recorded_day` is the journal of a run with the made-up traders. `answers.txt` is what its follower has printed.
+#[test]
+fn a_recorded_day_replays_to_the_same_answers() {
+    let day = Path::new(env!("CARGO_MANIFEST_DIR")).join("recorded_day");
+    let mut inputs = Reader::open(&day, book::SCHEMA, Postcard, Seq::ZERO).unwrap();
+    let (mut book, mut answers) = (book::Book::default(), String::new());
+    while let Some(entry) = inputs.try_recv().unwrap() {
+        let seq = entry.seq;
+        book.apply(entry, |client, line| {
+            answers += &format!("follower at {seq}: {client:?}: {line}\n");
+        });
+    }
+    assert_eq!(answers, std::fs::read_to_string(day.join("answers.txt")).unwrap());
+    assert!(answers.contains("expired") && answers.contains("filled"));
+}

@@ -1,0 +1,195 @@
+//! All readers get the same entries, only what is synced, and only of their schema.
+
+use std::time::Duration;
+
+use mainspring::Seq;
+use mainspring::journal::{Error, Journal, Json, Postcard, Raw, Reader, Record};
+
+use crate::disk::Simulated;
+use crate::support::{
+    LONG, Running, SCHEMA, assert_fails, closed_journal, drain, engine_after, message, messages,
+    messages_of, read_after, recover, segment,
+};
+
+#[test]
+fn a_live_reader_a_late_one_another_process_and_recovery_get_the_same_entries() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("made/on/demand");
+    let open = || Journal::open(&path, SCHEMA, Raw).unwrap().segment_bytes(2000);
+    let Running { journal, mut sender, engine } = Running::start(open()).unwrap();
+    let mut follower = Reader::open(&path, SCHEMA, Raw, Seq::ZERO).unwrap();
+    let mut reader = journal.read_after(Seq::ZERO).unwrap();
+    std::thread::spawn(move || {
+        // The events of this channel are not recorded, and leave holes.
+        let (mut other, _unread) = engine.options().capacity(1024).channel().unwrap();
+        for index in 0..1000 {
+            sender.send(message(index)).unwrap();
+            other.send_stamped(()).unwrap();
+        }
+    });
+
+    let live = Vec::from_iter(std::iter::from_fn(|| reader.recv().unwrap()));
+    assert_eq!(messages_of(&live), messages(0..1000));
+    assert!(live[999].seq.get() > 1000 && journal.close().unwrap() == live[999].seq);
+    assert_eq!(drain(&mut follower).0, live);
+    let journal = Running::start(open()).unwrap().journal;
+    for (index, entry) in live.iter().enumerate().step_by(37) {
+        let before = Seq::new(entry.seq.get() - 1);
+        assert_eq!(drain(&mut journal.read_after(before).unwrap()).0, live[index..]);
+    }
+}
+
+#[test]
+fn no_reader_gets_a_record_before_its_sync() {
+    let disk = Simulated::default();
+    let mut running = Running::on(&disk);
+    running.store_all([1]);
+    disk.stall(true);
+    let seq = running.sender.send_stamped(message(2)).unwrap();
+    disk.wait_for_stalled_sync();
+
+    let other = disk.folder().reader(SCHEMA, Raw, Seq::ZERO).unwrap();
+    let mut readers = [running.journal.read_after(Seq::ZERO).unwrap(), other];
+    for reader in &mut readers {
+        assert_eq!(messages_of(&drain(reader).0), [message(1)]);
+        assert_fails!(reader.recv_timeout(Duration::from_millis(1)), Error::Timeout);
+    }
+    assert_fails!(running.journal.wait_for_timeout(seq, Duration::ZERO), Error::Timeout);
+    assert_fails!(running.journal.save(seq, b""), Error::Ahead { last } if last.get() == 1);
+    assert_fails!(running.journal.read_after(seq), Error::Ahead { .. });
+
+    disk.stall(false);
+    for reader in &mut readers {
+        assert_eq!(reader.recv_timeout(LONG).unwrap().unwrap().seq, seq);
+    }
+}
+
+#[test]
+fn a_follower_goes_on_after_a_restart_of_the_writer_into_the_next_segment() {
+    let disk = closed_journal(2);
+    let mut follower = disk.folder().reader(SCHEMA, Raw, 1.into()).unwrap();
+    assert_eq!(messages_of(&drain(&mut follower).0), [message(2)]);
+    for first in [3, 7] {
+        Running::on(&disk).store_all(first..first + 4);
+        assert_eq!(messages_of(&drain(&mut follower).0), messages(first..first + 4));
+    }
+    assert_eq!((follower.position().get(), disk.names(".log").len()), (10, 4));
+}
+
+#[test]
+fn a_follower_notices_that_what_it_has_read_was_cut() {
+    let disk = closed_journal(5);
+    let mut follower = disk.folder().reader(SCHEMA, Raw, 5.into()).unwrap();
+    disk.put(&segment(3), None);
+    disk.folder().cut(&mut |_, _| {}).unwrap();
+    assert_fails!(follower.try_recv(), Error::Ahead { last } if last.get() == 3);
+}
+
+#[test]
+fn another_schema_begins_a_segment_and_each_reader_refuses_the_others() {
+    let disk = closed_journal(2);
+    let mut old_follower = disk.folder().reader(SCHEMA, Raw, 2.into()).unwrap();
+    let builder = disk.folder().open("test/2", Raw).unwrap();
+    assert_eq!((&*builder.stored_schema().name, disk.names(".log").len()), (SCHEMA, 1));
+    let mut running = Running::start(builder).unwrap();
+    running.store_all([3]);
+
+    assert_fails!(running.journal.read_after(1.into()), Error::OtherSchema { .. });
+    assert_eq!(drain(&mut running.journal.read_after(2.into()).unwrap()).0.len(), 1);
+    assert_fails!(old_follower.recv(), Error::OtherSchema { found, after, .. }
+        if found.name == "test/2" && after.get() == 2);
+    assert_fails!(disk.folder().reader::<u8>(SCHEMA, Json, Seq::ZERO), Error::OtherSchema { .. });
+}
+
+#[test]
+fn a_start_with_the_wrong_schema_leaves_no_trace_if_it_records_nothing() {
+    let disk = closed_journal(2);
+    drop(Running::start(disk.folder().open("a longer and wrong name", Raw).unwrap()));
+    let mut wrong = disk.folder().reader("a longer and wrong name", Raw, 2.into()).unwrap();
+    Running::on(&disk).store_all([3]);
+    assert_eq!(messages_of(&recover(&disk).unwrap()), messages(1..=3));
+    assert_fails!(wrong.recv(), Error::OtherSchema { .. });
+}
+
+#[test]
+fn a_raw_reader_takes_each_schema() {
+    let folder = tempfile::tempdir().unwrap();
+    assert_fails!(Reader::open_raw(folder.path(), Seq::ZERO), Error::NoJournal { .. });
+    for schema in ["first", "second"] {
+        let builder = Journal::open(folder.path(), schema, Json).unwrap();
+        let engine = engine_after(builder.last());
+        let (mut sender, input) = engine.channel();
+        let _journal = builder.input(input, str::to_owned).start(&engine).unwrap();
+        sender.send(schema).unwrap();
+    }
+
+    let mut reader = Reader::open_raw(folder.path(), Seq::ZERO).unwrap();
+    for schema in ["first", "second"] {
+        let record = reader.try_recv().unwrap().unwrap().record;
+        assert_eq!(record, Record::Message(format!("{schema:?}").into_bytes()));
+        assert_eq!((&*reader.schema().name, &*reader.schema().codec), (schema, "json"));
+    }
+}
+
+#[test]
+fn a_reader_stays_in_front_of_a_message_that_it_cannot_decode() {
+    let disk = Simulated::default();
+    let engine = engine_after(Seq::ZERO);
+    let (mut sender, input) = engine.channel::<u8>();
+    let journal = disk.folder().open(SCHEMA, Postcard).unwrap().input(input, |it| it);
+    sender.send_batch([1, 2, 0]).unwrap();
+    journal.start(&engine).unwrap().close().unwrap();
+
+    let mut reader = disk.folder().reader::<bool>(SCHEMA, Postcard, Seq::ZERO).unwrap();
+    assert_eq!(messages_of(&drain(&mut reader).0), [true]);
+    assert_fails!(reader.try_recv(), Error::Codec { seq, .. } if seq.get() == 2);
+}
+
+#[test]
+fn opening_reads_only_the_headers_and_the_last_segment() {
+    const SEGMENT: usize = 20_000;
+    for segments in [4, 40] {
+        let disk = Simulated::default();
+        let builder = disk.folder().open(SCHEMA, Raw).unwrap().segment_bytes(SEGMENT as u32);
+        let mut running = Running::start(builder).unwrap();
+        (0..4 * segments).for_each(|_| _ = running.store(vec![7; SEGMENT / 4]).unwrap());
+        drop(running);
+        assert_eq!(disk.names(".log").len(), segments);
+
+        let disk = disk.fork(0);
+        drop(disk.folder().open(SCHEMA, Raw).unwrap());
+        let bytes = disk.state().bytes_read;
+        assert!(bytes < 600 * segments + SEGMENT + 300, "{bytes} bytes");
+
+        disk.state().bytes_read = 0;
+        assert_eq!(read_after(&disk, 4 * segments as u64 - 1).unwrap().len(), 1);
+        assert!(disk.state().bytes_read < SEGMENT + 2 * 600 + 300);
+    }
+}
+
+#[test]
+fn a_second_writer_is_refused_until_the_first_has_closed() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Journal::open(folder.path(), SCHEMA, Raw);
+    let first = Running::start(open().unwrap()).unwrap();
+    assert_fails!(open(), Error::InUse { folder: path } if path == folder.path());
+    first.journal.close().unwrap();
+
+    let _second = open().unwrap();
+    assert_fails!(first.journal.save(Seq::ZERO, b""), Error::InUse { .. });
+}
+
+#[test]
+fn a_wrong_name_or_place_is_a_typed_error_and_other_files_stay() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("notes.tmp");
+    std::fs::write(&file, "not the journal's").unwrap();
+    assert_fails!(Journal::open(&file, SCHEMA, Raw), Error::Io { .. });
+    for name in [String::new(), "x".repeat(256)] {
+        assert_fails!(Journal::open(folder.path(), &name, Raw), Error::Name { .. });
+    }
+    for _ in 0..2 {
+        drop(Journal::open(folder.path(), &"x".repeat(255), Raw).unwrap());
+    }
+    assert!(file.exists());
+}
