@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, thread};
 
+use parking_lot::Mutex;
+
 use super::entry::Schema;
 use super::error::{Error, Result};
 use super::files::{Folder, Recovered};
@@ -13,7 +15,7 @@ use super::shared::Shared;
 use super::writer::{Input, Settings, Writer};
 use crate::codec::named::Codec;
 use crate::sync::without_signals;
-use crate::{Engine, Merge, Receiver, Seq};
+use crate::{Address, Engine, Merge, Receiver, Seq};
 
 const SEGMENT_BYTES: u32 = 64 << 20;
 /// The offset of a block has 32 bits, and the last block of a segment begins below its limit.
@@ -27,6 +29,8 @@ pub struct Builder<T: 'static> {
     codec: Arc<dyn Codec<T>>,
     recovered: Recovered,
     inputs: Vec<Merge<Input<T>>>,
+    addresses: Vec<Address<()>>,
+    has_stage: bool,
     settings: Settings,
 }
 
@@ -64,6 +68,8 @@ impl Folder {
             schema,
             codec: codec.prepared_for_many().map_or_else(|| Arc::new(codec) as _, Arc::from),
             inputs: Vec::new(),
+            addresses: Vec::new(),
+            has_stage: false,
             settings: Settings { segment_bytes: SEGMENT_BYTES.into(), poll: None },
         })
     }
@@ -80,11 +86,11 @@ impl<T: Send + 'static> Builder<T> {
         self.recovered.appender.head().last
     }
 
-    /// Returns the schema with which the journal was last started, or created.
+    /// Returns the schema of the last record; without a record, that of the last segment.
     ///
     /// If it is not the one that was given to `open`, [`start`](Self::start) begins a new segment.
     pub fn stored_schema(&self) -> &Schema {
-        self.recovered.appender.schema()
+        &self.recovered.schema
     }
 
     /// Adds an input: each of its messages is recorded as what `wrap` makes of it.
@@ -97,6 +103,8 @@ impl<T: Send + 'static> Builder<T> {
         from: Receiver<M>,
         mut wrap: impl FnMut(M) -> T + Send + Sync + 'static,
     ) -> Self {
+        self.addresses.push(from.address().cast());
+        self.has_stage |= from.is_stage();
         let map = move |message| Input::Message(wrap(message));
         self.inputs.push(from.map_with_gaps(map, || Input::Ended));
         self
@@ -126,32 +134,70 @@ impl<T: Send + 'static> Builder<T> {
     ///
     /// # Errors
     ///
-    /// [`Order`](Error::Order) if the engine's clock is below [`last`](Self::last). [`Foreign`](Error::Foreign) if an
-    /// input belongs to another engine. An error of the disk, or if the system refuses a thread.
+    /// - [`Order`](Error::Order) if the engine's clock is below [`last`](Self::last).
+    /// - [`Foreign`](Error::Foreign) if an input belongs to another engine, and [`StageInput`](Error::StageInput) if it
+    ///   is a stage.
+    /// - [`OtherSchema`](Error::OtherSchema) if records of another schema follow the newest snapshot. The program could
+    ///   not recover, and after its first record the old program could not either.
+    /// - An error of the disk, or if the system refuses a thread.
     pub fn start(self, engine: &Engine) -> Result<Journal<T>> {
-        let (last, clock) = (self.last(), engine.clock().now());
-        if clock < last {
-            return Err(Error::Order { seq: clock, last });
-        }
-        let Self { folder, schema, codec, recovered, mut inputs, settings } = self;
-        let Recovered { lock, mut appender } = recovered;
+        self.check(engine)?;
+        let Self { folder, schema, codec, recovered, mut inputs, addresses, settings, .. } = self;
+        let Recovered { lock, mut appender, .. } = recovered;
 
-        let open_inputs = inputs.len();
-        let channel = engine.options().name("journal ticks").channel();
-        let (ticks, tick_input) = channel.expect("the options are the engine's own");
-        inputs.push(tick_input.map_with_gaps(|()| Input::Tick, || Input::Close));
+        let channel = engine.options().name("journal requests").channel();
+        let (ticks, requests) = channel.expect("the options are the engine's own");
+        let closer = Mutex::new(Some(ticks.clone()));
+        inputs.push(requests.map(Input::Request));
         let inputs = Merge::new(inputs).map_err(|_| Error::Foreign)?;
 
         if *appender.schema() != schema {
             appender.begin_segment(schema.clone())?;
         }
         let id = appender.id();
-        let shared = Arc::new(Shared::new(appender.head(), appender.time().into(), ticks, lock));
-        let writer = Writer::new(codec.clone(), shared.clone(), settings, appender, open_inputs);
+        let shared = Arc::new(Shared::new(appender.head(), appender.time().into(), ticks));
+        let writer =
+            Writer::new(codec.clone(), shared.clone(), settings, appender, addresses.len());
+        let folder_lock = Arc::new(Mutex::new(Some(lock)));
+        let writers_lock = folder_lock.clone();
+        let run = move || {
+            writer.run(inputs);
+            drop(writers_lock);
+        };
         let thread = thread::Builder::new().name("mainspring-journal".into());
-        let writer = without_signals(|| thread.spawn(move || writer.run(inputs)))
+        let thread = without_signals(|| thread.spawn(run))
             .map_err(|error| Error::of_call("start the thread of", folder.path().into(), error))?;
-        Ok(Journal { folder, id, schema, codec, shared, writer: writer.thread().clone() })
+
+        let writer = thread.thread().clone();
+        Ok(Journal {
+            folder,
+            id,
+            schema,
+            codec,
+            shared,
+            writer,
+            inputs: addresses,
+            closer,
+            folder_lock,
+        })
+    }
+
+    fn check(&self, engine: &Engine) -> Result {
+        let (last, clock) = (self.last(), engine.clock().now());
+        if clock < last {
+            return Err(Error::Order { seq: clock, last });
+        }
+        if self.has_stage {
+            return Err(Error::StageInput);
+        }
+        match self.recovered.newest_snapshot {
+            Some(after) if after < last && *self.stored_schema() != self.schema => {
+                let [expected, found] =
+                    [&self.schema, self.stored_schema()].map(|it| it.clone().into());
+                Err(Error::OtherSchema { expected, found, after })
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -41,7 +41,7 @@ pub enum Error {
     },
     /// Bytes that were synced have changed, or are gone. Nothing was changed; [`cut`](super::cut) moves them aside.
     Damaged {
-        /// The segment, or the file `head`.
+        /// The segment.
         file: PathBuf,
         /// Where the first bad block or header begins.
         offset: u64,
@@ -54,6 +54,11 @@ pub enum Error {
         file: PathBuf,
         /// The last good number.
         after: Seq,
+    },
+    /// The file `head` is missing or unreadable. No record is lost: the next writer writes it again.
+    DamagedHead {
+        /// That file.
+        file: PathBuf,
     },
     /// A snapshot has changed since it was saved, or belongs to another journal.
     DamagedSnapshot {
@@ -124,6 +129,8 @@ pub enum Error {
     },
     /// An input is behind a stage that has ended early, so its further messages never come.
     Stage(StageEnded),
+    /// An input is a [stage](crate::Receiver::stage). The journal would never let anything pass it.
+    StageInput,
     /// The writer has panicked: in the codec, in the function of an input, or in the destructor of a message.
     Panicked {
         /// The message of the panic.
@@ -147,9 +154,15 @@ impl Error {
         }
     }
 
-    /// Returns whether stored records or a snapshot are spoilt or gone. [`cut`](super::cut) mends these errors.
+    /// Returns whether stored records, the head or a snapshot are spoilt or gone. [`cut`](super::cut) mends these errors.
     pub fn is_damage(&self) -> bool {
-        matches!(self, Self::Damaged { .. } | Self::Missing { .. } | Self::DamagedSnapshot { .. })
+        matches!(
+            self,
+            Self::Damaged { .. }
+                | Self::Missing { .. }
+                | Self::DamagedHead { .. }
+                | Self::DamagedSnapshot { .. }
+        )
     }
 }
 
@@ -170,6 +183,9 @@ impl fmt::Display for Error {
                 "the records after number {after} are missing: \
                  there is no {file:?}, and no other segment goes on there"
             ),
+            Self::DamagedHead { file } => {
+                write!(f, "{file:?} is missing or damaged; the next writer writes it again")
+            }
             Self::DamagedSnapshot { file } => write!(f, "the snapshot {file:?} is damaged"),
             Self::Version { file, version } => {
                 write!(f, "{file:?} has version {version} of the format, which is unknown here")
@@ -189,16 +205,22 @@ impl fmt::Display for Error {
             Self::Unsaved { newest } => {
                 write!(f, "no snapshot covers the records after number {newest}, so they must stay")
             }
+            Self::Order { seq, last } if seq == last => write!(
+                f,
+                "number {seq} has come twice: no two inputs may get the same broadcast, and the \
+                 engine has to start after the journal's last number"
+            ),
             Self::Order { seq, last } => write!(
                 f,
-                "number {seq} cannot follow the record {last}: the engine has to start after the \
-                 journal's last number, and no two inputs may get the same broadcast"
+                "the engine is at number {seq}, and the journal at {last}: \
+                 build the engine with `start_after(journal.last())`"
             ),
             Self::Codec { seq, source } => write!(f, "the codec refuses message {seq}: {source}"),
             Self::TooLarge { seq, bytes } => {
                 write!(f, "message {seq} has {bytes} bytes; a record holds {RECORD_BYTES_MAX}")
             }
             Self::Stage(ended) => write!(f, "an input of the journal is cut off: {ended}"),
+            Self::StageInput => f.write_str("an input of a journal cannot be a stage"),
             Self::Panicked { message } => write!(f, "the journal's writer has panicked: {message}"),
             Self::Foreign => f.write_str("an input of the journal belongs to another engine"),
             Self::Closed => f.write_str("the journal has closed before it reached the number"),

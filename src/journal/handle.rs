@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::entry::Schema;
 use super::error::{Error, Result};
-use super::files::{Cursor, Folder, Id};
+use super::files::{Cursor, Folder, Id, Lock};
 use super::reader::Reader;
-use super::shared::Shared;
+use super::shared::{Request, Shared};
 use super::stats::Stats;
-use crate::Seq;
 use crate::codec::named::Codec;
+use crate::{Address, Sender, Seq};
 
 /// A journal that records its inputs, on a thread of its own. [The manual](super) has an example.
 ///
@@ -25,6 +27,11 @@ pub struct Journal<T> {
     pub(super) codec: Arc<dyn Codec<T>>,
     pub(super) shared: Arc<Shared>,
     pub(super) writer: Thread,
+    pub(super) inputs: Vec<Address<()>>,
+    /// Sends the request to close, once. It has a lane of its own, which ticks cannot fill.
+    pub(super) closer: Mutex<Option<Sender<Request>>>,
+    /// None once the journal is closed. The writer has it, too. The mutex also keeps `save` and `prune` apart.
+    pub(super) folder_lock: Arc<Mutex<Option<Lock>>>,
 }
 
 impl<T> Journal<T> {
@@ -38,7 +45,8 @@ impl<T> Journal<T> {
     /// Waits until the disk has all records up to a sequence number. Returns the number of the last record.
     ///
     /// Pass the number of a message that was sent to an input. For the number of another event, the call waits for the
-    /// next record. It also passes over a message that is recorded as a [gap](super::Record::Gap).
+    /// next record. It also passes over a message that its input has lost: one that is recorded as a
+    /// [gap](super::Record::Gap), or that [`Group::remove`](crate::Group::remove) has dropped.
     ///
     /// # Blocking
     ///
@@ -146,14 +154,18 @@ impl<T> Journal<T> {
 
     /// Changes the folder. After a close, it takes the folder's lock again for that time.
     fn with_lock(&self, change: impl FnOnce() -> Result) -> Result {
-        let lock = self.shared.folder_lock.lock();
+        let lock = self.folder_lock.lock();
         let _again = if lock.is_none() { Some(self.folder.lock()?) } else { None };
         change()
     }
 
-    /// [Closes](crate::Receiver::close) the inputs, records all that was sent to them, and releases the folder.
+    /// Records all that was sent to the inputs before the call, ends the journal, and releases the folder.
     ///
     /// Returns the number of the last record. Readers get the rest, and then their end. A second call returns the same.
+    ///
+    /// The channels are [closed](crate::Receiver::close) first, so each send that has succeeded is recorded. A member
+    /// of a group or a topic is read up to one point of the order, and then dropped: [`wait_for`](Self::wait_for) fails
+    /// for a later broadcast, and a topic reports it as undelivered.
     ///
     /// # Blocking
     ///
@@ -165,18 +177,29 @@ impl<T> Journal<T> {
     ///
     /// # Deadlocks
     ///
-    /// The inputs have to deliver their rest. So another thread has to run [manual passes](crate::Drive::Manual), and
+    /// The inputs have to deliver their rest, also for a drop. So another thread has to run [manual passes](crate::Drive::Manual), and
     /// the stages that an input is [behind](crate::Receiver::behind) have to go on, or be dropped.
     pub fn close(&self) -> Result<Seq> {
-        self.shared.request_close();
-        self.writer.unpark();
+        self.request_close();
         // No record has the highest number, so only the end of the writer ends this wait.
         let end = self.shared.wait_for(Seq::new(u64::MAX), None);
-        *self.shared.folder_lock.lock() = None;
+        *self.folder_lock.lock() = None;
         match end {
             Err(Error::Closed) => Ok(self.last()),
             end => end,
         }
+    }
+
+    fn request_close(&self) {
+        let Some(mut closer) = self.closer.lock().take() else { return };
+        let writer = self.writer.clone();
+        Address::close_channels_then(&self.inputs, move || {
+            // The send fails only if the writer has ended.
+            closer.send(Request::Close).ok();
+            writer.unpark();
+        });
+        // An engine that has closed may not make that call.
+        self.writer.unpark();
     }
 }
 
@@ -184,8 +207,7 @@ impl<T> Drop for Journal<T> {
     fn drop(&mut self) {
         // A message or a waker can own the handle. The writer must not wait for itself.
         if thread::current().id() == self.writer.id() {
-            self.shared.request_close();
-            self.writer.unpark();
+            self.request_close();
         } else {
             self.close().ok();
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::entry::{Entry, Schema};
+use super::entry::{Entry, Record, Schema};
 use super::error::{Error, Result};
 use super::files::{Cursor, Folder, Head, HeadFile};
 use super::raw::Raw;
@@ -16,6 +16,8 @@ use crate::engine::now;
 
 /// A reader with a deadline reads the clock again after this time, since the clock can jump.
 const CLOCK_LOOK: Duration = Duration::from_secs(1);
+/// A reader in another process opens the head again after so many looks, since the file may have been replaced.
+const LOOKS_PER_OPENING: u32 = 256;
 
 /// Reads the entries of a journal in order, from the files. It returns only what is synced, and never delays the
 /// writer.
@@ -33,7 +35,11 @@ pub struct Reader<T> {
 /// Where a reader learns of new records.
 enum Source {
     Writer(Arc<Shared>),
-    File(HeadFile),
+    File {
+        file: HeadFile,
+        /// The looks since the file was opened.
+        looks: u32,
+    },
 }
 
 /// The result of a look for new records.
@@ -72,7 +78,7 @@ impl<T: 'static> Reader<T> {
             Some(shared) => (shared.head(), Source::Writer(shared)),
             None => {
                 let file = cursor.open_head()?;
-                (file.read(cursor.folder(), cursor.returned())?, Source::File(file))
+                (file.read(cursor.folder())?, Source::File { file, looks: 0 })
             }
         };
         if cursor.returned() > head.last {
@@ -99,7 +105,7 @@ impl<T: 'static> Reader<T> {
     /// Returns the next entry; makes sure that one comes by the time `tick_at`. Returns none when the journal has
     /// closed, and all is read.
     ///
-    /// If all is read and that time has come, the journal records a [tick](super::Record::Tick). Pass
+    /// If all is read and that time has come, the journal records a [tick](Record::Tick). Pass
     /// [`Timers::first`](super::Timers::first), and take the due timers at each entry: otherwise each call records
     /// another tick. A reader from [`open`](Self::open) leaves the ticks to the writer's process.
     ///
@@ -164,18 +170,37 @@ impl<T: 'static> Reader<T> {
 
     #[inline]
     fn next(&mut self) -> Result<Option<Entry<T>>> {
-        let decode = |seq, bytes: &[u8]| {
-            self.codec.decode(bytes).map_err(|source| Error::Codec { seq, source: source.into() })
+        let found = self.cursor.find(&self.head)?;
+        let Entry { seq, time, .. } = found.entry;
+        let record = match found.entry.record {
+            // The entry is built in place, since each move of a large message costs as much as reading it.
+            Record::Message(ref bytes) => match self.codec.decode(self.cursor.bytes(bytes.clone()))
+            {
+                Ok(message) => {
+                    self.cursor.pass(&found);
+                    return Ok(Some(Entry { seq, time, record: Record::Message(message) }));
+                }
+                Err(source) => return Err(Error::Codec { seq, source: source.into() }),
+            },
+            Record::Tick => Record::Tick,
+            Record::Gap(missed) => Record::Gap(missed),
         };
-        self.cursor.next(&self.head, decode).map(Some)
+        self.cursor.pass(&found);
+        Ok(Some(Entry { seq, time, record }))
     }
 
     /// Reads the head again.
     fn look(&mut self) -> Result<News> {
         let end;
-        (self.head, end) = match &self.source {
+        (self.head, end) = match &mut self.source {
             Source::Writer(shared) => shared.head_and_end(),
-            Source::File(file) => (file.read(self.cursor.folder(), self.position())?, None),
+            Source::File { file, looks } => {
+                *looks = (*looks + 1) % LOOKS_PER_OPENING;
+                if *looks == 0 {
+                    file.reopen(self.cursor.folder())?;
+                }
+                (file.read(self.cursor.folder())?, None)
+            }
         };
         match end {
             _ if self.has_records() => Ok(News::Records),

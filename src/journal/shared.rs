@@ -11,17 +11,20 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 
 use super::error::{Error, Result};
-use super::files::{Head, Lock};
+use super::files::Head;
 use super::stats::Stats;
 use crate::sync::{block_on, block_on_timeout, drop_catching, unique_id};
 use crate::{Sender, Seq};
 
+/// A message of the writer's private input.
+pub(super) enum Request {
+    Tick,
+    Close,
+}
+
 pub(super) struct Shared {
     state: Mutex<State>,
-    /// The writer's private input. The writer closes the other inputs when this sender is gone.
-    ticks: Mutex<Option<Sender<()>>>,
-    /// None once the journal is closed. The mutex also keeps `save` and `prune` apart.
-    pub(super) folder_lock: Mutex<Option<Lock>>,
+    ticks: Mutex<Sender<Request>>,
 }
 
 struct State {
@@ -36,14 +39,10 @@ struct State {
 }
 
 impl Shared {
-    pub(super) fn new(head: Head, time: SystemTime, ticks: Sender<()>, lock: Lock) -> Self {
+    pub(super) fn new(head: Head, time: SystemTime, ticks: Sender<Request>) -> Self {
         let stats = Stats { last: head.last, ..Stats::default() };
         let state = State { head, time, stats, end: None, waiters: BTreeMap::new() };
-        Self {
-            state: Mutex::new(state),
-            ticks: Mutex::new(Some(ticks)),
-            folder_lock: Mutex::new(Some(lock)),
-        }
+        Self { state: Mutex::new(state), ticks: Mutex::new(ticks) }
     }
 
     pub(super) fn head(&self) -> Head {
@@ -85,17 +84,9 @@ impl Shared {
         wake_all(all);
     }
 
-    /// Has the writer record a tick, unless it closes. A full lane has ticks already, whose time is still to be read.
+    /// Has the writer record a tick, unless it has ended. A full lane has ticks already, whose time is still to be read.
     pub(super) fn request_tick(&self) {
-        if let Some(ticks) = &mut *self.ticks.lock() {
-            ticks.try_send(()).ok();
-        }
-    }
-
-    /// Has the writer close its inputs, record their rest, and end.
-    pub(super) fn request_close(&self) {
-        let ticks = self.ticks.lock().take();
-        drop(ticks);
+        self.ticks.lock().try_send(Request::Tick).ok();
     }
 
     pub(super) fn reached(self: &Arc<Self>, seq: Seq) -> Reached {

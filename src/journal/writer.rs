@@ -6,6 +6,9 @@
 //!
 //! The lanes of the inputs are the only buffer. While the disk syncs, they gather the next block. Any error ends the
 //! thread for good. The records in front of a message that it refuses are still written.
+//!
+//! A close is a message in the order. The members among the inputs stay in their groups until the thread has stopped
+//! reading. If they left one after the other, the journal could lack a broadcast in front of a recorded one.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,12 +18,12 @@ use std::time::Duration;
 use super::entry::{RECORD_BYTES_MAX, Record};
 use super::error::{Error, Result};
 use super::files::{Appender, BlockBuffer};
-use super::shared::Shared;
+use super::shared::{Request, Shared};
 use super::stats::Stats;
 use crate::base::log;
 use crate::codec::error::panic_message;
 use crate::codec::named::Codec;
-use crate::engine::now;
+use crate::engine::{Missing, now};
 use crate::sync::drop_catching;
 use crate::{Event, Merge, Notice, Seq, StageEnded, TryRecvError};
 
@@ -34,9 +37,7 @@ pub(super) enum Input<T> {
     Message(T),
     /// One of the program's inputs has closed, and all its messages have come.
     Ended,
-    Tick,
-    /// The input of the ticks has closed, which is the request to close the journal.
-    Close,
+    Request(Request),
 }
 
 /// The settings of the thread.
@@ -138,8 +139,9 @@ impl<T: Send + 'static> Writer<T> {
                 Err(TryRecvError::Closed) => _ = self.end.get_or_insert(Ok(())),
             }
 
-            if std::mem::take(&mut self.is_close_requested) {
-                inputs.close();
+            // The rest of the batch has left its lanes, and so is recorded, too.
+            if self.is_close_requested {
+                self.end.get_or_insert(Ok(()));
             }
             if self.block.has_records() && now() - *began.get_or_insert_with(now) >= GATHER_MAX {
                 return;
@@ -152,8 +154,8 @@ impl<T: Send + 'static> Writer<T> {
         match input {
             _ if self.end.is_some() => {}
             Input::Message(message) => self.add(seq, Record::Message(&message)),
-            Input::Tick => self.add(seq, Record::Tick),
-            Input::Close => self.is_close_requested = true,
+            Input::Request(Request::Tick) => self.add(seq, Record::Tick),
+            Input::Request(Request::Close) => self.is_close_requested = true,
             Input::Ended => {
                 self.open_inputs -= 1;
                 self.end = (self.open_inputs == 0).then_some(Ok(()));
@@ -163,8 +165,9 @@ impl<T: Send + 'static> Writer<T> {
 
     /// Records a gap. Other notices are values of any type, and are not recorded.
     fn take_notice(&mut self, seq: Seq, notice: &Notice) {
-        if let Some(missed) = notice.missed {
-            self.add(seq, Record::Gap(missed));
+        if let Some(missing) = notice.missing {
+            let count = if let Missing::Exactly(count) = missing { count } else { 0 };
+            self.add(seq, Record::Gap(count));
         } else if let Some(ended) = notice.get::<StageEnded>() {
             self.fail(Error::Stage(ended.clone()));
         }

@@ -155,7 +155,7 @@ fn a_line_that_is_too_long_or_a_full_disk_ends_append_with_the_count_of_stored_l
     assert_eq!(said, "error: line 2 is longer than 16 MiB; lines that are on the disk: 1\n");
 
     // A limit on the size of files acts as a full disk. The command notices it although its input stays open.
-    let script = "trap '' XFSZ; ulimit -f 1; exec \"$0\" journal append \"$1\"";
+    let script = "ulimit -f 1; exec \"$0\" journal append \"$1\"";
     let mut limited =
         Running::of(Command::new("sh").args(["-c", script, PROGRAM]).arg(folder.path()));
     limited.write(&[&[b'x'; 5000][..], b"\n"].concat());

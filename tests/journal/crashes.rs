@@ -98,6 +98,10 @@ fn for_each_failing_call(faults: &[Fault], mut then: impl FnMut(&Simulated, &App
         match (live(&disk, 8, &mut seen), fault) {
             (Err(Error::Full { .. }), Fault::Full)
             | (Err(Error::Io { .. }), Fault::Once | Fault::Kill) => {}
+            // The zeros ahead are not needed.
+            (Ok(()), Fault::Full) if calls[index - 1..][..3] == ["write", "write", "sync"] => {
+                assert_eq!(seen.len(), 8, "{case}");
+            }
             (result, _) => panic!("{case}: {result:?}"),
         }
         then(&disk, &seen, &case);

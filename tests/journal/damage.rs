@@ -202,3 +202,31 @@ fn a_check_reports_segments_numbers_times_and_its_progress() {
     assert!(shown.len() == 5 && shown.is_sorted() && shown[4] == (total, total), "{shown:?}");
     assert_fails!(Simulated::default().folder().check(&mut |_, _| {}), Error::NoJournal { .. });
 }
+
+#[test]
+fn a_check_names_the_snapshot_that_covers_the_damage() {
+    let disk = damaged_journal();
+    let report = check(&disk);
+    let later = Path::new("simulated").join(segment(6));
+    assert_eq!((report.unread, report.covered_by), (vec![later.clone()], Some((8.into(), later))));
+    [0, 3].iter().for_each(|after| disk.put(&segment(*after), None));
+    assert!(check(&disk).damage.is_empty());
+
+    // The newest snapshot has lost the segments behind it now.
+    disk.put(&snapshot(8), None);
+    assert!(matches!(check(&disk).damage[..], [Error::Missing { after, .. }] if after.get() == 2));
+}
+
+#[test]
+fn a_check_begins_again_if_the_writer_prunes_all_that_it_has_listed() {
+    let disk = closed_journal(5);
+    let mut running = Some(Running::on(&disk));
+    let report = disk.folder().check(&mut |_, _| {
+        let Some(mut running) = running.take() else { return };
+        running.store_all(6..=8);
+        running.journal.save(8.into(), b"state").unwrap();
+        running.journal.prune(8.into()).unwrap();
+    });
+    let report = report.unwrap();
+    assert!(report.damage.is_empty() && report.last().get() == 8, "{report:?}");
+}

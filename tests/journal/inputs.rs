@@ -7,8 +7,8 @@ use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use mainspring::journal::{Builder, Error, Postcard, RECORD_BYTES_MAX, Raw, Record};
-use mainspring::{Drive, Engine, Idle, Notice, Seq, TrySendError};
+use mainspring::journal::{Builder, Error, Journal, Postcard, RECORD_BYTES_MAX, Raw, Record};
+use mainspring::{Drive, Engine, Group, Idle, Notice, Seq, TrySendError};
 use serde::{Deserialize, Serialize};
 
 use crate::disk::Simulated;
@@ -196,7 +196,7 @@ fn numbers_that_do_not_rise_and_inputs_of_another_engine_are_refused() {
 #[test]
 fn a_record_above_the_limit_ends_the_journal_after_the_records_before_it() {
     let folder = tempfile::tempdir().unwrap();
-    let builder = mainspring::journal::Journal::open(folder.path(), SCHEMA, Raw).unwrap();
+    let builder = Journal::open(folder.path(), SCHEMA, Raw).unwrap();
     let mut running = Running::start(builder).unwrap();
     let sizes = [1, RECORD_BYTES_MAX, 0, RECORD_BYTES_MAX + 1, 1];
     running.sender.send_batch(sizes.map(|size| vec![7; size])).ok();
@@ -298,4 +298,71 @@ fn tasks_wait_for_the_disk_and_a_waker_that_panics_harms_no_other() {
     running.store_all(1..=2);
     drop(running);
     assert!(matches!(tasks.map(smol::block_on), [Ok(_), Ok(_), Err(Error::Closed)]));
+}
+
+#[test]
+fn a_close_beside_broadcasts_to_two_members_leaves_a_prefix_of_their_order() {
+    for _ in 0..60 {
+        let (disk, engine) = (Simulated::default(), engine_after(Seq::ZERO));
+        let groups = [engine.group(), engine.group()];
+        let builder =
+            groups.iter().fold(numbers_on(&disk), |it, group| it.input(group.subscribe(), |it| it));
+        let (journal, mut senders) =
+            (builder.start(&engine).unwrap(), groups.each_ref().map(Group::broadcaster));
+        senders[0].send(0).unwrap();
+        thread::scope(|scope| {
+            let closing = scope.spawn(|| journal.close().unwrap());
+            for value in (1..).take_while(|_| !closing.is_finished()) {
+                senders[value as usize % 2].send_stamped(value).unwrap();
+            }
+        });
+        let mut values = Vec::from_iter(records_on(&disk).into_iter().map(|(_, record)| record));
+        // The first message had no number yet when the second was sent.
+        values.remove(values.iter().position(|it| *it == Record::Message(0)).unwrap());
+        assert!(
+            values.iter().zip(1..).all(|(it, value)| *it == Record::Message(value)),
+            "{values:?}"
+        );
+    }
+}
+
+#[test]
+fn with_manual_passes_a_close_records_what_has_no_number_yet() {
+    let (disk, engine) =
+        (Simulated::default(), Engine::builder().drive(Drive::manual(|| {})).build().unwrap());
+    let (group, (mut sender, input)) = (engine.group(), engine.channel());
+    let builder = numbers_on(&disk).input(group.subscribe(), |it| it).input(input, |it| it);
+    let (journal, mut broadcaster) = (builder.start(&engine).unwrap(), group.broadcaster());
+    sender.send(1).unwrap();
+    broadcaster.send(2).unwrap();
+    let closing = thread::spawn(move || journal.close().unwrap());
+    while !closing.is_finished() {
+        engine.pass();
+        thread::yield_now();
+    }
+    assert_eq!(records_on(&disk).len(), 2);
+}
+
+#[test]
+fn an_input_that_is_a_stage_is_refused() {
+    let engine = Engine::new();
+    let mut stage = engine.receiver();
+    stage.stage();
+    let builder = numbers_on(&Simulated::default()).input(stage, |it| it);
+    assert_fails!(builder.start(&engine), Error::StageInput);
+}
+
+#[test]
+fn a_journal_that_its_own_writer_drops_closes_and_releases_its_folder() {
+    let (disk, engine) = (Simulated::default(), Engine::new());
+    let (mut sender, input) = engine.channel::<Journal<u32>>();
+    let journal = numbers_on(&disk).input(input, |_| 7).start(&engine).unwrap();
+    let mut reader = journal.read_after(Seq::ZERO).unwrap();
+    sender.send(journal).unwrap();
+    assert!(reader.recv().unwrap().is_some() && reader.recv_timeout(LONG).unwrap().is_none());
+    // The thread releases the lock as it ends.
+    while let Err(error) = disk.folder().open(SCHEMA, Raw) {
+        assert!(matches!(error, Error::InUse { .. }));
+        thread::yield_now();
+    }
 }

@@ -106,6 +106,7 @@ fn a_start_with_the_wrong_schema_leaves_no_trace_if_it_records_nothing() {
     let disk = closed_journal(2);
     drop(Running::start(disk.folder().open("a longer and wrong name", Raw).unwrap()));
     let mut wrong = disk.folder().reader("a longer and wrong name", Raw, 2.into()).unwrap();
+    assert_eq!(disk.folder().open("any", Raw).unwrap().stored_schema().name, SCHEMA);
     Running::on(&disk).store_all([3]);
     assert_eq!(messages_of(&recover(&disk).unwrap()), messages(1..=3));
     assert_fails!(wrong.recv(), Error::OtherSchema { .. });
@@ -173,6 +174,8 @@ fn a_second_writer_is_refused_until_the_first_has_closed() {
     let open = || Journal::open(folder.path(), SCHEMA, Raw);
     let first = Running::start(open().unwrap()).unwrap();
     assert_fails!(open(), Error::InUse { folder: path } if path == folder.path());
+    std::fs::remove_file(folder.path().join("lock")).unwrap();
+    assert_fails!(open(), Error::InUse { .. });
     first.journal.close().unwrap();
 
     let _second = open().unwrap();
@@ -192,4 +195,31 @@ fn a_wrong_name_or_place_is_a_typed_error_and_other_files_stay() {
         drop(Journal::open(folder.path(), &"x".repeat(255), Raw).unwrap());
     }
     assert!(file.exists());
+}
+
+#[test]
+fn an_upgrade_is_refused_while_old_records_follow_the_newest_snapshot() {
+    let disk = closed_journal(5);
+    let upgrade = || Running::start(disk.folder().open("test/2", Raw).unwrap());
+    Running::on(&disk).journal.save(4.into(), b"state").unwrap();
+    let before = disk.files();
+    assert_fails!(upgrade(), Error::OtherSchema { after, .. } if after.get() == 4);
+    assert_eq!(disk.files(), before);
+
+    Running::on(&disk).journal.save(5.into(), b"state").unwrap();
+    upgrade().unwrap().store_all([6]);
+}
+
+#[test]
+fn a_lost_head_is_named_and_a_follower_finds_the_new_one() {
+    let disk = closed_journal(0);
+    disk.put("head", None);
+    assert_fails!(read_after(&disk, 0), Error::NoJournal { .. });
+    Running::on(&disk).store_all([1]);
+
+    let mut follower = disk.folder().reader(SCHEMA, Raw, 1.into()).unwrap();
+    disk.put("head", None);
+    assert_fails!(read_after(&disk, 0), Error::DamagedHead { .. });
+    Running::on(&disk).store_all([2]);
+    assert_eq!(follower.recv_timeout(LONG).unwrap().unwrap().seq.get(), 2);
 }

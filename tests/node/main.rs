@@ -9,6 +9,8 @@ mod embedding;
 mod ends;
 mod faults;
 mod finding;
+#[cfg(all(feature = "journal", unix))]
+mod journal;
 mod keys;
 mod link;
 mod manual_drive;

@@ -3,6 +3,7 @@
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::value_parser;
@@ -86,6 +87,8 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
 }
 
 fn catch_signals() -> io::Result<Vec<(Signal, UnixStream)>> {
+    // A limit on the size of files is an error of the write then, and does not kill the process.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())?;
     let signals = [Signal::Hangup, Signal::Interrupt, Signal::Terminate];
     let heeded = signals.into_iter().filter(|signal| !signal.is_ignored());
     heeded.map(|signal| Ok((signal, signal.catch()?))).collect()

@@ -66,10 +66,11 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     if args.cut {
         return Err(Error::Cut(report.last()));
     }
-    if report.damage.iter().any(|it| !matches!(it, journal::Error::DamagedSnapshot { .. })) {
+    if let Some((seq, segment)) = &report.covered_by {
         say(format_args!(
-            "note: if a newer snapshot covers the damage, move the segments up to the damaged one \
-             away: that keeps the newer records"
+            "note: the snapshot {seq} covers the damage. To keep the newer records, do not cut: \
+             move the segments before {} away, and check again",
+            name_of(segment)
         ));
     }
     Err(Error::Damaged)
@@ -105,6 +106,9 @@ fn print(report: &Report, moved: &[PathBuf]) -> io::Result<()> {
     }
     if report.torn_bytes > 0 {
         writeln!(out, "torn tail: {} bytes, which the next writer cuts", report.torn_bytes)?;
+    }
+    if !report.unread.is_empty() {
+        writeln!(out, "segments behind the damage, which were not read: {}", report.unread.len())?;
     }
     moved.iter().try_for_each(|file| writeln!(out, "moved aside: {}", name_of(file)))?;
     if report.damage.is_empty() { writeln!(out, "no damage") } else { Ok(()) }
@@ -147,6 +151,8 @@ fn object(report: &Report, moved: &[PathBuf]) -> Value {
         "snapshots": report.snapshots,
         "torn_bytes": report.torn_bytes,
         "damage": Vec::from_iter(report.damage.iter().map(ToString::to_string)),
+        "unread": Vec::from_iter(report.unread.iter().map(|file| name_of(file))),
+        "covered_by": report.covered_by.as_ref().map(|(seq, segment)| json!({"snapshot": seq, "segment": name_of(segment)})),
         "moved": Vec::from_iter(moved.iter().map(|file| name_of(file))),
     })
 }

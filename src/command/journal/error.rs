@@ -54,6 +54,14 @@ impl fmt::Display for Error {
             Self::Journal(error) if error.is_damage() => {
                 write!(f, "{error}. `mainspring journal check` tells more")
             }
+            Self::Journal(error @ journal::Error::Pruned { .. }) => {
+                write!(f, "{error}. Without --after, the output begins behind them")
+            }
+            Self::Journal(journal::Error::Io { file, source, .. })
+                if matches!(source.kind(), ErrorKind::NotADirectory | ErrorKind::AlreadyExists) =>
+            {
+                write!(f, "{file:?} is no folder, and a journal needs one")
+            }
             Self::Journal(error) => error.fmt(f),
             Self::OtherSchema(found) => {
                 write!(f, "the journal has the schema {found}, so lines cannot be added to it")
@@ -64,6 +72,10 @@ impl fmt::Display for Error {
             Self::Input(error) => write!(f, "cannot read standard input: {error}"),
             Self::Output(error) => write!(f, "cannot write standard output: {error}"),
             Self::Signal(signal) => signal.fmt(f),
+            // A block whose sync has failed may have reached the disk.
+            Self::Stored(lines, cause) if matches!(**cause, Self::Journal(_)) => {
+                write!(f, "{cause}; lines that are on the disk: at least {lines}")
+            }
             Self::Stored(lines, cause) => write!(f, "{cause}; lines that are on the disk: {lines}"),
             Self::Damaged => f.write_str("the journal is damaged; --cut moves the damage aside"),
             Self::Cut(last) => {

@@ -27,25 +27,39 @@ use crate::sync::{Arc, Mutex};
 pub struct Notice {
     value: Arc<dyn Any + Send + Sync>,
     type_name: &'static str,
-    /// Of a gap: how many messages the receiver counts as missed.
-    pub(crate) missed: Option<u64>,
+    /// Of a gap: how many messages are missing.
+    pub(crate) missing: Option<Missing>,
+}
+
+/// How many messages a gap stands for.
+#[derive(Clone, Copy)]
+pub(crate) enum Missing {
+    Exactly(u64),
+    /// The count is unknown. The receiver counts so many as missed.
+    Unknown(u64),
 }
 
 impl Notice {
     /// Makes a notice with this value.
     pub fn new<V: Any + Send + Sync>(value: V) -> Self {
-        Self { value: Arc::new(value), type_name: type_name::<V>(), missed: None }
+        Self { value: Arc::new(value), type_name: type_name::<V>(), missing: None }
     }
 
     /// Makes a notice that stands for missing messages. Calls that receive only messages pass over it.
-    pub(crate) fn gap<V: Any + Send + Sync>(value: V, missed: u64) -> Self {
-        Self { missed: Some(missed), ..Self::new(value) }
+    pub(crate) fn gap<V: Any + Send + Sync>(value: V, missing: Missing) -> Self {
+        Self { missing: Some(missing), ..Self::new(value) }
     }
 
     /// Makes the notice of a skipping member's gap. Uses the memory of `spare` again, unless a notice still has that.
     pub(crate) fn skipped(count: u64, spare: &mut Arc<Skipped>) -> Self {
         Arc::make_mut(spare).count = count;
-        Self { value: spare.clone(), type_name: type_name::<Skipped>(), missed: Some(count) }
+        let missing = Some(Missing::Exactly(count));
+        Self { value: spare.clone(), type_name: type_name::<Skipped>(), missing }
+    }
+
+    /// Of a gap: how many messages the receiver counts as missed.
+    pub(crate) fn missed(&self) -> Option<u64> {
+        self.missing.map(|(Missing::Exactly(count) | Missing::Unknown(count))| count)
     }
 
     /// Returns the value, if it is a `V`.
@@ -121,7 +135,7 @@ impl PendingNotice {
         notice: Notice,
         keys: Arc<dyn NoticeKeys>,
     ) -> Self {
-        Self { inbox, key, missed: notice.missed, notice: Mutex::new(Some(notice)), keys }
+        Self { inbox, key, missed: notice.missed(), notice: Mutex::new(Some(notice)), keys }
     }
 
     /// Takes the notice out, once.

@@ -53,6 +53,23 @@ impl<T> Address<T> {
     }
 }
 
+#[cfg(all(feature = "journal", unix))]
+impl Address<()> {
+    /// [Closes](Receiver::close) the receivers that are in no group. Calls `then` when each message that was sent to
+    /// any of them has its sequence number. The receivers are of one shard.
+    ///
+    /// If only the program drives the engine, one of its next passes makes that call.
+    pub(crate) fn close_channels_then(receivers: &[Self], then: impl FnOnce() + Send + 'static) {
+        use crate::engine::board::Sent;
+
+        let Some(Self { shard, .. }) = receivers.first() else { return then() };
+        let endpoints = receivers.iter().map(|receiver| &receiver.endpoint);
+        endpoints.clone().filter(|it| !it.has_groups()).for_each(|it| it.close(shard));
+        let lanes = endpoints.flat_map(|endpoint| endpoint.lanes());
+        shard.when_assigned(lanes.map(|incoming| Sent::on(&*incoming.lane)).collect(), then);
+    }
+}
+
 impl<T> Clone for Address<T> {
     fn clone(&self) -> Self {
         Self::new(&self.shard, &self.endpoint)

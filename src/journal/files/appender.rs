@@ -7,7 +7,7 @@ use super::folder::{File, Folder, HeadFile, segment_name};
 use super::format::{BlockBuffer, Head, Id, SegmentHeader, Time};
 use super::segment::Position;
 use crate::journal::entry::Schema;
-use crate::journal::error::Result;
+use crate::journal::error::{Error, Result};
 
 /// A sync of a file that grows also has to write its size. So zeros are written ahead of blocks below this size. For a
 /// larger block, writing each byte twice would cost more.
@@ -88,7 +88,11 @@ impl Appender {
         let page = ZEROS.len() as u64;
         while self.size < end {
             let len = (page - self.size % page).min(end - self.size);
-            self.file.write(self.size, &ZEROS[..len as usize])?;
+            match self.file.write(self.size, &ZEROS[..len as usize]) {
+                // The block itself has found space.
+                Err(Error::Full { .. }) => break,
+                written => written?,
+            }
             self.size += len;
         }
         Ok(())

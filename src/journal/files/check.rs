@@ -20,12 +20,17 @@ const COPY_BYTES: usize = 1 << 20;
 pub struct Report {
     /// The segments up to the first damage, each as far as it is good.
     pub segments: Vec<SegmentReport>,
-    /// The numbers of the intact snapshots.
+    /// The numbers of the intact snapshots within these segments.
     pub snapshots: Vec<Seq>,
     /// The bytes of a last block that was not written whole. That is no damage: the next writer cuts it.
     pub torn_bytes: u64,
     /// The first damage in the segments, and each damaged snapshot. It is empty if the journal is intact.
     pub damage: Vec<Error>,
+    /// The segments behind the first damage. They were not read.
+    pub unread: Vec<PathBuf>,
+    /// An intact snapshot behind the first damage, and the segment that goes on there. If the segments before that one
+    /// are moved away, a program can recover from the snapshot, and keeps its newer records.
+    pub covered_by: Option<(Seq, PathBuf)>,
 }
 
 impl Report {
@@ -121,7 +126,8 @@ impl Folder {
 
         // The newest files go first, and the head last. So a crash in between leaves damage, which the next call finds.
         let kept = segment.as_ref().map(|segment| segment.header.after);
-        let snapshots = listing.snapshots.iter().filter(|seq| !report.snapshots.contains(seq));
+        let is_spoilt = |seq: &&Seq| !report.damage.is_empty() && !report.snapshots.contains(seq);
+        let snapshots = listing.snapshots.iter().filter(is_spoilt);
         let segments = listing.segments.iter().rev().filter(|after| Some(**after) > kept);
         let names = (snapshots.map(|seq| snapshot_name(*seq)))
             .chain(segments.map(|after| segment_name(*after)))
@@ -160,25 +166,66 @@ impl Folder {
 
 impl<'a> Check<'a> {
     fn run(folder: &'a Folder, progress: &mut dyn FnMut(u64, u64)) -> Result<Self> {
-        // The head comes before the listing, which then has all segments that the head covers.
-        let head = folder.head_for_check()?;
-        let listing = folder.list()?;
-        if listing.is_empty() {
-            return Err(folder.no_journal());
-        }
-        let mut check =
-            Self { folder, listing, report: Report::default(), segment: None, has_lost_end: false };
-        let result = check.read_segments(progress).and_then(|()| check.read_end(head));
-        check.has_lost_end = check.note_damage(result)?;
-
-        let Some(id) = check.id() else { return Ok(check) };
-        for seq in check.listing.snapshots.clone() {
-            match folder.read_snapshot(id, seq) {
-                Ok(Some(_)) if seq <= check.report.last() => check.report.snapshots.push(seq),
-                result => _ = check.note_damage(result.map(drop))?,
+        loop {
+            // The head comes before the listing, which then has all segments that the head covers.
+            let head = folder.head_for_check()?;
+            let listing = folder.list()?;
+            if listing.is_empty() {
+                return Err(folder.no_journal());
             }
+            let report = Report::default();
+            let mut check = Self { folder, listing, report, segment: None, has_lost_end: false };
+            let read = check.read_segments(progress);
+            if read.is_ok() && check.segment.is_none() && !check.listing.segments.is_empty() {
+                // The writer has pruned all that was listed.
+                continue;
+            }
+
+            let result = read.and_then(|()| check.read_end(head));
+            check.has_lost_end = check.note_damage(result)?;
+            check.read_snapshots()?;
+            check.look_behind_damage()?;
+            return Ok(check);
         }
-        Ok(check)
+    }
+
+    fn read_snapshots(&mut self) -> Result {
+        let (Some(id), Some(first)) = (self.id(), self.report.segments.first()) else {
+            return Ok(());
+        };
+        let first = first.after;
+        for seq in self.listing.snapshots.clone() {
+            let is_newest = self.listing.snapshots.last() == Some(&seq);
+            let result = match self.folder.read_snapshot(id, seq) {
+                // Pruning never deletes the segments behind a snapshot that it keeps.
+                Ok(Some(_)) if seq < first && is_newest => Err(self.folder.missing(seq)),
+                Ok(Some(_)) if (first..=self.report.last()).contains(&seq) => {
+                    self.report.snapshots.push(seq);
+                    Ok(())
+                }
+                result => result.map(drop),
+            };
+            self.note_damage(result)?;
+        }
+        Ok(())
+    }
+
+    fn look_behind_damage(&mut self) -> Result {
+        let read = self.segment.as_ref().map(|segment| segment.header.after);
+        let unread = self.listing.segments.iter().filter(|after| Some(**after) > read);
+        let path_of = |after: &Seq| self.folder.path_of(&segment_name(*after));
+        self.report.unread = unread.clone().map(path_of).collect();
+
+        let Some(&seq) = self.listing.snapshots.last() else { return Ok(()) };
+        let Some(after) = unread.clone().rfind(|after| **after <= seq) else { return Ok(()) };
+        let state = Segment::open(self.folder, *after, self.id()).and_then(|segment| {
+            segment.map_or(Ok(None), |it| self.folder.read_snapshot(it.header.id, seq))
+        });
+        match state {
+            Err(error) if !error.is_damage() => return Err(error),
+            state => self.report.covered_by = state.ok().flatten().map(|_| (seq, path_of(after))),
+        }
+        Ok(())
     }
 
     fn id(&self) -> Option<Id> {
@@ -256,11 +303,11 @@ impl<'a> Check<'a> {
 
         // A writer that runs has gone on since. What it was writing may have looked like damage.
         let now = self.folder.head_for_check()?;
-        if head.is_some_and(|head| head.last <= last) && now.is_some_and(|now| now.last > last) {
+        if head.is_none_or(|head| head.last <= last) && now.is_some_and(|now| now.last > last) {
             return Ok(());
         }
         self.report.torn_bytes = rest?.written;
-        now.map(drop).ok_or_else(|| self.folder.damaged_head(last))
+        if now.is_some() { Ok(()) } else { Err(segment.without_head(self.folder)?) }
     }
 }
 
@@ -272,7 +319,7 @@ impl Folder {
         };
         let head = self.open_listed(first).and_then(|segment| {
             let file = self.open_head(segment.header.id)?;
-            file.map(|file| file.read(self, Seq::ZERO)).transpose()
+            file.map(|file| file.read(self)).transpose()
         });
         head.or_else(|error| if error.is_damage() { Ok(None) } else { Err(error) })
     }

@@ -29,6 +29,14 @@ pub(in crate::journal) struct Cursor {
     time: SystemTime,
 }
 
+/// The next record.
+pub(in crate::journal) struct Found {
+    /// A message is given by its place in the segment's buffer.
+    pub(in crate::journal) entry: Entry<Range<usize>>,
+    /// Where the record ends.
+    rest: usize,
+}
+
 impl Cursor {
     /// Opens the segment that has the records after this number.
     pub(in crate::journal) fn open(
@@ -41,7 +49,7 @@ impl Cursor {
             let found = listing.segments.iter().rfind(|start| **start <= after);
             found.copied().ok_or(Error::Pruned { first })
         })?;
-        check_schema(&segment, expected.as_ref())?;
+        check_schema(&segment, expected.as_ref(), after)?;
         let (passed, time) = (segment.position.last, segment.position.time.into());
         Ok(Self { folder, segment, expected, returned: after, passed, records: 0..0, time })
     }
@@ -55,7 +63,12 @@ impl Cursor {
     }
 
     pub(in crate::journal) fn open_head(&self) -> Result<HeadFile> {
-        self.folder.open_head(self.id())?.ok_or_else(|| self.folder.damaged_head(self.returned))
+        if let Some(file) = self.folder.open_head(self.id())? {
+            return Ok(file);
+        }
+        // The writer may have created the head since, and may have written a block.
+        let error = self.segment.without_head(&self.folder)?;
+        self.folder.open_head(self.id())?.ok_or(error)
     }
 
     pub(in crate::journal) fn returned(&self) -> Seq {
@@ -66,13 +79,9 @@ impl Cursor {
         &self.segment.header.schema
     }
 
-    /// Returns the next record, whose number is at most that of the head. The head lies beyond what was returned.
-    #[inline]
-    pub(in crate::journal) fn next<T>(
-        &mut self,
-        head: &Head,
-        decode: impl FnOnce(Seq, &[u8]) -> Result<T>,
-    ) -> Result<Entry<T>> {
+    /// Finds the next record, and stays in front of it. The head lies beyond what was returned.
+    #[inline(always)]
+    pub(in crate::journal) fn find(&mut self, head: &Head) -> Result<Found> {
         loop {
             if self.records.is_empty() {
                 self.read_block(head)?;
@@ -90,13 +99,25 @@ impl Cursor {
             }
 
             let record = match record {
-                Record::Message(bytes) => Record::Message(decode(seq, bytes)?),
+                Record::Message(bytes) => Record::Message(rest - bytes.len()..rest),
                 Record::Tick => Record::Tick,
                 Record::Gap(missed) => Record::Gap(missed),
             };
-            (self.returned, self.passed, self.records.start) = (seq, seq, rest);
-            return Ok(Entry { seq, time: self.time, record });
+            return Ok(Found { entry: Entry { seq, time: self.time, record }, rest });
         }
+    }
+
+    /// Returns the bytes of the message that was found.
+    #[inline]
+    pub(in crate::journal) fn bytes(&self, message: Range<usize>) -> &[u8] {
+        &self.segment.buffer()[message]
+    }
+
+    /// Moves behind the record that was found.
+    #[inline]
+    pub(in crate::journal) fn pass(&mut self, found: &Found) {
+        (self.returned, self.passed) = (found.entry.seq, found.entry.seq);
+        self.records.start = found.rest;
     }
 
     #[cold]
@@ -137,19 +158,19 @@ impl Cursor {
                 _ => self.segment.loss(&self.folder)?,
             });
         };
-        check_schema(&segment, self.expected.as_ref())?;
+        check_schema(&segment, self.expected.as_ref(), after)?;
         self.segment = segment;
         Ok(())
     }
 }
 
-fn check_schema(segment: &Segment, expected: Option<&Schema>) -> Result {
+fn check_schema(segment: &Segment, expected: Option<&Schema>, after: Seq) -> Result {
     let found = &segment.header.schema;
     match expected {
         Some(expected) if expected != found => Err(Error::OtherSchema {
             expected: expected.clone().into(),
             found: found.clone().into(),
-            after: segment.header.after,
+            after,
         }),
         _ => Ok(()),
     }

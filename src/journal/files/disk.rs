@@ -87,11 +87,13 @@ impl Disk for SystemDisk {
     }
 
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
-        let file = File::options().append(true).create(true).open(self.0.join("lock"))?;
-        match file.try_lock() {
-            Ok(()) => Ok(Some(Box::new(Locked(file)))),
-            Err(TryLockError::WouldBlock) => Ok(None),
+        let file = Locked(File::options().append(true).create(true).open(self.0.join("lock"))?);
+        // People delete a lock file that looks stale. So the folder is locked, too, where the file system allows that.
+        let folder = Locked(File::open(&self.0)?);
+        match file.0.try_lock().map(|()| folder.0.try_lock()) {
             Err(TryLockError::Error(error)) => Err(error),
+            Err(TryLockError::WouldBlock) | Ok(Err(TryLockError::WouldBlock)) => Ok(None),
+            Ok(_) => Ok(Some(Box::new((folder, file)))),
         }
     }
 

@@ -217,8 +217,8 @@ impl Folder {
     }
 
     /// Returns the error for a head that is missing or unreadable.
-    pub(super) fn damaged_head(&self, after: Seq) -> Error {
-        Error::Damaged { file: self.path_of(HEAD), offset: 0, after }
+    pub(super) fn damaged_head(&self) -> Error {
+        Error::DamagedHead { file: self.path_of(HEAD) }
     }
 }
 
@@ -283,15 +283,23 @@ impl HeadFile {
         Ok(Head::decode(&bytes[..len], self.id).filter(|_| len == Head::BYTES))
     }
 
-    /// Reads the head while a writer may be writing it. `after` is the caller's last good number.
-    pub(in crate::journal) fn read(&self, folder: &Folder, after: Seq) -> Result<Head> {
+    /// Reads the head while a writer may be writing it.
+    pub(in crate::journal) fn read(&self, folder: &Folder) -> Result<Head> {
         for _ in 0..TORN_READS_MAX {
             if let Some(head) = self.read_once()? {
                 return Ok(head);
             }
             folder.pause();
         }
-        Err(folder.damaged_head(after))
+        Err(folder.damaged_head())
+    }
+
+    /// Opens the file again, if it exists. It may have been replaced.
+    pub(in crate::journal) fn reopen(&mut self, folder: &Folder) -> Result {
+        if let Some(file) = folder.open_head(self.id)? {
+            *self = file;
+        }
+        Ok(())
     }
 
     pub(super) fn write(&self, head: Head) -> Result {

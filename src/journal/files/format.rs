@@ -273,7 +273,7 @@ impl BlockBuffer {
 }
 
 /// Takes the record that follows number `before` from the front of a block's body. None if the bytes are no record.
-#[inline]
+#[inline(always)]
 pub(super) fn take_record<'a>(body: &mut &'a [u8], before: Seq) -> Option<(Seq, Record<&'a [u8]>)> {
     let step = varint::take(body).ok()?.filter(|step| *step > 0)?;
     let kind_and_len = varint::take(body).ok()??;

@@ -23,6 +23,9 @@ use crate::journal::error::{Error, Result};
 pub(in crate::journal) struct Recovered {
     pub(in crate::journal) lock: Lock,
     pub(in crate::journal) appender: Appender,
+    /// The schema of the last record. A start that has recorded nothing does not count.
+    pub(in crate::journal) schema: Schema,
+    pub(in crate::journal) newest_snapshot: Option<Seq>,
 }
 
 impl Folder {
@@ -31,10 +34,13 @@ impl Folder {
         self.make()?;
         let lock = self.lock()?;
         let listing = self.list()?;
-        let appender =
-            if listing.is_empty() { self.create_journal(schema)? } else { self.reopen(&listing)? };
+        let (appender, schema) = if listing.is_empty() {
+            (self.create_journal(schema)?, schema.clone())
+        } else {
+            self.reopen(&listing)?
+        };
         listing.temporary.iter().try_for_each(|name| self.remove(name))?;
-        Ok(Recovered { lock, appender })
+        Ok(Recovered { lock, appender, schema, newest_snapshot: listing.snapshots.last().copied() })
     }
 
     fn create_journal(&self, schema: &Schema) -> Result<Appender> {
@@ -47,10 +53,12 @@ impl Folder {
         Appender::new(self.clone(), header, file, end)
     }
 
-    fn reopen(&self, listing: &Listing) -> Result<Appender> {
-        let mut last: Option<Segment> = None;
+    /// Also returns the schema of the last record.
+    fn reopen(&self, listing: &Listing) -> Result<(Appender, Schema)> {
+        let (mut before, mut last) = (None::<SegmentHeader>, None::<Segment>);
         for &after in &listing.segments {
-            let segment = Segment::open(self, after, last.map(|it| it.header.id))?;
+            before = last.map(|segment| segment.header);
+            let segment = Segment::open(self, after, before.as_ref().map(|header| header.id))?;
             last = Some(segment.ok_or_else(|| self.missing(after))?);
         }
         let mut segment = last.ok_or_else(|| self.missing(Seq::ZERO))?;
@@ -65,7 +73,9 @@ impl Folder {
         if head.is_none_or(|head| head.last < segment.position.last) {
             self.write_last_block_again(&segment)?;
         }
-        self.resume(segment)
+        let before = before.filter(|_| segment.position.last == segment.header.after);
+        let schema = before.as_ref().unwrap_or(&segment.header).schema.clone();
+        Ok((self.resume(segment)?, schema))
     }
 
     /// Returns what follows the last good block of the last segment, unless that is damage.

@@ -76,6 +76,13 @@ impl Segment {
         Error::Damaged { file: self.file().path.clone(), offset, after: last }
     }
 
+    /// Returns the error for a journal whose head was not found. A new journal gets its head after its first segment.
+    pub(super) fn without_head(&self, folder: &Folder) -> Result<Error> {
+        let is_new = self.header.after == Seq::ZERO && folder.list()?.segments.len() == 1;
+        let is_new = is_new && self.file().size()? == self.header.len() as u64;
+        Ok(if is_new { folder.no_journal() } else { folder.damaged_head() })
+    }
+
     /// Returns the error for a journal that has to go on behind the position, and has neither a block nor a segment
     /// there.
     pub(super) fn loss(&mut self, folder: &Folder) -> Result<Error> {

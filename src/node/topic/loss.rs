@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::Seq;
+use crate::engine::Missing;
 use crate::node::codec::EncodeError;
 use crate::node::identity::NodeId;
 use crate::node::reason::Ended;
@@ -208,8 +209,8 @@ pub struct Gap {
 
 impl Gap {
     /// What the gap adds to the receiver's count.
-    pub(super) fn missed(&self) -> u64 {
-        self.count.unwrap_or_else(|| u64::from(!self.was_silent))
+    pub(super) fn missing(&self) -> Missing {
+        self.count.map_or_else(|| Missing::Unknown((!self.was_silent).into()), Missing::Exactly)
     }
 }
 

@@ -11,7 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // A gateway places order 7, cancels it, and places order 8.
     std::thread::spawn(move || {
-        orders.send_stamped(7)?; // returns when the message has its number
+        orders.send_stamped(7)?; // returns when it has its number, not when it is read
         cancels.send_stamped(7)?;
         orders.send_stamped(8)
     });

@@ -37,6 +37,7 @@ impl Exchange {
         let mut socket = TcpStream::connect(&self.address).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         let mut answers = BufReader::new(socket.try_clone().unwrap()).lines();
+        assert_eq!(answers.next().unwrap().unwrap(), "your name?");
         socket.write_all(format!("{name}\n").as_bytes()).unwrap();
         move |request| {
             if !request.is_empty() {

@@ -108,6 +108,12 @@ impl Endpoint {
         });
     }
 
+    /// Whether the receiver has, or has had, a group that still exists.
+    #[cfg(all(feature = "journal", unix))]
+    pub(in crate::engine::receive) fn has_groups(&self) -> bool {
+        !self.live_groups().is_empty()
+    }
+
     fn live_groups(&self) -> Vec<Arc<dyn AnyGroup>> {
         self.groups.lock().iter().filter_map(Weak::upgrade).collect()
     }

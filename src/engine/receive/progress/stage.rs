@@ -59,6 +59,12 @@ impl<T: Send + 'static> Receiver<T> {
         progress
     }
 
+    /// Whether [`stage`](Self::stage) was called.
+    #[cfg(all(feature = "journal", unix))]
+    pub(crate) fn is_stage(&self) -> bool {
+        self.events.dependencies.as_ref().is_some_and(|it| it.is_stage())
+    }
+
     /// Says that this [stage](Self::stage) has handled every message up to `seq`.
     ///
     /// Numbers above the last message that was received count as that one. Notices and the clock count as handled with

@@ -149,7 +149,7 @@ impl NextNotice {
     fn missed(&self) -> Option<u64> {
         match self {
             Self::Sent(pending) => pending.missed,
-            Self::Gap(notice) => notice.missed,
+            Self::Gap(notice) => notice.missed(),
         }
     }
 }

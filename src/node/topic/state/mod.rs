@@ -151,8 +151,8 @@ impl TopicState {
 
     /// Sends a gap to a subscriber. None if its receiver has gone.
     pub(super) fn tell_gap(&self, subscriber: &Address<()>, gap: Gap) -> Option<Ticket> {
-        let missed = gap.missed();
-        self.core.engine.notify(subscriber, Notice::gap(gap, missed)).ok()
+        let missing = gap.missing();
+        self.core.engine.notify(subscriber, Notice::gap(gap, missing)).ok()
     }
 
     pub(super) fn other_codec(&self, Mismatch { publisher, subscriber }: Mismatch) -> Refusal {

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use mainspring::SharedSender;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -16,6 +17,8 @@ use super::book::{Input, Request, Side};
 
 /// A client that leaves so many answers unread is disconnected.
 const UNREAD_MAX: usize = 4096;
+/// How long a client gets answers after its last request.
+const LINGER: Duration = Duration::from_secs(1);
 const LINE_BYTES_MAX: u64 = 100;
 const USAGE: &str = "say: buy PRICE SECONDS, sell PRICE SECONDS, cancel ORDER, or book";
 
@@ -61,6 +64,7 @@ async fn serve(
     socket.set_nodelay(true)?;
     let (input, mut output) = socket.split();
     let mut lines = BufReader::new(input).take(LINE_BYTES_MAX).lines();
+    output.write_all(b"your name?\n").await?;
     let Some(client) = lines.next_line().await? else { return Ok(()) };
     let mut answers = clients.connect(&client);
 
@@ -76,6 +80,8 @@ async fn serve(
             let input = Input { client: client.clone(), request };
             requests.send_async(input).await.map_err(io::Error::other)?;
         }
+        // A client that has closed only its own direction still reads.
+        tokio::time::sleep(LINGER).await;
         Ok(())
     };
     let pass_answers = async {
