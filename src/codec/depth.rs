@@ -5,7 +5,8 @@ use super::error::{Error, Result, catching};
 /// How many levels a message may nest. A deeper message is undelivered.
 ///
 /// Each struct, tuple, sequence, map, `Some` and variant with data is a level. Levels count twice within types that
-/// take any value, such as `serde_json::Value` and tagged enums. [`Json`](super::named::Json) allows 127 arrays and objects.
+/// take any value, such as `serde_json::Value` and tagged enums. [`Json`](super::named::Json) allows 127 arrays and
+/// objects.
 pub const DEPTH_MAX: usize = 512;
 
 /// The stack that the levels may use, of a thread's usual 2 MiB. A very large type reaches it before [`DEPTH_MAX`].

@@ -154,7 +154,7 @@ impl Error {
         }
     }
 
-    /// Returns whether stored records, the head or a snapshot are spoilt or gone. [`cut`](super::cut) mends these errors.
+    /// Returns whether stored records, the head or a snapshot are spoilt or gone. [`cut`](super::cut) mends that.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,

@@ -177,8 +177,9 @@ impl<T> Journal<T> {
     ///
     /// # Deadlocks
     ///
-    /// The inputs have to deliver their rest, also for a drop. So another thread has to run [manual passes](crate::Drive::Manual), and
-    /// the stages that an input is [behind](crate::Receiver::behind) have to go on, or be dropped.
+    /// The inputs have to deliver their rest, also for a drop. So another thread has to run [manual
+    /// passes](crate::Drive::Manual), and the stages that an input is [behind](crate::Receiver::behind) have to go on,
+    /// or be dropped.
     pub fn close(&self) -> Result<Seq> {
         self.request_close();
         // No record has the highest number, so only the end of the writer ends this wait.

@@ -84,7 +84,8 @@ impl Shared {
         wake_all(all);
     }
 
-    /// Has the writer record a tick, unless it has ended. A full lane has ticks already, whose time is still to be read.
+    /// Has the writer record a tick, unless it has ended. A full lane has ticks already, whose time is still to be
+    /// read.
     pub(super) fn request_tick(&self) {
         self.ticks.lock().try_send(Request::Tick).ok();
     }

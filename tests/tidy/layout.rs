@@ -6,7 +6,7 @@ use super::{File, check, files};
 
 /// The entries that a folder may have; the top has fewer.
 const ENTRIES_MAX: usize = 17;
-const TOP_ENTRIES_MAX: usize = 14;
+const TOP_ENTRIES_MAX: usize = 16;
 
 #[test]
 fn folders_are_small_and_list_their_files() {

@@ -145,6 +145,8 @@ fn object(report: &Report, moved: &[PathBuf]) -> Value {
             "to": segment.times.map(|(_, to)| time(to)),
         })
     };
+    let cover =
+        |(seq, segment): &(_, PathBuf)| json!({"snapshot": seq, "segment": name_of(segment)});
     json!({
         "last": report.last(),
         "segments": Vec::from_iter(report.segments.iter().map(segment)),
@@ -152,7 +154,7 @@ fn object(report: &Report, moved: &[PathBuf]) -> Value {
         "torn_bytes": report.torn_bytes,
         "damage": Vec::from_iter(report.damage.iter().map(ToString::to_string)),
         "unread": Vec::from_iter(report.unread.iter().map(|file| name_of(file))),
-        "covered_by": report.covered_by.as_ref().map(|(seq, segment)| json!({"snapshot": seq, "segment": name_of(segment)})),
+        "covered_by": report.covered_by.as_ref().map(cover),
         "moved": Vec::from_iter(moved.iter().map(|file| name_of(file))),
     })
 }
