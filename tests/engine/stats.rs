@@ -439,9 +439,7 @@ fn a_report_comes_during_traffic() {
                     asked
                 })
             });
-            for rx in &mut receivers {
-                scope.spawn(move || while rx.recv().is_ok() {});
-            }
+            let readers = receivers.each_mut().map(|rx| scope.spawn(|| while rx.recv().is_ok() {}));
             let mut writers = Vec::new();
             writers.push(scope.spawn(move || {
                 for n in 0..MESSAGES {
@@ -470,6 +468,8 @@ fn a_report_comes_during_traffic() {
                 }
             }));
             writers.into_iter().for_each(|writer| writer.join().unwrap());
+            // The thread sanitizer sees a join, but not the end of a scope.
+            readers.into_iter().for_each(|reader| reader.join().unwrap());
             done.store(true, SeqCst);
             asks.into_iter().map(|asks| asks.join().unwrap()).sum::<u64>()
         });

@@ -23,10 +23,13 @@ fn journal_of(mut input: &[u8]) -> Simulated {
     let mut segment = [b"MSPR-LOG\x01\0\0\0", &ID[..], &zero, &zero, b"\x01s\x05bytes"].concat();
     segment.extend(sum(&[&segment]));
     let (mut last, mut time) = (0_u64, 0_u64);
+    // A writer's head has the highest number of the blocks that it covers.
+    let mut highest = 0;
     while let [len, step, later, spoil, rest @ ..] = input {
         let body;
         (body, input) = rest.split_at(rest.len().min((*len).into()));
         last = if *step == u8::MAX { u64::MAX } else { last.wrapping_add((*step).into()) };
+        highest = last.max(highest);
         time = time.wrapping_add_signed(later.cast_signed().into());
 
         // A wild length has a right sum, too.
@@ -44,7 +47,7 @@ fn journal_of(mut input: &[u8]) -> Simulated {
         segment.extend(block);
     }
 
-    let mut head = [zero, (segment.len() as u64).to_le_bytes(), last.to_le_bytes()].concat();
+    let mut head = [zero, (segment.len() as u64).to_le_bytes(), highest.to_le_bytes()].concat();
     head.extend(sum(&[&ID, &head]));
     let disk = Simulated::default();
     disk.put("00000000000000000000.log", Some(segment));

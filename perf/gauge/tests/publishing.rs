@@ -23,6 +23,7 @@ impl Repository {
             "ablation",
             "latency",
             "bytes",
+            "journal",
             "node",
             "brokers",
             "services",
