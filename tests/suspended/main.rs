@@ -30,13 +30,21 @@ fn a_suspended_call_stops_no_other_sender() {
 
 /// Suspends a call at instructions from its first to its last. Returns at how many.
 fn suspend_throughout(call: &Named, receiving: Receiving) -> usize {
-    let stride = match std::env::var("MAINSPRING_SUSPENSIONS").as_deref() {
-        Ok("all") => 1,
-        asked => {
-            let count: u64 = asked.map_or(2, |count| count.parse().expect("a number, or `all`"));
-            let length = try_once(call, receiving, u64::MAX).expect("the call ends");
-            (length / (count + 1)).max(1)
-        }
+    let every = |stride: u64| {
+        (1..).take_while(|nth| try_once(call, receiving, nth * stride).is_none()).count()
     };
-    (1..).take_while(|nth| try_once(call, receiving, nth * stride).is_none()).count()
+    let parts = match std::env::var("MAINSPRING_SUSPENSIONS").as_deref() {
+        Ok("all") => return every(1),
+        asked => 1 + asked.map_or(2, |count| count.parse::<u64>().expect("a number, or `all`")),
+    };
+
+    // The length of a call depends on its race with the receiver. The next run can be shorter than the first stride.
+    let mut stride = try_once(call, receiving, u64::MAX).expect("the call ends");
+    loop {
+        stride = (stride / parts).max(1);
+        match every(stride) {
+            0 if stride > 1 => {}
+            count => return count,
+        }
+    }
 }
