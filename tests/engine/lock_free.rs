@@ -69,14 +69,19 @@ fn senders_that_follow_each_other_keep_their_order_without_a_pass() {
 /// A pass would number the lanes in the order in which they have joined.
 #[test]
 fn a_sender_that_is_dropped_comes_before_those_that_send_later() {
-    let (tx, mut rx) = used_channel(&Engine::new());
+    let engine = Engine::new();
+    let (tx, mut rx) = used_channel(&engine);
     let mut senders = [tx.clone(), tx.clone(), tx];
     for index in [0, 2, 1] {
         senders[index].send(0).unwrap();
         rx.recv().unwrap();
     }
     let [first, second, third] = senders;
-    (0..).zip([third, first, second]).for_each(|(value, mut tx)| tx.send(value).unwrap());
+    for (value, mut tx) in (0..).zip([third, first, second]) {
+        tx.send(value).unwrap();
+        drop(tx);
+        assert_eq!(engine.clock().now(), seq(5 + value));
+    }
     assert_eq!(received(&mut rx), [(seq(5), 0), (seq(6), 1), (seq(7), 2)]);
 }
 

@@ -111,13 +111,18 @@ fn a_parked_stream_wakes_for_an_input_that_was_added_since() {
     let engine = Engine::new();
     let ((_tx, rx), group) = (engine.channel(), engine.group());
     let (mut member, mut all) = (group.subscribe(), group.broadcaster());
+    // The merge finds one shard. Uniting two would wake the task, and set the flag again.
+    let mut uniting = engine.outbox();
+    [rx.address(), member.address()].iter().for_each(|to| _ = uniting.add(to).unwrap());
     for value in 0..3 {
         all.send_stamped(value).unwrap();
         member.recv().unwrap();
     }
     let (mut merge, (waker, wakes)) = (Merge::from(rx), counter());
     poll_until_asleep(&mut merge.next(), &waker);
+    let before = wakes.count();
     let mut merge = merge.merge(member).unwrap();
+    assert!(wakes.count() > before, "the task has to learn of its new input");
     poll_until_asleep(&mut merge.next(), &waker);
 
     let before = wakes.count();
