@@ -50,3 +50,20 @@ fn a_journal_of_ten_times_the_size_is_opened_and_read_with_the_same_memory() {
         assert!(reading < 140 << 10 && kept > 100 << 10, "{reading} and {kept} bytes");
     }
 }
+
+#[test]
+fn a_wild_length_in_a_torn_block_allocates_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || drop(Journal::open(folder.path(), "padded", Padding).unwrap());
+    open();
+    let file = folder.path().join("00000000000000000000.log");
+    let header = std::fs::read(&file).unwrap();
+    for length in [16 << 20, u32::MAX] {
+        let offset = header.len() as u32;
+        let torn = [&header[..], &offset.to_le_bytes(), &length.to_le_bytes(), &[7; 100]].concat();
+        std::fs::write(&file, torn).unwrap();
+        let (_, bytes) = asked_by(open);
+        assert!(bytes < 400 << 10, "{bytes} bytes");
+        assert_eq!(std::fs::read(&file).unwrap(), header);
+    }
+}
