@@ -201,3 +201,12 @@ fn check_prints_the_segments_finds_damage_and_cuts_it() {
     assert!(run(path, "cat", b"", 0).1.contains("are pruned"));
     run(path, "cat --after 0", b"", 1);
 }
+
+#[test]
+fn each_subcommand_has_a_manual_page() {
+    for (name, option) in [("append", "segment"), ("cat", "follow"), ("check", "cut")] {
+        let output = Command::new(PROGRAM).args(["man", "journal", name]).output().unwrap();
+        let page = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() && page.contains(&format!(r"\-\-{option}")), "{page}");
+    }
+}

@@ -19,6 +19,7 @@ use super::book::{Input, Request, Side};
 const UNREAD_MAX: usize = 4096;
 /// How long a client gets answers after its last request.
 const LINGER: Duration = Duration::from_secs(1);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const LINE_BYTES_MAX: u64 = 100;
 const USAGE: &str = "say: buy PRICE SECONDS, sell PRICE SECONDS, cancel ORDER, or book";
 
@@ -44,15 +45,17 @@ impl Clients {
     }
 }
 
-/// Serves clients until the listener fails.
-pub(crate) async fn accept(
-    listener: TcpListener,
-    requests: SharedSender<Input>,
-    clients: Clients,
-) -> io::Result<()> {
+/// Serves clients for as long as the process runs.
+pub(crate) async fn accept(listener: TcpListener, requests: SharedSender<Input>, clients: Clients) {
     loop {
-        let (socket, _) = listener.accept().await?;
-        tokio::spawn(serve(socket, requests.clone(), clients.clone()));
+        match listener.accept().await {
+            Ok((socket, _)) => drop(tokio::spawn(serve(socket, requests.clone(), clients.clone()))),
+            Err(error) => {
+                // Most often the process has run out of descriptors. No event tells when one is free.
+                eprintln!("a client cannot be accepted: {error}");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
     }
 }
 

@@ -70,7 +70,7 @@ async fn run(folder: &str, has_traders: bool) -> Result {
     let mut follower = follower.args([folder, "--follow"]).stdin(Stdio::piped()).spawn()?;
 
     let clients = Clients::default();
-    let gateways = tokio::spawn(gateway::accept(listener, requests.into_shared(), clients.clone()));
+    tokio::spawn(gateway::accept(listener, requests.into_shared(), clients.clone()));
     for side in ["buy", "sell"].into_iter().filter(|_| has_traders) {
         tokio::spawn(trade(address, side));
     }
@@ -78,9 +78,7 @@ async fn run(folder: &str, has_traders: bool) -> Result {
     // This thread is none of the runtime's workers, so it may block.
     let matched = run_matcher(folder, &journal, recovered, &clients);
     follower.wait()?;
-    matched?;
-    // The journal has ended without an error, so the gateways have gone.
-    Ok(gateways.await??)
+    matched
 }
 
 fn load(folder: &str) -> Result<(Seq, Book)> {
