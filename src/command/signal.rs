@@ -10,6 +10,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
@@ -55,6 +57,41 @@ impl Signal {
         }
         low_level::pipe::register(signal, handlers)?;
         Ok(ours)
+    }
+}
+
+/// The caught signals of a command whose main thread waits for input.
+#[derive(Debug)]
+pub(crate) struct StopSignals(Vec<(Signal, UnixStream)>);
+
+impl StopSignals {
+    /// Installs the handlers: from now on the first signal no longer ends the process.
+    pub(crate) fn catch() -> io::Result<Self> {
+        // `nohup` and a shell's `&` protect a process by letting it ignore these two.
+        let heeded = [Signal::Interrupt, Signal::Hangup].into_iter().filter(|it| !it.is_ignored());
+        let caught = heeded.chain([Signal::Terminate]).map(|signal| Ok((signal, signal.catch()?)));
+        caught.collect::<io::Result<_>>().map(Self)
+    }
+
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = Signal> {
+        self.0.iter().map(|(signal, _)| *signal)
+    }
+
+    /// Polls `entries` until one is ready, the time is up, or a signal has arrived. Returns the signal.
+    pub(crate) fn poll<'a>(
+        &'a self,
+        entries: &mut Vec<PollFd<'a>>,
+        timeout: Option<&Timespec>,
+    ) -> io::Result<Option<Signal>> {
+        let len = entries.len();
+        entries.extend(self.0.iter().map(|(_, socket)| PollFd::new(socket, PollFlags::IN)));
+        retry_on_intr(|| poll(entries, timeout))?;
+
+        // Ctrl-C also ends the program that writes the input. A poll can return for that end, and the handler runs only
+        // afterwards. Without a second look, an input that was cut off would count as complete.
+        retry_on_intr(|| poll(&mut entries[len..], Some(&Timespec::default())))?;
+        let arrived = entries.drain(len..).position(|entry| !entry.revents().is_empty());
+        Ok(arrived.map(|index| self.0[index].0))
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use mainspring::Engine;
 use mainspring::journal::{Codec, Journal, Json, Postcard};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::process::heed_signals;
@@ -145,6 +146,41 @@ fn a_follower_gets_each_line_at_once_across_writers_and_ends_with_its_reader() {
     }
     drop(followed);
     assert_eq!(follower.finish().status.code(), Some(141));
+}
+
+/// Ctrl-C does this to a pipeline.
+#[test]
+fn a_signal_together_with_the_end_of_the_input_stores_no_half_line() {
+    let folder = tempfile::tempdir().unwrap();
+    run(folder.path(), "append", b"", 0);
+    let mut follower = Running::start(folder.path(), "cat --follow");
+    let mut followed = BufReader::new(follower.child().stdout.take().unwrap()).lines();
+
+    for _ in 0..20 {
+        let mut writer = Running::start(folder.path(), "append");
+        writer.write(b"whole\nhalf");
+        assert_eq!(followed.next().unwrap().unwrap(), "whole");
+        // `send_signal` takes so long that the writer has most often seen the signal before its input ends.
+        kill_process(Pid::from_child(writer.child()), Signal::INT).unwrap();
+        assert_eq!(writer.finish().status.code(), Some(130));
+    }
+}
+
+#[test]
+fn a_named_pipe_in_place_of_a_file_is_an_error() {
+    for name in ["lock", "head", "00000000000000000000.log"] {
+        let folder = tempfile::tempdir().unwrap();
+        run(folder.path(), "append", b"line\n", 0);
+        let path = folder.path().join(name);
+        fs::remove_file(&path).unwrap();
+        assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
+
+        let commands = if name == "lock" { &["append"][..] } else { &["append", "cat", "check"] };
+        for command in commands {
+            let (_, said) = run(folder.path(), command, b"", 1);
+            assert!(said.contains(&format!("{name:?} is not a regular file")), "{said}");
+        }
+    }
 }
 
 #[test]

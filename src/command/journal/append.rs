@@ -1,7 +1,6 @@
 //! `mainspring journal append`: stores the lines of standard input.
 
 use std::io;
-use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +9,12 @@ use clap::value_parser;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use mainspring::journal::{self, Codec, Journal, RECORD_BYTES_MAX, Raw};
 use mainspring::{Engine, Sender};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
 use super::{Error, LINES};
 use crate::command::bar::draw_target;
-use crate::command::signal::Signal;
+use crate::command::signal::StopSignals;
 use crate::command::terminal::say;
 use crate::command::values::size_within;
 
@@ -86,12 +85,10 @@ pub(super) fn run(args: &Args) -> Result<(), Error> {
     Ok(())
 }
 
-fn catch_signals() -> io::Result<Vec<(Signal, UnixStream)>> {
+fn catch_signals() -> io::Result<StopSignals> {
     // A limit on the size of files is an error of the write then, and does not kill the process.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())?;
-    let signals = [Signal::Hangup, Signal::Interrupt, Signal::Terminate];
-    let heeded = signals.into_iter().filter(|signal| !signal.is_ignored());
-    heeded.map(|signal| Ok((signal, signal.catch()?))).collect()
+    StopSignals::catch()
 }
 
 fn spinner() -> ProgressBar {
@@ -110,7 +107,7 @@ struct Sending<'a> {
 
 impl Sending<'_> {
     /// Sends the lines until the input ends. After a signal or an error, the last line is left out unless it is whole.
-    fn run(mut self, signals: &[(Signal, UnixStream)], bar: &ProgressBar) -> Result<(), Error> {
+    fn run(mut self, signals: &StopSignals, bar: &ProgressBar) -> Result<(), Error> {
         let mut buffer = vec![0; READ_BYTES];
         let mut line = Vec::new();
         loop {
@@ -148,22 +145,17 @@ impl Sending<'_> {
 }
 
 /// Reads from standard input. Returns none if nothing has come for a moment, and fails after a signal.
-fn read_input(signals: &[(Signal, UnixStream)], buffer: &mut [u8]) -> Result<Option<usize>, Error> {
+fn read_input(signals: &StopSignals, buffer: &mut [u8]) -> Result<Option<usize>, Error> {
     let stdin = io::stdin();
-    let sockets = signals.iter().map(|(_, socket)| PollFd::new(socket, PollFlags::IN));
-    let mut entries: Vec<_> = sockets.chain([PollFd::new(&stdin, PollFlags::IN)]).collect();
+    let mut entries = vec![PollFd::new(&stdin, PollFlags::IN)];
     let limit = Timespec::try_from(LOOK).ok();
-    let read = match poll(&mut entries, limit.as_ref()) {
-        Ok(0) => return Ok(None),
-        Ok(_) => {
-            match signals.iter().zip(&entries).find(|(_, entry)| !entry.revents().is_empty()) {
-                Some(((signal, _), _)) => return Err(Error::Signal(*signal)),
-                None => rustix::io::read(&stdin, buffer),
-            }
-        }
-        Err(error) => Err(error),
-    };
-    match read {
+    if let Some(signal) = signals.poll(&mut entries, limit.as_ref()).map_err(Error::Input)? {
+        return Err(Error::Signal(signal));
+    }
+    if entries[0].revents().is_empty() {
+        return Ok(None);
+    }
+    match rustix::io::read(&stdin, buffer) {
         Err(Errno::INTR | Errno::AGAIN) => Ok(None),
         read => read.map(Some).map_err(|error| Error::Input(error.into())),
     }

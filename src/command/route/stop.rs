@@ -16,16 +16,16 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags, Timespec};
 
 use super::error::Error;
-use crate::command::signal::Signal;
+use crate::command::signal::{Signal, StopSignals};
 use crate::command::{pipe, stderr};
 
 /// Polls the reasons to stop, together with inputs. The reader has it.
 #[derive(Debug)]
 pub(super) struct StopListener {
-    signals: Vec<(Signal, UnixStream)>,
+    signals: StopSignals,
     output_failed: UnixStream,
     /// The run writes to standard output, so it ends with the reader of that.
     uses_stdout: bool,
@@ -48,14 +48,8 @@ impl StopListener {
     pub(super) fn new(uses_stdout: bool, quiet: bool) -> io::Result<(Self, StopNotifier)> {
         let (output_failed, notifier) = UnixStream::pair()?;
         notifier.set_nonblocking(true)?;
-        // `nohup` and a shell's `&` protect a process by letting it ignore these two.
-        let heeded = [Signal::Interrupt, Signal::Hangup].into_iter().filter(|it| !it.is_ignored());
-        let signals = heeded.chain([Signal::Terminate]).map(|signal| {
-            let socket = signal.catch()?;
-            stderr::hurry_at(signal.number())?;
-            Ok((signal, socket))
-        });
-        let signals = signals.collect::<io::Result<_>>()?;
+        let signals = StopSignals::catch()?;
+        signals.kinds().try_for_each(|signal| stderr::hurry_at(signal.number()))?;
         Ok((Self { signals, output_failed, uses_stdout, quiet }, StopNotifier(notifier)))
     }
 
@@ -73,35 +67,21 @@ impl StopListener {
         inputs: impl Iterator<Item = BorrowedFd<'a>>,
         blocking: Blocking,
     ) -> Result<Option<usize>, Error> {
-        let stops = self
-            .signals
-            .iter()
-            .map(|(_, socket)| socket)
-            .chain([&self.output_failed])
-            .map(AsFd::as_fd);
-        let mut fds: Vec<PollFd<'_>> =
-            stops.chain(inputs).map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
-        let input_count = fds.len() - self.signals.len() - 1;
+        let fds = std::iter::once(self.output_failed.as_fd()).chain(inputs);
+        let mut fds: Vec<_> = fds.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
+        let input_count = fds.len() - 1;
         fds.extend(pipe::poll_entry().filter(|_| self.uses_stdout && blocking == Blocking::Yes));
         let timeout = match blocking {
             Blocking::No => Some(&Timespec { tv_sec: 0, tv_nsec: 0 }),
             Blocking::Yes => None,
         };
-        loop {
-            match poll(&mut fds, timeout) {
-                Ok(_) => break,
-                // The signal has made its socket readable: poll again.
-                Err(rustix::io::Errno::INTR) => {}
-                Err(error) => return Err(Error::system("waiting for input")(error.into())),
-            }
+        let polled = self.signals.poll(&mut fds, timeout);
+        if let Some(signal) = polled.map_err(Error::system("waiting for input"))? {
+            return Err(Error::Signal(signal));
         }
+
         // Any event counts, errors too: the next read returns at once and reports them.
         let mut ready = fds.iter().map(|fd| !fd.revents().is_empty());
-        for (signal, _) in &self.signals {
-            if ready.next() == Some(true) {
-                return Err(Error::Signal(*signal));
-            }
-        }
         if ready.next() == Some(true) {
             return Err(Error::OutputFailed);
         }
