@@ -183,6 +183,15 @@ fn a_second_writer_is_refused_until_the_first_has_closed() {
 }
 
 #[test]
+fn a_close_reports_that_the_folder_was_deleted() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut running = Running::start(Journal::open(folder.path(), SCHEMA, Raw).unwrap()).unwrap();
+    running.store_all([1]);
+    folder.close().unwrap();
+    assert_fails!(running.journal.close(), Error::Missing { after: Seq::ZERO, .. });
+}
+
+#[test]
 fn a_wrong_name_or_place_is_a_typed_error_and_other_files_stay() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("notes.tmp");

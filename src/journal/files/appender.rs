@@ -112,7 +112,11 @@ impl Appender {
     }
 
     /// Removes the zeros ahead, and syncs the head. So any later loss of a block is known to be damage.
+    ///
+    /// Fails if the segment was deleted meanwhile, which no write or sync reports.
     pub(in crate::journal) fn finish(self) -> Result {
+        let after = self.header.after;
+        self.folder.open_file(&segment_name(after))?.ok_or_else(|| self.folder.missing(after))?;
         self.file.truncate(self.end.offset)?;
         self.head_file.sync()
     }

@@ -1,7 +1,7 @@
 //! The calls of the system that a journal makes. Tests put a simulated disk in their place, which can fail each call
 //! and lose what was not synced.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
@@ -67,6 +67,18 @@ pub trait DiskFile: Send + Sync {
 /// A folder of the file system.
 pub(super) struct SystemDisk(pub(super) PathBuf);
 
+impl SystemDisk {
+    /// Opening a named pipe would wait for its other end.
+    fn open_regular(&self, name: &str, options: &OpenOptions) -> io::Result<File> {
+        let path = self.0.join(name);
+        if path.metadata().is_ok_and(|found| !found.is_file()) {
+            let cause = format!("{name:?} is not a regular file");
+            return Err(io::Error::new(ErrorKind::InvalidInput, cause));
+        }
+        options.open(path)
+    }
+}
+
 impl Disk for SystemDisk {
     fn make_folder(&self) -> io::Result<()> {
         fs::create_dir_all(&self.0)
@@ -87,7 +99,7 @@ impl Disk for SystemDisk {
     }
 
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
-        let file = Locked(File::options().append(true).create(true).open(self.0.join("lock"))?);
+        let file = Locked(self.open_regular("lock", File::options().append(true).create(true))?);
         // People delete a lock file that looks stale. So the folder is locked, too, where the file system allows that.
         let folder = Locked(File::open(&self.0)?);
         match file.0.try_lock().map(|()| folder.0.try_lock()) {
@@ -103,11 +115,11 @@ impl Disk for SystemDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(File::open(self.0.join(name))?))
+        Ok(Box::new(self.open_regular(name, File::options().read(true))?))
     }
 
     fn open_to_write(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(File::options().read(true).write(true).open(self.0.join(name))?))
+        Ok(Box::new(self.open_regular(name, File::options().read(true).write(true))?))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
