@@ -3,14 +3,19 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::arch::asm;
 use std::cell::Cell;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
 
 const TRAP_FLAG: i64 = 0x100;
 
 /// How many instructions the thread may still run.
 static STEPS_LEFT: AtomicU64 = AtomicU64::new(0);
-static IS_SUSPENDED: AtomicBool = AtomicBool::new(false);
+
+/// The test's socket, and that of the stepped thread. A signal handler can take no lock, but it can wait at a socket.
+static SOCKETS: LazyLock<(UnixStream, UnixStream)> = LazyLock::new(|| UnixStream::pair().unwrap());
 
 thread_local!(static IS_STEPPING: Cell<bool> = const { Cell::new(false) });
 
@@ -63,11 +68,14 @@ extern "C" fn on_trap(_: i32, _: *mut libc::siginfo_t, context: *mut libc::ucont
     // SAFETY: the kernel passes the context of this thread, which it restores after the handler.
     let registers = unsafe { &mut (*context).uc_mcontext.gregs };
     registers[libc::REG_EFL as usize] &= !TRAP_FLAG;
-    IS_SUSPENDED.store(true, SeqCst);
-    // A signal handler can take no lock, so it polls.
-    while IS_SUSPENDED.load(SeqCst) {
-        thread::yield_now();
-    }
+    wait_for_test();
+}
+
+/// Tells the test that the stepped thread has stopped, and waits until the test lets it go on.
+fn wait_for_test() {
+    let mut socket = &SOCKETS.1;
+    socket.write_all(&[0]).unwrap();
+    socket.read_exact(&mut [0]).unwrap();
 }
 
 /// Installs the handler of the traps.
@@ -75,7 +83,7 @@ pub(crate) fn install() {
     // SAFETY: all zeros is an action without flags and with an empty mask.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     (action.sa_sigaction, action.sa_flags) = (on_trap as *const () as usize, libc::SA_SIGINFO);
-    // SAFETY: the handler uses only atomics and `sched_yield`.
+    // SAFETY: the handler uses only atomics, and sockets that exist before the first trap.
     let status = unsafe { libc::sigaction(libc::SIGTRAP, &raw const action, std::ptr::null_mut()) };
     assert_eq!(status, 0);
 }
@@ -87,21 +95,38 @@ pub(crate) fn suspend_after(
     call: &mut (dyn FnMut() + Send),
     meanwhile: impl FnOnce(),
 ) -> Option<u64> {
+    let mut socket = &SOCKETS.0;
     STEPS_LEFT.store(steps, SeqCst);
     thread::scope(|scope| {
-        let stepped = scope.spawn(|| {
-            IS_STEPPING.set(true);
-            set_trap_flag();
+        scope.spawn(|| {
+            let _stepping = Stepping::begin();
             call();
-            clear_trap_flag();
-            IS_STEPPING.set(false);
         });
-        while !(IS_SUSPENDED.load(SeqCst) || stepped.is_finished()) {
-            thread::yield_now();
-        }
+        socket.read_exact(&mut [0]).unwrap();
         let left = STEPS_LEFT.load(SeqCst);
         meanwhile();
-        IS_SUSPENDED.store(false, SeqCst);
+        socket.write_all(&[0]).unwrap();
         (left > 0).then(|| steps - left)
     })
+}
+
+/// The thread is stepped until this is dropped, also by a panic.
+struct Stepping;
+
+impl Stepping {
+    fn begin() -> Self {
+        IS_STEPPING.set(true);
+        set_trap_flag();
+        Self
+    }
+}
+
+impl Drop for Stepping {
+    fn drop(&mut self) {
+        clear_trap_flag();
+        IS_STEPPING.set(false);
+        if STEPS_LEFT.load(SeqCst) > 0 {
+            wait_for_test();
+        }
+    }
 }
