@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use loom::thread;
-use mainspring::parts::{poison, send_with_pass};
+use mainspring::parts::{poison, send_with_pass, sweep};
 use mainspring::{RecvError, Sender, TryRecvError};
 
 use crate::harness::{models, must_reach, reach};
@@ -82,7 +82,9 @@ fn a_stamping_sender_is_freed_by_a_leaving_receiver() {
     let drops = Arc::new(AtomicUsize::new(0));
     let engine = engine(2, 2);
     let (mut tx, rx) = engine.channel::<Counted>();
-    tx.send(Counted(drops.clone())).unwrap();
+    send_with_pass(&mut tx, Counted(drops.clone())).unwrap();
+    // Otherwise the sender would begin with a sweep for its first message.
+    sweep(&engine);
     let leaver = thread::spawn(move || drop(rx));
     match tx.send_stamped(Counted(drops.clone())) {
         Ok(seq) => {

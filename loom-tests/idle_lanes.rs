@@ -89,7 +89,10 @@ fn a_lane_that_turns_idle_is_read() {
 fn idle_lanes_are_read() {
     let engine = engine();
     let (mut tx, mut rx) = warm_lane(&engine);
+    // A clone joins with its first message.
     let mut tx2 = tx.clone();
+    tx2.send(0).unwrap();
+    rx.recv().unwrap();
     for _ in 0..4 {
         pass_each_shard(&engine);
     }
@@ -167,6 +170,7 @@ fn an_idle_lane_ends() {
     let receiver = thread::spawn(move || {
         assert_eq!(rx.recv().unwrap().1, 1);
         assert!(rx.recv().is_err());
+        rx
     });
     tx.send(1).unwrap();
     drop(tx);

@@ -116,8 +116,8 @@ fn a_dependent_merge_wakes_for_progress() {
     rx.behind(&[first.progress()]).unwrap();
     stamp_by_pass(&mut tx, 1);
     assert!(first.recv().is_ok());
+    let mut all = Merge::from(rx);
     let receiver = thread::spawn(move || {
-        let mut all = Merge::from(rx);
         assert_eq!(all.recv().unwrap().0, 2.into());
         all
     });

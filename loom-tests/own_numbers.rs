@@ -2,11 +2,14 @@
 //!
 //! Each model checks that each message has one number, that the numbers have no gap, and that the receiver gets them in
 //! order. The clock of a model has three seats, so its claims use seats again.
+//!
+//! With three threads and two preemptions, a whole `send_stamped` has many millions of executions. So one model
+//! explores the reservation alone with two or three preemptions, and another one the whole call with one.
 
 use std::sync::{Arc, Mutex};
 
 use loom::thread;
-use mainspring::parts::{hold_shard, pass_each_shard, send_with_pass, sweep};
+use mainspring::parts::{hold_shard, pass_each_shard, reserve_numbers, send_with_pass, sweep};
 use mainspring::{Engine, Event, Receiver, Sender, Seq};
 
 use crate::harness::{models, must_reach, reach};
@@ -20,9 +23,11 @@ models! {
     a_writer_reserves_beside_the_sweeper, 3, 100;
     a_writer_reads_the_number_that_the_sweeper_has_reserved, 2, 20;
     a_writer_reserves_twice_beside_the_sweeper, 2, 100;
-    a_writer_reserves_beside_the_sweeper_and_its_receiver, 2, 100;
+    a_writer_reserves_beside_the_sweeper_and_its_receiver, 3, 100;
     a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved, 2, 100;
     two_writers_reserve_beside_their_receiver, 2, 100;
+    two_writers_send_and_wait_beside_their_receiver, 1, 100;
+    a_writer_sends_and_waits_beside_the_sweeper_and_its_receiver, 1, 100;
     a_writer_reserves_before_its_lane_is_known, 2, 100;
     a_writer_reserves_while_its_shard_moves, 2, 100;
     a_writer_reserves_nothing_before_a_gate, 2, 100;
@@ -37,6 +42,14 @@ fn stamp<const N: usize>(
     values: [u64; N],
 ) -> thread::JoinHandle<([(Seq, u64); N], Sender<u64>)> {
     thread::spawn(move || (values.map(|value| (tx.send_stamped(value).unwrap(), value)), tx))
+}
+
+/// Reserves the numbers for what was sent, on a thread of its own.
+fn reserve_beside(tx: Sender<u64>) -> thread::JoinHandle<Sender<u64>> {
+    thread::spawn(move || {
+        reserve_numbers(&tx);
+        tx
+    })
 }
 
 /// Receives the rest, and checks all that came after the number `before`. The senders were told `stamped`.
@@ -102,6 +115,17 @@ fn a_writer_reserves_beside_the_sweeper_and_its_receiver() {
     let engine = engine(2, 2);
     let (mut tx, mut rx) = used_channel(&engine);
     tx.send(1).unwrap();
+    let (writer, sweeper) = (reserve_beside(tx), sweep_beside(&engine));
+    let early = rx.try_recv().unwrap();
+    let mut tx = writer.join().unwrap();
+    sweeper.join().unwrap();
+    check(&engine, rx, 1, Some(early), &[(tx.stamped().unwrap(), 1)]);
+}
+
+fn a_writer_sends_and_waits_beside_the_sweeper_and_its_receiver() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    tx.send(1).unwrap();
     let (writer, sweeper) = (stamp(tx, [2]), sweep_beside(&engine));
     let early = rx.try_recv().unwrap();
     let (stamped, _tx) = writer.join().unwrap();
@@ -121,15 +145,33 @@ fn a_shared_sender_learns_of_the_number_that_the_sweeper_has_reserved() {
     assert_eq!(writer.join().unwrap().0, Ok(Seq::new(2)));
 }
 
-/// The writer that has listed its reservation first can claim last.
-fn two_writers_reserve_beside_their_receiver() {
-    let engine = engine(2, 2);
-    let (first, mut rx) = used_channel(&engine);
+/// A receiver that has had one message from each of two senders.
+fn two_used_lanes(engine: &Engine) -> ([Sender<u64>; 2], Receiver<u64>) {
+    let (first, mut rx) = used_channel(engine);
     let mut second = first.clone();
     send_with_pass(&mut second, 0).unwrap();
     rx.try_recv().unwrap();
     // Otherwise each writer would begin with a sweep for that first message.
-    sweep(&engine);
+    sweep(engine);
+    ([first, second], rx)
+}
+
+/// The writer that has listed its reservation first can claim last.
+fn two_writers_reserve_beside_their_receiver() {
+    let engine = engine(2, 2);
+    let ([mut first, mut second], mut rx) = two_used_lanes(&engine);
+    first.send(1).unwrap();
+    second.send(2).unwrap();
+    let writers = [first, second].map(reserve_beside);
+    let early = rx.try_recv().unwrap();
+    let [mut first, mut second] = writers.map(|writer| writer.join().unwrap());
+    let stamped = [(first.stamped().unwrap(), 1), (second.stamped().unwrap(), 2)];
+    check(&engine, rx, 2, Some(early), &stamped);
+}
+
+fn two_writers_send_and_wait_beside_their_receiver() {
+    let engine = engine(2, 2);
+    let ([first, second], mut rx) = two_used_lanes(&engine);
     let writers = [stamp(first, [1]), stamp(second, [2])];
     let early = rx.try_recv().ok();
     let [([one], _first), ([other], _second)] = writers.map(|writer| writer.join().unwrap());

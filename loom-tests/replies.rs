@@ -16,7 +16,7 @@ models! {
     a_wait_ends_with_an_answer_of_another_pass, 2, 7000;
     a_task_wakes_for_the_answer, 3, 3;
     a_wait_ends_with_a_dropped_reply, 3, 20;
-    a_wait_for_an_answer_ends_with_the_engine, 4, 500;
+    a_wait_for_an_answer_ends_with_the_engine, 6, 500;
     a_task_wakes_for_an_answer_of_a_pass, 2, 100;
     the_wait_of_a_task_ends_with_the_engine, 3, 20;
     another_waiter_passes_the_end_on, 3, 100;
@@ -215,6 +215,7 @@ fn an_answer_is_below_later_messages() {
     let answerer = thread::spawn(move || {
         reply.send(7).unwrap();
         tx.send(8).unwrap();
+        tx
     });
     let (answered, _) = answer.wait().unwrap();
     assert!(answered < rx.recv().unwrap().0);

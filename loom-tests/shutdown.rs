@@ -14,13 +14,14 @@ use crate::shards::used_channel;
 
 models! {
     a_send_beside_a_close_is_counted_or_refused, 2, 500;
+    a_sender_that_is_dropped_beside_a_close_has_its_message_counted, 1, 500;
     a_later_send_beside_a_close_is_counted_or_refused, 2, 500;
     a_close_with_time_leaves_nothing, 1, 500;
     a_received_message_does_not_come_back, 0, 50;
     a_send_beside_a_close_and_a_leaving_receiver, 1, 500;
     a_mark_beside_a_close_has_a_number_or_never_will, 2, 20;
     a_fence_beside_a_close_returns_unsent_messages, 1, 100;
-    a_stamping_sender_beside_a_close, 2, 50_000;
+    a_stamping_sender_beside_a_close, 3, 50_000;
     a_blocked_sender_wakes_for_a_close, 2, 200;
     a_close_wakes_for_a_receiver_that_has_all, 3, 10_000;
     a_blocked_sender_wakes_for_a_close_before_the_drain, 2, 200;
@@ -50,21 +51,26 @@ fn a_send_beside_a_close_is_counted_or_refused() {
     let (mut tx, rx) = engine.channel();
     let dropped = Arc::new(AtomicUsize::new(0));
     let value = Counted(dropped.clone());
-    let author = thread::spawn(move || match tx.send(value) {
-        Ok(()) => 1,
-        Err(error) => {
-            reach("refused");
-            drop(error.into_inner());
-            0
-        }
-    });
+    let author = thread::spawn(move || (tx.send(value).is_ok(), tx));
     let report = engine.close(Duration::ZERO);
-    let sent = author.join().unwrap();
+    let (is_sent, tx) = author.join().unwrap();
     // A value that is just being returned may be counted, too.
-    assert!(left_in(&report) >= sent);
-    if sent == 1 {
-        reach("left");
-    }
+    assert!(left_in(&report) >= u64::from(is_sent));
+    reach(if is_sent { "left" } else { "refused" });
+    drop((tx, rx, engine));
+    assert_eq!(dropped.load(Ordering::Relaxed), 1);
+}
+
+/// The drop reserves the number of the last message.
+fn a_sender_that_is_dropped_beside_a_close_has_its_message_counted() {
+    let engine = engine(2, 2);
+    let (mut tx, rx) = engine.channel();
+    let dropped = Arc::new(AtomicUsize::new(0));
+    assert!(tx.send(Counted(dropped.clone())).is_ok());
+    let author = thread::spawn(move || drop(tx));
+    let report = engine.close(Duration::ZERO);
+    author.join().unwrap();
+    assert_eq!(left_in(&report), 1);
     drop((rx, engine));
     assert_eq!(dropped.load(Ordering::Relaxed), 1);
 }
@@ -202,7 +208,9 @@ fn a_stamping_sender_beside_a_close() {
     must_reach(&["numbered", "refused"]);
     let engine = engine(2, 2);
     let (mut tx, rx) = engine.channel();
-    let author = thread::spawn(move || match tx.send_stamped(7) {
+    let author = thread::spawn(move || (tx.send_stamped(7), tx));
+    let report = engine.close(Duration::ZERO);
+    let numbered = match author.join().unwrap().0 {
         Ok(seq) => {
             assert_eq!(seq.get(), 1);
             reach("numbered");
@@ -213,9 +221,7 @@ fn a_stamping_sender_beside_a_close() {
             reach("refused");
             0
         }
-    });
-    let report = engine.close(Duration::ZERO);
-    let numbered = author.join().unwrap();
+    };
     assert_eq!(report.clock.get(), numbered);
     drop(rx);
 }
@@ -224,9 +230,9 @@ fn a_blocked_sender_wakes_for_a_close() {
     let engine = engine(1, 1);
     let (mut tx, rx) = engine.channel();
     tx.send(0).unwrap();
-    let author = thread::spawn(move || tx.send(1).unwrap_err().into_inner());
+    let author = thread::spawn(move || (tx.send(1).unwrap_err().into_inner(), tx));
     let report = engine.close(Duration::ZERO);
-    assert_eq!(author.join().unwrap(), 1);
+    assert_eq!(author.join().unwrap().0, 1);
     assert_eq!(left_in(&report), 1);
     drop(rx);
 }

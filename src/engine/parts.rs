@@ -83,6 +83,11 @@ pub fn send_with_pass<T: Send + 'static>(
     sender.send(value).inspect(|()| sender.writer.shard.request_pass())
 }
 
+/// Reserves the numbers for a sender's messages, as `stamped` does before it waits.
+pub fn reserve_numbers<T: Send + 'static>(sender: &crate::Sender<T>) {
+    sender.writer.shard.reserve_own(sender.writer.producer.lane().state());
+}
+
 /// Sweeps as a waiter for the clock does.
 pub fn sweep(engine: &Engine) {
     engine.shard.sweep_for_waiter();

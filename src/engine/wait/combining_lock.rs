@@ -187,7 +187,9 @@ impl<C> CombiningGuard<'_, C> {
 
     /// Makes this guard the last one. It stays valid until it is dropped.
     pub fn poison(&mut self) {
-        self.lock.set_end(POISONED);
+        if self.lock.is_in_use() {
+            self.lock.set_end(POISONED);
+        }
     }
 }
 
