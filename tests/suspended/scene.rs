@@ -7,7 +7,7 @@ use std::time::Duration;
 use mainspring::{Engine, Merge, Receiver, Sender, TryRecvError};
 
 use crate::calls::{Ends, Named, TIMED};
-use crate::stepping::suspend_after;
+use crate::stepping::{Place, suspend};
 
 pub(crate) const CAPACITY: usize = 4;
 
@@ -40,11 +40,15 @@ enum Report {
     Received,
 }
 
-/// Suspends a call after so many instructions, while other senders of its channel send. Returns how many instructions
-/// the call had, if it has ended before.
+/// Suspends a call at a place, while other senders of its channel send. Returns how many traps the call had, if it has
+/// ended before.
 ///
 /// Ends the process if a message does not arrive: the threads cannot be joined then.
-pub(crate) fn try_once(&(name, prepare): &Named, receiving: Receiving, steps: u64) -> Option<u64> {
+pub(crate) fn try_once(
+    &(name, prepare): &Named,
+    receiving: Receiving,
+    place: Place,
+) -> Option<u64> {
     let engine = Engine::builder().capacity(CAPACITY).timestamps(name.contains(TIMED));
     let engine = engine.build().unwrap();
     let ((mut tx, mut rx), (closing, closing_rx)) = (engine.channel(), engine.channel());
@@ -52,9 +56,7 @@ pub(crate) fn try_once(&(name, prepare): &Named, receiving: Receiving, steps: u6
     let ((report, reports), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
     let expect = |what: &str| {
         reports.recv_timeout(PATIENCE).unwrap_or_else(|_| {
-            eprintln!(
-                "{name}, {receiving:?}, suspended after {steps} instructions: {what} is missing"
-            );
+            eprintln!("{name}, {receiving:?}, {place:?}: {what} is missing");
             std::process::exit(1)
         })
     };
@@ -71,7 +73,7 @@ pub(crate) fn try_once(&(name, prepare): &Named, receiving: Receiving, steps: u6
     }
 
     let mut others = None;
-    let length = suspend_after(steps, &mut call, || {
+    let length = suspend(place, &mut call, || {
         resume.send(()).unwrap();
         others = Some(thread::spawn(move || send_others(known, new, closing)));
         for what in ["a plain message", "a first message", "a stamped message", "a last message"] {

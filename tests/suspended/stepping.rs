@@ -1,17 +1,33 @@
-//! Suspends a thread after a number of its instructions, which the processor's trap flag counts.
+//! Suspends a thread after a number of traps: those of the processor's trap flag, or those of a breakpoint.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::arch::asm;
 use std::cell::Cell;
 use std::io::{Read, Write};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::thread;
+
+use crate::breakpoint::break_at;
 
 const TRAP_FLAG: i64 = 0x100;
 
-/// How many instructions the thread may still run.
+/// Where a call is suspended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Place {
+    /// After so many instructions. Each of them takes a trap, which is some microseconds.
+    After(u64),
+    /// At the `nth` time that the call comes to an instruction. It runs at full speed up to there.
+    At { address: usize, nth: u64 },
+}
+
+/// The addresses at which the last call has trapped, and how many they are.
+static PATH: [AtomicUsize; 1 << 20] = [const { AtomicUsize::new(0) }; _];
+static PATH_LEN: AtomicUsize = AtomicUsize::new(0);
+
+/// How many more traps the thread takes until it is suspended.
 static STEPS_LEFT: AtomicU64 = AtomicU64::new(0);
 
 /// The test's socket, and that of the stepped thread. A signal handler can take no lock, but it can wait at a socket.
@@ -62,13 +78,20 @@ fn clear_trap_flag() {
 }
 
 extern "C" fn on_trap(_: i32, _: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
-    if STEPS_LEFT.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)) != Ok(1) {
-        return;
-    }
     // SAFETY: the kernel passes the context of this thread, which it restores after the handler.
     let registers = unsafe { &mut (*context).uc_mcontext.gregs };
-    registers[libc::REG_EFL as usize] &= !TRAP_FLAG;
-    wait_for_test();
+    if let Some(entry) = PATH.get(PATH_LEN.fetch_add(1, SeqCst)) {
+        entry.store(registers[libc::REG_RIP as usize] as usize, SeqCst);
+    }
+    if STEPS_LEFT.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)) == Ok(1) {
+        registers[libc::REG_EFL as usize] &= !TRAP_FLAG;
+        wait_for_test();
+    }
+}
+
+/// Returns the address of each instruction of the last call, if that was stepped to its end.
+pub(crate) fn last_path() -> Vec<usize> {
+    PATH[..PATH_LEN.load(SeqCst)].iter().map(|address| address.load(SeqCst)).collect()
 }
 
 /// Tells the test that the stepped thread has stopped, and waits until the test lets it go on.
@@ -88,18 +111,20 @@ pub(crate) fn install() {
     assert_eq!(status, 0);
 }
 
-/// Runs `call` on a thread, suspends that after so many instructions, and runs `meanwhile`. Returns how many
-/// instructions the call had, if it has ended before.
-pub(crate) fn suspend_after(
-    steps: u64,
+/// Runs `call` on a thread, suspends that at a place, and runs `meanwhile`. Returns how many traps the call had, if it
+/// has ended before.
+pub(crate) fn suspend(
+    place: Place,
     call: &mut (dyn FnMut() + Send),
     meanwhile: impl FnOnce(),
 ) -> Option<u64> {
     let mut socket = &SOCKETS.0;
+    let (Place::After(steps) | Place::At { nth: steps, .. }) = place;
     STEPS_LEFT.store(steps, SeqCst);
+    PATH_LEN.store(0, SeqCst);
     thread::scope(|scope| {
         scope.spawn(|| {
-            let _stepping = Stepping::begin();
+            let _traps = Traps::begin(place);
             call();
         });
         socket.read_exact(&mut [0]).unwrap();
@@ -110,21 +135,27 @@ pub(crate) fn suspend_after(
     })
 }
 
-/// The thread is stepped until this is dropped, also by a panic.
-struct Stepping;
+/// The thread takes traps until this is dropped, also by a panic.
+struct Traps {
+    breakpoint: Option<OwnedFd>,
+}
 
-impl Stepping {
-    fn begin() -> Self {
+impl Traps {
+    fn begin(place: Place) -> Self {
+        if let Place::At { address, .. } = place {
+            return Self { breakpoint: break_at(address) };
+        }
         IS_STEPPING.set(true);
         set_trap_flag();
-        Self
+        Self { breakpoint: None }
     }
 }
 
-impl Drop for Stepping {
+impl Drop for Traps {
     fn drop(&mut self) {
         clear_trap_flag();
         IS_STEPPING.set(false);
+        self.breakpoint = None;
         if STEPS_LEFT.load(SeqCst) > 0 {
             wait_for_test();
         }
