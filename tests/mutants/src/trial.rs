@@ -103,7 +103,9 @@ impl Workshop {
         let folder = if test.is_model() {
             // As `cargo loom` does; but the engine itself is built quickly, and what it stands on once.
             command.args(["--config", "build.rustflags=['--cfg=loom']"]);
-            command.args(["--config", "profile.loom.opt-level=1"]);
+            for setting in ["opt-level=1", "debug=false", "codegen-units=256", "lto='off'"] {
+                command.arg("--config").arg(format!("profile.loom.{setting}"));
+            }
             command.args(["--config", "profile.loom.package.'*'.opt-level=3", "--profile", "loom"]);
             "loom"
         } else if test.suite == Suite::Histories {
