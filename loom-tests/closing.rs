@@ -4,17 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use loom::thread;
-use mainspring::parts::{poison, send_with_pass, sweep};
-use mainspring::{RecvError, Sender, TryRecvError};
+use mainspring::parts::{pass_each_shard, poison, send_with_pass, sweep};
+use mainspring::{RecvError, SendError, Sender, Seq, TryRecvError};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
+use crate::shards::used_channel;
+use crate::tasks::block_on;
 
 models! {
     a_value_sent_to_a_leaving_receiver_is_dropped_once, 3, 1200;
     a_full_sender_is_freed_by_a_leaving_receiver, 3, 100;
     a_stamping_sender_is_freed_by_a_leaving_receiver, 2, 3000;
+    a_stamping_task_is_freed_by_a_leaving_receiver, 2, 3000;
     a_receiver_closes_after_the_last_message, 2, 3_000;
+    a_pass_ends_no_lane_before_its_last_message, 2, 20;
     the_end_of_a_sender_hides_no_message, 2, 500;
     a_clone_that_joins_keeps_the_receiver_open, 2, 2_000;
     a_poisoned_engine_wakes_all_threads, 3, 50;
@@ -78,6 +82,17 @@ fn a_full_sender_is_freed_by_a_leaving_receiver() {
 
 /// A sender that waits for a number gets it, or its value.
 fn a_stamping_sender_is_freed_by_a_leaving_receiver() {
+    stamp_beside_leaving_receiver(Sender::send_stamped);
+}
+
+/// Only the cell of its waker tells a task of the end of the drain. A thread also has the word on which it sleeps.
+fn a_stamping_task_is_freed_by_a_leaving_receiver() {
+    stamp_beside_leaving_receiver(|tx, value| block_on(tx.send_stamped_async(value)));
+}
+
+fn stamp_beside_leaving_receiver(
+    stamp: impl Fn(&mut Sender<Counted>, Counted) -> Result<Seq, SendError<Counted>>,
+) {
     must_reach(&["returned", "numbered"]);
     let drops = Arc::new(AtomicUsize::new(0));
     let engine = engine(2, 2);
@@ -86,7 +101,7 @@ fn a_stamping_sender_is_freed_by_a_leaving_receiver() {
     // Otherwise the sender would begin with a sweep for its first message.
     sweep(&engine);
     let leaver = thread::spawn(move || drop(rx));
-    match tx.send_stamped(Counted(drops.clone())) {
+    match stamp(&mut tx, Counted(drops.clone())) {
         Ok(seq) => {
             reach("numbered");
             assert_eq!(seq.get(), 2);
@@ -123,6 +138,17 @@ fn the_end_of_a_sender_hides_no_message() {
     sender.join().unwrap();
     ender.join().unwrap();
     assert_eq!(first.or_else(|_| rx.try_recv()).unwrap().1, 1);
+}
+
+/// A sender that finds the shard held reserves no number. Then the pass has to find the message with the end.
+fn a_pass_ends_no_lane_before_its_last_message() {
+    let engine = engine(2, 2);
+    let (mut tx, mut rx) = used_channel(&engine);
+    let sender = thread::spawn(move || tx.send(1).unwrap());
+    pass_each_shard(&engine);
+    sender.join().unwrap();
+    assert_eq!(rx.try_recv(), Ok((Seq::new(2), 1)));
+    assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }
 
 /// A clone is made, and the original ends; then the clone sends.

@@ -198,8 +198,8 @@ fn a_waiter_learns_of_a_first_message() {
     assert_eq!(waiter.join().unwrap(), Ok(Seq::new(1)));
 }
 
-/// The receiver claims the number without a pass, and would need no run for the message. The sender has parked while a
-/// third thread held the shard, and that thread has yet to run the requested pass.
+/// The sender has parked while a third thread held the shard. The receiver can come before that thread has run the
+/// requested pass.
 fn a_single_message_of_another_lane_wakes_its_stamping_sender() {
     let ([mut tx, _current], mut rx) = known_lanes(&engine(2, 2));
     assert!(poll(&mut rx.recv_async(), &ThreadWaker::new()).is_pending());

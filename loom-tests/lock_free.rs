@@ -26,7 +26,7 @@ models! {
     a_suspended_waker_leaves_no_thread_parked, 2, 10;
     a_suspended_waker_leaves_no_merge_parked, 2, 10;
     a_receiver_leaves_its_flush_to_the_holder_of_the_queue, 2, 10;
-    a_queue_wakes_in_place_of_a_forgotten_future, 2, 10;
+    a_queue_wakes_in_place_of_a_forgotten_future, 3, 10;
     a_time_is_read_while_samples_move, 3, 10;
     a_new_time_is_read_whole, 3, 2;
 }

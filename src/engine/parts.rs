@@ -118,6 +118,14 @@ pub fn hold_shard<T, R>(receiver: &crate::Address<T>, work: impl FnOnce() -> R) 
     receiver.shard.try_query(|_| work()).expect("no other thread runs a pass of this shard")
 }
 
+/// [Holds](hold_shard) a shard, as a thread does that is suspended just after its release: it runs no requested pass.
+/// Returns whether a pass was requested.
+pub fn hold_shard_and_stop<T>(receiver: &crate::Address<T>, work: impl FnOnce()) -> bool {
+    let held = receiver.shard.live().board().lock.try_lock().expect("no other thread holds it");
+    work();
+    held.release()
+}
+
 /// Has a receiver begin its next run without reading it, and then spin for more, as a wait for an event can.
 pub fn begin_run_and_spin<T: Send + 'static>(receiver: &mut crate::Receiver<T>) {
     receiver.begin_run_and_spin();

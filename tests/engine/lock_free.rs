@@ -181,3 +181,22 @@ fn a_notice_is_delivered_by_the_pass_that_ends_the_last_source() {
     assert!(matches!(rx.try_recv_event(), Ok(Event::Notice(..))));
     assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
 }
+
+/// The sender has found the shard held, and has reserved nothing. The receiver claims the number before the pass that
+/// the sender has requested. No model gets here: there, a sender lists its reservation before it looks at the lock.
+#[test]
+fn a_receiver_that_numbers_a_single_message_wakes_its_stamping_sender() {
+    let (mut tx, mut rx) = used_channel(&Engine::new());
+    for value in 1..=8 {
+        let (waker, wake_ups) = counter();
+        let mut sending = tx.send_stamped_async(value);
+        assert!(parts::hold_shard_and_stop(&rx.address(), || poll_until_asleep(
+            &mut sending,
+            &waker
+        )));
+
+        let before = wake_ups.count();
+        assert_eq!(rx.try_recv(), Ok((seq(value + 1), value)));
+        assert_eq!(wake_ups.count(), before + 1, "message {value}");
+    }
+}
