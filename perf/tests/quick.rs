@@ -186,12 +186,13 @@ fn stored(args: &[&str]) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn each_type_of_message_is_compared_with_both_plain_connections() {
+fn each_type_of_message_is_compared_with_its_plain_connections() {
     let record = stored(&["node", "--millis", "5"]);
     for message in ["a block", "`Bytes`", "a struct"] {
         for what in [format!("{message}, million/s"), format!("{message}, round trip, µs")] {
             let peers = record.iter().filter(|it| it["what"] == *what).map(|it| &it["peer"]);
-            assert!(peers.eq(["quinn", "rustls"].iter()), "{what} in {record:?}");
+            let count = if message == "a struct" { 3 } else { 2 };
+            assert!(peers.eq(&["quinn", "rustls", "postcard"][..count]), "{what} in {record:?}");
         }
     }
 }

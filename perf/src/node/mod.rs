@@ -8,6 +8,7 @@ mod connection;
 mod distance;
 mod ends;
 mod mainspring;
+mod postcard;
 mod quinn;
 mod tcp;
 mod topics;
@@ -49,9 +50,13 @@ const OURS: [Contender; 3] = [
     Contender { name: "a struct", measure: mainspring::measure::<mainspring::Order> },
 ];
 
-const PLAIN: [Contender; 2] = [
+/// The peer that encodes a struct, and is compared only with that.
+const TYPED: &str = "postcard";
+
+const PLAIN: [Contender; 3] = [
     Contender { name: "quinn", measure: quinn::measure },
     Contender { name: "rustls", measure: tcp::measure },
+    Contender { name: TYPED, measure: postcard::measure },
 ];
 
 /// Runs so many rounds, and prints a table. The peers are the `brokers`, or else plain connections.
@@ -66,7 +71,8 @@ pub(crate) fn run(
         let method = format!(
             "Two ends, each with one thread, send messages of {SIZE} bytes over the loopback interface for {time:?}, \
              and then {} round trips. The peers are a bare stream of quinn and TCP with rustls, which \
-             write batches of the same size. quinn has the settings of a node.",
+             write batches of the same size. quinn has the settings of a node. The peer postcard encodes the struct \
+             on such a stream, and hands it to a task through tokio's channel.",
             round_trips(time)
         );
         ("node", &OURS[..], &PLAIN[..], method)
@@ -83,9 +89,10 @@ pub(crate) fn run(
     while let Some(round) = tally.next_round(rounds) {
         for index in gauge::in_turn(round, contenders.len()) {
             let (figures, line_ns) = probe.around(|| (contenders[index].measure)(&ends, time));
-            // A peer's run is compared with each type of message.
+            // A plain peer's run is compared with each type of message.
             let (name, messages) = match ours.get(index..=index) {
                 Some(own) => ("mainspring", own),
+                None if contenders[index].name == TYPED => (TYPED, &OURS[2..]),
                 None => (contenders[index].name, ours),
             };
             for message in messages {

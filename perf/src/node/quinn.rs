@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mainspring::node::quic_settings;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Endpoint, ServerConfig, TokioRuntime};
+use quinn::{ClientConfig, Endpoint, RecvStream, SendStream, ServerConfig, TokioRuntime};
 use tokio::runtime::Handle;
 
 use super::connection::{NAME, bind, receive, send, tls};
@@ -16,19 +16,32 @@ use super::{Ends, Figures};
 const UNHANDLED_MAX: usize = 1 << 20;
 
 pub(super) fn measure(ends: &Ends, time: Duration) -> Figures {
+    over_stream(ends, move |to, from| send(to, from, time), receive)
+}
+
+/// Opens a stream between the ends, and runs a task at each.
+pub(super) fn over_stream<N, F>(
+    ends: &Ends,
+    at_near: impl FnOnce(SendStream, RecvStream) -> N + Send + 'static,
+    at_far: impl FnOnce(RecvStream, SendStream) -> F + Send + 'static,
+) -> Figures
+where
+    N: Future<Output = Figures> + Send,
+    F: Future<Output = ()> + Send,
+{
     let (near, far) = endpoints(ends, UNHANDLED_MAX);
     let to = far.local_addr().expect("it is bound");
     ends.far.spawn(async move {
         let connection = far.accept().await.expect("the near end dials").await.expect("it may");
         let (answers, messages) = connection.accept_bi().await.expect("it opens a stream");
-        receive(messages, answers).await;
+        at_far(messages, answers).await;
     });
     let (done, figures) = channel();
     ends.near.spawn(async move {
         let connection = near.connect(to, NAME).expect("the address is valid");
         let connection = connection.await.expect("the far end accepts");
         let (messages, answers) = connection.open_bi().await.expect("it may");
-        done.send(send(messages, answers, time).await).ok();
+        done.send(at_near(messages, answers).await).ok();
     });
     figures.recv().expect("the near end has not failed")
 }
