@@ -30,6 +30,9 @@ mod object;
 mod slots;
 #[path = "allocation/supervise.rs"]
 mod supervise;
+#[cfg(feature = "net")]
+#[path = "allocation/topics.rs"]
+mod topics;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -93,16 +93,25 @@ impl<T: Message> Format<T> {
     }
 
     /// Returns the message that `bytes` hold. If the type refuses them, `refuse` gets the reason.
+    pub(in crate::node) fn decode(&self, bytes: &[u8], refuse: impl FnOnce(String)) -> Option<T> {
+        self.decode_with(bytes, Bytes::copy_from_slice, refuse)
+    }
+
+    /// [Decodes](Self::decode) a message. If that is plain `Bytes`, `copy` provides its memory.
     ///
     /// A `Result` through `catching` would move each message several times.
     #[inline]
-    pub(in crate::node) fn decode(&self, bytes: &[u8], refuse: impl FnOnce(String)) -> Option<T> {
+    pub(in crate::node) fn decode_with(
+        &self,
+        bytes: &[u8],
+        copy: impl FnOnce(&[u8]) -> Bytes,
+        refuse: impl FnOnce(String),
+    ) -> Option<T> {
         let mut message = None::<T>;
         if let Some(raw) = (&mut message as &mut dyn Any).downcast_mut::<Option<Bytes>>()
             && self.is_verbatim()
         {
-            // A copy, so that a message that is kept does not keep what came with it.
-            *raw = Some(Bytes::copy_from_slice(bytes));
+            *raw = Some(copy(bytes));
             return message;
         }
 

@@ -17,8 +17,8 @@ pub(super) use leave::{abort, cut_off, leave};
 pub(super) use monitor::Monitors;
 pub use monitor::{MonitorError, RegisterError};
 pub(super) use port::Port;
-pub(super) use tasks::BoxFuture;
 pub(super) use tasks::Tasks;
+pub(super) use tasks::{BoxFuture, InlineFuture};
 pub(super) use transport::{FirstDial, Transport};
 pub(super) use upkeep::keep_up;
 

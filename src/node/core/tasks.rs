@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 
+use smallbox::SmallBox;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -10,6 +11,10 @@ use tokio::task::JoinHandle;
 type Task = BoxFuture<'static, ()>;
 
 pub(in crate::node) type BoxFuture<'a, R> = Pin<Box<dyn Future<Output = R> + Send + 'a>>;
+
+/// The future of a call that is made for each message. It needs no allocation if it is no larger than `Space`.
+pub(in crate::node) type InlineFuture<'a, R, Space> =
+    SmallBox<dyn Future<Output = R> + Send + 'a, Space>;
 
 pub(crate) struct Tasks {
     runtime: Handle,

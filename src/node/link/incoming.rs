@@ -9,7 +9,7 @@ use crate::Seq;
 use crate::base::varint;
 
 /// The buffer is at least so large, and grows to the second size while the streams fill it.
-const BUFFER_MIN: usize = 4 << 10;
+const BUFFER_MIN: usize = 1 << 10;
 const BUFFER_MAX: usize = 256 << 10;
 
 /// Turns a stream back into messages.
@@ -105,6 +105,14 @@ impl Incoming {
         assert!(self.end <= self.buffer.len(), "more bytes than there was space");
         if self.end == self.buffer.len() && self.end < BUFFER_MAX {
             self.buffer.resize(2 * self.end, 0);
+        }
+    }
+
+    /// Frees a buffer that has grown, unless it has unread bytes.
+    pub fn shrink(&mut self) {
+        if self.unread_bytes() == 0 && self.buffer.len() > BUFFER_MIN {
+            self.buffer = Vec::new();
+            (self.start, self.end) = (0, 0);
         }
     }
 

@@ -10,13 +10,15 @@
 //!                                 └──────── acknowledged, wanted clock ◀───┘
 //! ```
 //!
-//! `docs/wire.md` has the bytes.
+//! `packer` has the memory of short chunks and messages. `docs/wire.md` has the bytes.
 
 mod incoming;
 mod outgoing;
+mod packer;
 
 pub use incoming::{Incoming, Note, Record, Unreadable};
 pub use outgoing::{Entry, Outgoing, Request};
+pub(super) use packer::Packer;
 
 use crate::Seq;
 use crate::base::varint;

@@ -6,14 +6,17 @@ use bytes::Bytes;
 
 use super::{
     ABANDONED, ACKNOWLEDGED, CLOCK, CONFIRMED, DRAIN, FINISHED, FULL, LIMIT, Malformed,
-    NOT_UNDERSTOOD, PART, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STATUS, STOP,
-    Status, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
+    NOT_UNDERSTOOD, PART, Packer, QUERY, READY, RECALL, REJECTED, RESPONSE, SIZED, SKIPPED, STATUS,
+    STOP, Status, UNDECODABLE, WANTED, put_sized, take_number, take_sized, take_varint,
 };
 use crate::Seq;
 use crate::base::varint;
 
 /// How much of the buffer is kept for the next messages.
 const BUFFER: usize = 128 << 10;
+/// How much of it is kept when all messages are acknowledged, and the space for how many chunks.
+const IDLE_BUFFER: usize = 256;
+const IDLE_CHUNKS: usize = 4;
 
 /// Turns messages into a stream, and keeps them until the subscriber has handled them.
 #[derive(Debug)]
@@ -21,6 +24,7 @@ pub struct Outgoing {
     /// The messages that were pushed since the last flush, and how many they are.
     buffer: Vec<u8>,
     buffered: u64,
+    packer: Packer,
     /// What was flushed and is not acknowledged. The streams share these bytes.
     kept: VecDeque<Chunk>,
     kept_bytes: usize,
@@ -117,6 +121,7 @@ impl Outgoing {
         Self {
             buffer: Vec::new(),
             buffered: 0,
+            packer: Packer::default(),
             kept: VecDeque::new(),
             kept_bytes: 0,
             released: 0,
@@ -173,12 +178,16 @@ impl Outgoing {
     /// Moves a message to make room for its length.
     #[cold]
     fn insert_len(&mut self, body: usize, len: usize) {
-        let mut digits = Vec::with_capacity(10);
-        varint::put(&mut digits, len as u64);
+        // The digits are written behind the message first.
+        varint::put(&mut self.buffer, len as u64);
+        let mut digits = [0; 10];
+        let digits = &mut digits[..self.buffer.len() - body - len];
+        digits.copy_from_slice(&self.buffer[body + len..]);
+
         let moved_to = body - 1 + digits.len();
-        self.buffer.resize(moved_to + len, 0);
         self.buffer.copy_within(body..body + len, moved_to);
-        self.buffer[body - 1..moved_to].copy_from_slice(&digits);
+        self.buffer[body - 1..moved_to].copy_from_slice(digits);
+        self.buffer.truncate(moved_to + len);
     }
 
     /// Hands the messages that were pushed to the stream.
@@ -194,12 +203,12 @@ impl Outgoing {
         }
     }
 
-    /// Returns the buffer's bytes in memory of their size, so that `kept_bytes` is what the chunks take.
+    /// Returns the buffer's bytes in memory of about their size, so that `kept_bytes` is what the chunks take.
     fn take_buffer(&mut self) -> Bytes {
         if self.buffer.capacity() > BUFFER {
             return std::mem::take(&mut self.buffer).into_boxed_slice().into();
         }
-        let bytes = Bytes::copy_from_slice(&self.buffer);
+        let bytes = self.packer.copy(&self.buffer);
         self.buffer.clear();
         bytes
     }
@@ -352,7 +361,18 @@ impl Outgoing {
         }
         self.acknowledged = messages;
         self.release(messages);
+        if self.is_settled() {
+            self.shrink();
+        }
         Ok(())
+    }
+
+    /// Frees the memory that only a busy link needs.
+    fn shrink(&mut self) {
+        self.buffer.shrink_to(IDLE_BUFFER);
+        self.packer = Packer::default();
+        self.kept.shrink_to(IDLE_CHUNKS);
+        self.to_write.shrink_to(IDLE_CHUNKS);
     }
 
     /// Frees the bytes of so many messages, which the subscriber has received.

@@ -12,20 +12,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallbox::smallbox;
 use tokio::sync::oneshot;
 
 use super::copies::Copies;
 use crate::Seq;
 use crate::engine::Backlog;
 use crate::node::codec::{Agreed, EncodeError, Format, Message};
-use crate::node::core::BoxFuture;
 use crate::node::link::{Entry, Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
 use crate::node::topic::feed::{Input, Missed, Pace, Visit};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::remote::Remote;
 use crate::node::topic::reports::{Reporter, try_clone};
-use crate::node::topic::state::{Halt, Source, TopicState};
+use crate::node::topic::state::{Halt, Source, Taking, TopicState};
 use crate::node::wire::LinkEnd;
 
 /// A chunk has about so many bytes.
@@ -220,8 +220,8 @@ impl<T: Message> Source for Account<T> {
         self.input.is_some() && (is_free || !self.pace.waits())
     }
 
-    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>> {
-        Box::pin(async {
+    fn take(&mut self) -> Taking<'_> {
+        smallbox!(async {
             match &mut self.input {
                 _ if self.pace.is_slow() => self.skip().await,
                 Some(input) if self.open.is_full() => {

@@ -11,12 +11,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const BLOCK_BYTES: usize = 16 << 10;
 
 /// `None` stands for a message without a copy.
-type Block<T> = Box<[Option<T>]>;
+type Block<T> = Vec<Option<T>>;
 
 pub(super) struct Copies<T> {
     /// The blocks before `last`, the oldest first.
     full: VecDeque<Block<T>>,
-    /// The block that is being filled. It is empty on an idle link.
+    /// The block that is being filled. It is empty on an idle link, and then grows to the size of the others.
     last: Block<T>,
     filled: usize,
     /// So many places of the oldest block are acknowledged.
@@ -54,7 +54,7 @@ impl<T: Clone> Copies<T> {
     #[inline]
     pub(super) fn push_none(&mut self) -> &mut Option<T> {
         if self.filled == self.last.len() {
-            self.begin_block();
+            self.grow();
         }
         let place = &mut self.last[self.filled];
         self.filled += 1;
@@ -63,12 +63,15 @@ impl<T: Clone> Copies<T> {
     }
 
     #[cold]
-    fn begin_block(&mut self) {
-        let new = || std::iter::repeat_with(|| None).take(Self::BLOCK_LEN).collect();
-        let block = std::mem::replace(&mut self.last, self.spare.pop().unwrap_or_else(new));
-        if std::mem::take(&mut self.filled) > 0 {
-            self.full.push_back(block);
+    fn grow(&mut self) {
+        let len = (8 * self.filled).clamp(1, Self::BLOCK_LEN);
+        if self.filled == Self::BLOCK_LEN {
+            let next = self.spare.pop().unwrap_or_default();
+            self.full.push_back(std::mem::replace(&mut self.last, next));
+            self.filled = 0;
         }
+        self.last.reserve_exact(len - self.last.len());
+        self.last.resize_with(len, || None);
     }
 
     /// So many more messages are acknowledged.

@@ -6,17 +6,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallbox::smallbox;
 
 use super::in_flight::{InFlight, News, Question};
 use crate::Seq;
 use crate::node::codec::Agreed;
-use crate::node::core::BoxFuture;
 use crate::node::link::{Malformed, Outgoing, Request};
 use crate::node::reason::Ended;
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyFormat, Job, Response};
 use crate::node::topic::remote::Remote;
-use crate::node::topic::state::{Halt, Source, TopicState};
+use crate::node::topic::state::{Halt, Source, Taking, TopicState};
 use crate::node::wire::LinkEnd;
 
 /// A server keeps its responses until they are confirmed. That happens after so many, or after so many bytes.
@@ -168,8 +168,8 @@ impl Source for WorkerLink {
         true
     }
 
-    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>> {
-        Box::pin(self.take_news())
+    fn take(&mut self) -> Taking<'_> {
+        smallbox!(self.take_news())
     }
 
     fn next_write(&mut self) -> Option<Bytes> {

@@ -8,7 +8,7 @@ mod pools;
 mod source;
 
 pub(super) use messages::{AnyMessages, JobReader, Messages, NewAccount};
-pub(super) use source::{Halt, Source};
+pub(super) use source::{Halt, Source, Taking};
 
 use std::any::Any;
 use std::collections::VecDeque;

@@ -1,10 +1,11 @@
 //! `Source`: what the task of a link needs of its account, whether the subscriber is a plain one or a worker.
 
 use bytes::Bytes;
+use smallbox::space::S64;
 use tokio::sync::oneshot;
 
 use crate::engine::Backlog;
-use crate::node::core::BoxFuture;
+use crate::node::core::InlineFuture;
 use crate::node::link::{Malformed, Request};
 use crate::node::reason::Ended;
 
@@ -16,6 +17,8 @@ pub(in crate::node::topic) enum Halt {
     End(Ended),
 }
 
+pub(in crate::node::topic) type Taking<'a> = InlineFuture<'a, Result<(), Halt>, S64>;
+
 pub(in crate::node::topic) trait Source: Send + 'static {
     /// The size of the buffer for the subscriber's requests.
     fn read_bytes(&self) -> usize;
@@ -26,7 +29,7 @@ pub(in crate::node::topic) trait Source: Send + 'static {
     /// Waits for messages, or for another change, and makes a chunk of what is there.
     ///
     /// Cancel safe: it takes nothing before its last wait is over.
-    fn take(&mut self) -> BoxFuture<'_, Result<(), Halt>>;
+    fn take(&mut self) -> Taking<'_>;
 
     /// Returns what the stream has to take next.
     fn next_write(&mut self) -> Option<Bytes>;

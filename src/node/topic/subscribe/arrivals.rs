@@ -11,7 +11,7 @@ use super::Destination;
 use crate::node::codec::Agreed;
 use crate::node::core::quic::Limits;
 use crate::node::event::Event;
-use crate::node::link::{Incoming, Label, Note, Unreadable};
+use crate::node::link::{Incoming, Label, Note, Packer, Unreadable};
 use crate::node::reason::Refusal;
 use crate::node::topic::loss::{Gap, Undeliverable};
 use crate::node::topic::subscription::{Followed, Handover, Outcomes, Records, Supply};
@@ -28,6 +28,7 @@ pub(super) struct Arrivals {
     to: Arc<Destination>,
     from: Arc<Followed>,
     incoming: Incoming,
+    packer: Packer,
     format: Agreed,
     handover: Handover,
     /// How many bytes the publisher sends before it waits for an acknowledgement.
@@ -90,6 +91,7 @@ impl Arrivals {
         let reports_recalls = to.subscription.is_worker() && from.peer.abilities.has_recalls();
         Self {
             incoming: Incoming::new(joined_at, wire_max),
+            packer: Packer::default(),
             handover: Handover::new(to.source.new_lane(), outcomes, reports_recalls),
             backlog_max: to.topic.core.limits.unhandled_bytes.max(Limits::DEFAULT.unhandled_bytes),
             to,
@@ -139,6 +141,13 @@ impl Arrivals {
         self.has_input = true;
     }
 
+    /// Frees the memory that only a busy link needs.
+    pub(super) fn shrink(&mut self) {
+        self.incoming.shrink();
+        self.packer = Packer::default();
+        self.handover.outcomes.shrink();
+    }
+
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.
     pub(super) async fn deliver(&mut self) -> Result<(), Failure> {
         if !self.handover.has_run() && self.missing.is_none() && self.ticket.is_none() {
@@ -160,6 +169,7 @@ impl Arrivals {
     async fn send_run(&mut self) -> Result<(), Failure> {
         let mut records = Records {
             incoming: &mut self.incoming,
+            packer: &mut self.packer,
             agreed: &self.format,
             has_labels: self.to.subscription.is_worker(),
             undecodable: None,

@@ -58,7 +58,8 @@ pub(super) fn follow(to: &Arc<Destination>, peer: &Arc<Peer>) {
 }
 
 struct Subscribing<'a> {
-    link: Option<Arrivals>,
+    /// In a box, since the task has space for this struct twice, also while it only waits for a topic.
+    link: Option<Box<Arrivals>>,
     link_id: u64,
     /// The publisher may have begun this link, and will say so. A drain waits for that.
     is_asking: bool,
@@ -228,7 +229,7 @@ impl Subscribing<'_> {
             schema: topic.settings.schema.clone(),
             subscription: self.to.subscription.id,
             link: self.link_id,
-            received: self.link.as_ref().map_or(0, Arrivals::received),
+            received: self.link.as_deref().map_or(0, Arrivals::received),
         };
         let terms = self.to.terms(self.history.start);
         send.write_all(&[SUBSCRIBE]).await.map_err(|_| BROKEN)?;
@@ -330,7 +331,8 @@ impl Subscribing<'_> {
         self.history.is_in_gap = false;
         origin.frontier.advance(joined_at, Seq::ZERO);
         origin.frontier.set_standing(Standing::Attached);
-        self.link = Some(Arrivals::new(self.to.clone(), self.from.clone(), joined_at, formats));
+        let link = Arrivals::new(self.to.clone(), self.from.clone(), joined_at, formats);
+        self.link = Some(Box::new(link));
         Ok(())
     }
 

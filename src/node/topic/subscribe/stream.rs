@@ -17,6 +17,8 @@ use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.
 const LOOK: Duration = Duration::from_millis(5);
+/// A link frees its buffers so long after a step. A busy one allocates them again, which costs little at this rate.
+const SHRINK: Duration = Duration::from_millis(250);
 
 pub(super) struct Stream {
     pub(super) send: SendStream,
@@ -67,6 +69,8 @@ impl Stream {
         let mut timer = pin!(tokio::time::sleep(LOOK));
         let mut is_timed = false;
         let mut news: Option<Pin<Box<_>>> = None;
+        let mut shrink_timer = pin!(tokio::time::sleep(SHRINK));
+        let mut is_shrunk = false;
         loop {
             if news.is_none() && link.is_open() {
                 if !std::mem::replace(&mut is_timed, true) {
@@ -100,8 +104,16 @@ impl Stream {
                     news = None;
                     link.take_news()
                 }
+                () = shrink_timer.as_mut(), if !is_shrunk => {
+                    link.shrink();
+                    is_shrunk = true;
+                    continue;
+                }
                 step = step(&mut self.recv, link) => {
                     news = None;
+                    if std::mem::take(&mut is_shrunk) {
+                        shrink_timer.as_mut().reset((now() + SHRINK).into());
+                    }
                     match step {
                         Ok(()) if link.is_news_due() => link.take_news(),
                         Ok(()) => Vec::new(),

@@ -65,6 +65,13 @@ impl Outcomes {
         }
     }
 
+    /// Frees the memory that only a busy link needs.
+    pub(in crate::node::topic) fn shrink(&self) {
+        if let Self::Receipts(shared) = self {
+            shared.receipts.lock().shrink();
+        }
+    }
+
     /// Another stream takes over.
     pub(in crate::node::topic) fn resume(&mut self) {
         match self {

@@ -223,6 +223,11 @@ impl Receipts {
         self.rejected = self.rejected.split_off(&messages);
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.runs.shrink_to_fit();
+        self.untold.shrink_to_fit();
+    }
+
     /// Another stream takes over. What the last one has carried may be lost.
     pub(super) fn resume(&mut self) {
         self.untold = match self.prefetch {

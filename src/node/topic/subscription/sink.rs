@@ -4,12 +4,14 @@ use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::ops::Range;
 
+use smallbox::{smallbox, space::S16};
+
 use super::received::Wrap;
 use super::responder::Responder;
 use crate::node::codec::{Agreed, Message};
-use crate::node::core::BoxFuture;
+use crate::node::core::InlineFuture;
 use crate::node::identity::NodeId;
-use crate::node::link::{Incoming, Label, Record, Unreadable};
+use crate::node::link::{Incoming, Label, Packer, Record, Unreadable};
 use crate::node::topic::pool::AnyMessage;
 use crate::{Sender, Seq, Source};
 
@@ -23,6 +25,7 @@ pub(in crate::node::topic) enum Supply<'a, 'b> {
 /// The messages that have arrived on a link, up to the first that cannot be read.
 pub(in crate::node::topic) struct Records<'a> {
     pub(in crate::node::topic) incoming: &'a mut Incoming,
+    pub(in crate::node::topic) packer: &'a mut Packer,
     pub(in crate::node::topic) agreed: &'a Agreed,
     pub(in crate::node::topic) has_labels: bool,
     /// The number of a message that the type refuses, and why.
@@ -35,7 +38,7 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
     /// Opens another lane to the same subscriber.
     fn new_lane(&self) -> Box<dyn Sink>;
 
-    fn wait_for_slot(&mut self) -> BoxFuture<'_, Option<()>>;
+    fn wait_for_slot(&mut self) -> InlineFuture<'_, Option<()>, S16>;
 
     /// Sends as many messages of `node` as the lane takes, which has a free slot. Returns how many.
     fn send_run(
@@ -45,7 +48,7 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
         supply: Supply<'_, '_>,
     ) -> Option<u64>;
 
-    fn stamped(&mut self) -> BoxFuture<'_, Option<Seq>>;
+    fn stamped(&mut self) -> InlineFuture<'_, Option<Seq>, S16>;
 
     fn recall(&self) -> Range<u64>;
 
@@ -74,8 +77,8 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
         sink(self.0.clone())
     }
 
-    fn wait_for_slot(&mut self) -> BoxFuture<'_, Option<()>> {
-        Box::pin(async { self.0.reserve_async().await.ok().map(drop) })
+    fn wait_for_slot(&mut self) -> InlineFuture<'_, Option<()>, S16> {
+        smallbox!(async { self.0.reserve_async().await.ok().map(drop) })
     }
 
     fn send_run(
@@ -90,7 +93,14 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
             Supply::Copies(copies) => permit.send_run(std::iter::from_fn(|| {
                 copies.pop_front().map(|(label, copy)| wrap(label, copy.into_typed()))
             })),
-            Supply::Link(Records { incoming, agreed, has_labels, undecodable, unreadable }) => {
+            Supply::Link(Records {
+                incoming,
+                packer,
+                agreed,
+                has_labels,
+                undecodable,
+                unreadable,
+            }) => {
                 let (format, has_labels) = (agreed.format::<T>(), *has_labels);
                 permit.send_run(std::iter::from_fn(|| {
                     let record = incoming.next_record().map_err(|error| *unreadable = Some(error));
@@ -102,14 +112,15 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
                     };
                     let label = label.map_err(|error| *unreadable = Some(error.into())).ok()?;
                     let refuse = |error| *undecodable = Some((seq, error));
-                    format.decode(bytes, refuse).map(|message| wrap(label, message))
+                    let message = format.decode_with(bytes, |raw| packer.copy(raw), refuse);
+                    message.map(|message| wrap(label, message))
                 }))
             }
         }
     }
 
-    fn stamped(&mut self) -> BoxFuture<'_, Option<Seq>> {
-        Box::pin(async { self.0.stamped_async().await.ok() })
+    fn stamped(&mut self) -> InlineFuture<'_, Option<Seq>, S16> {
+        smallbox!(async { self.0.stamped_async().await.ok() })
     }
 
     fn recall(&self) -> Range<u64> {

@@ -1,0 +1,28 @@
+//! `Packer`: copies short runs of bytes into shared blocks, so that few of them need an allocation.
+
+use bytes::{Bytes, BytesMut};
+
+/// A copy that is kept keeps its whole block.
+const BLOCK_BYTES: usize = 4 << 10;
+/// A longer run gets memory of its own. So at most an eighth of a block stays unused.
+const PACKED_MAX: usize = BLOCK_BYTES / 8;
+
+#[derive(Debug, Default)]
+pub(in crate::node) struct Packer {
+    /// The unused end of the newest block.
+    free: BytesMut,
+}
+
+impl Packer {
+    #[inline]
+    pub(in crate::node) fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        if bytes.len() > PACKED_MAX {
+            return Bytes::copy_from_slice(bytes);
+        }
+        if bytes.len() > self.free.capacity() && !self.free.try_reclaim(BLOCK_BYTES) {
+            self.free = BytesMut::with_capacity(BLOCK_BYTES);
+        }
+        self.free.extend_from_slice(bytes);
+        self.free.split().freeze()
+    }
+}

@@ -1,0 +1,170 @@
+//! What a topic between two nodes allocates for its messages, and what it keeps when it is idle.
+//!
+//! Both nodes run on the thread of the test, so its counts have all of their memory, and that of quinn.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use mainspring::node::{Message, Node, Secret, Topic};
+use mainspring::{Broadcaster, Engine, Receiver};
+use quinn::{ClientConfig, Endpoint, ServerConfig};
+use rustls::RootCertStore;
+use rustls::pki_types::PrivateKeyDer;
+use tokio::runtime::Handle;
+
+use super::{ASKED, RETURNED};
+
+const MESSAGE: Bytes = Bytes::from_static(&[7; 64]);
+
+fn two_nodes() -> [Node; 2] {
+    let builder = Node::builder().secret(Secret::generate()).runtime(Handle::current());
+    let here = builder.clone().start(&Engine::new()).unwrap();
+    let there = builder.join([here.address().to_string()]).start(&Engine::new()).unwrap();
+    [here, there]
+}
+
+/// A topic with a sender on one node, and a subscriber on another.
+struct Route<T: Message> {
+    topic: Topic<T>,
+    sender: Broadcaster<T>,
+    receiver: Receiver<T>,
+}
+
+impl<T: Message> Route<T> {
+    async fn open([from, to]: [&Node; 2], name: &str, capacity: usize) -> Self {
+        let open = |node: &Node| node.topic_options().capacity(capacity).open::<T>(name).unwrap();
+        let (topic, receiver) = (open(from), open(to).subscribe().unwrap());
+        topic.wait_for_subscribers(1).await.unwrap();
+        Self { sender: topic.broadcaster(), topic, receiver }
+    }
+
+    /// Sends copies of a message, and passes each to `take` when it has arrived.
+    async fn carry(&mut self, message: &T, count: usize, mut take: impl FnMut(T)) {
+        let sending = self.sender.send_batch_async(std::iter::repeat_n(message.clone(), count));
+        let receiving = async {
+            for _ in 0..count {
+                take(self.receiver.recv_async().await.unwrap().1);
+            }
+        };
+        let (sent, ()) = tokio::join!(sending, receiving);
+        assert_eq!(sent.ok(), Some(count));
+    }
+
+    /// Waits until the publisher has heard that all messages are handled.
+    async fn settle(&mut self) {
+        assert!(self.receiver.try_recv().is_err());
+        self.topic.flush().await;
+    }
+}
+
+fn owned_bytes() -> isize {
+    ASKED.get().1 as isize - RETURNED.get() as isize
+}
+
+/// Returns the fewest allocations of so many rounds. Timers add some, and the more the slower the machine is.
+async fn allocations_of(rounds: usize, mut round: impl AsyncFnMut()) -> usize {
+    let mut fewest = usize::MAX;
+    for _ in 0..rounds {
+        let before = ASKED.get().0;
+        round().await;
+        fewest = fewest.min(ASKED.get().0 - before);
+    }
+    fewest
+}
+
+async fn round_trip_of_quinn() -> usize {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+    let mut roots = RootCertStore::empty();
+    roots.add(made.cert.der().clone()).unwrap();
+    let server = ServerConfig::with_single_cert(vec![made.cert.into()], key).unwrap();
+    let client = ClientConfig::with_root_certificates(Arc::new(roots)).unwrap();
+
+    let endpoint = Endpoint::server(server, ([127, 0, 0, 1], 0).into()).unwrap();
+    let dialing = endpoint.connect_with(client, endpoint.local_addr().unwrap(), "localhost");
+    let there = endpoint.accept().await.unwrap().await.unwrap();
+    let here = dialing.unwrap().await.unwrap();
+    let (mut asking, answers) = here.open_bi().await.unwrap();
+    asking.write_all(&[0]).await.unwrap();
+    let (answering, mut questions) = there.accept_bi().await.unwrap();
+    questions.read_exact(&mut [0]).await.unwrap();
+
+    let mut directions = [(asking, questions), (answering, answers)];
+    allocations_of(400, async || {
+        for (send, recv) in &mut directions {
+            send.write_chunk(MESSAGE).await.unwrap();
+            recv.read_exact(&mut [0; 64]).await.unwrap();
+        }
+    })
+    .await
+}
+
+async fn round_trip_of_topics<T: Message>(message: T) -> usize {
+    let [here, there] = &two_nodes();
+    let mut questions = Route::open([here, there], "questions", 1024).await;
+    let mut answers = Route::open([there, here], "answers", 1024).await;
+    allocations_of(400, async || {
+        questions.carry(&message, 1, drop).await;
+        answers.carry(&message, 1, drop).await;
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_round_trip_has_at_most_four_allocations_beyond_those_of_quinn() {
+    let bare = round_trip_of_quinn().await;
+    for count in [round_trip_of_topics(MESSAGE).await, round_trip_of_topics([7_u64; 8]).await] {
+        assert!(count <= bare + 4, "{count} allocations, and {bare} with quinn alone");
+    }
+}
+
+/// The count includes the allocations of quinn.
+#[tokio::test]
+async fn a_stream_of_bytes_has_at_most_one_allocation_for_ten_messages() {
+    const COUNT: usize = 10_000;
+    let nodes = two_nodes();
+    let mut route = Route::open(nodes.each_ref(), "stream", 1024).await;
+    let check = |message| assert_eq!(message, MESSAGE);
+    let count = allocations_of(10, async || route.carry(&MESSAGE, COUNT, check).await).await;
+    assert!(count <= COUNT / 10, "{count} allocations");
+}
+
+#[tokio::test]
+async fn a_message_that_the_program_keeps_holds_one_small_block() {
+    const KEPT: usize = 10;
+    let nodes = two_nodes();
+    let mut route = Route::open(nodes.each_ref(), "stream", 1024).await;
+    let mut kept = [const { None }; KEPT];
+    for place in &mut kept {
+        route.carry(&MESSAGE, 1000, |message| _ = place.get_or_insert(message)).await;
+    }
+    let held = -super::kept_by(|| drop(kept)) as usize / KEPT;
+    assert!((MESSAGE.len()..4200).contains(&held), "{held} bytes for each");
+}
+
+/// What stays is the slots of the two small lanes, and tables of quinn.
+#[tokio::test]
+async fn the_buffers_of_a_burst_are_freed() {
+    const TOPICS: isize = 16;
+    const KEPT_MAX: isize = 32 << 10;
+    let (nodes, large) = (two_nodes(), Bytes::from(vec![7; 2000]));
+    let mut routes = Vec::new();
+    for number in 0..TOPICS {
+        routes.push(Route::open(nodes.each_ref(), &number.to_string(), 64).await);
+    }
+
+    let before = owned_bytes();
+    for route in &mut routes {
+        route.carry(&large, 300, drop).await;
+        route.carry(&MESSAGE, 100, drop).await;
+        route.settle().await;
+    }
+
+    // No event tells that a link has freed its buffers.
+    let began = Instant::now();
+    while let kept @ KEPT_MAX.. = (owned_bytes() - before) / TOPICS {
+        assert!(began.elapsed() < Duration::from_secs(10), "{kept} bytes for each topic");
+        tokio::task::yield_now().await;
+    }
+}
