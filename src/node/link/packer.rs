@@ -8,14 +8,14 @@ const BLOCK_BYTES: usize = 4 << 10;
 const PACKED_MAX: usize = BLOCK_BYTES / 8;
 
 #[derive(Debug, Default)]
-pub(in crate::node) struct Packer {
+pub(crate) struct Packer {
     /// The unused end of the newest block.
     free: BytesMut,
 }
 
 impl Packer {
     #[inline]
-    pub(in crate::node) fn copy(&mut self, bytes: &[u8]) -> Bytes {
+    pub(crate) fn copy(&mut self, bytes: &[u8]) -> Bytes {
         if bytes.len() > PACKED_MAX {
             return Bytes::copy_from_slice(bytes);
         }
