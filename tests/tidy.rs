@@ -57,6 +57,7 @@ const UNSAFE: &[&str] = &[
     "tests/engine/sandbox.rs",
     "tests/fuzz/src/codec.rs",
     "tests/histories/entropy.rs",
+    "tests/suspended/breakpoint.rs",
     "tests/suspended/scene.rs",
     "tests/suspended/stepping.rs",
 ];
