@@ -81,6 +81,12 @@ async fn run(folder: &str, has_traders: bool) -> Result {
     matched
 }
 
+/// Both processes print to one output. `println!` writes a long line in pieces, between which the other can print.
+fn print_line(mut line: String) {
+    line.push('\n');
+    print!("{line}");
+}
+
 fn load(folder: &str) -> Result<(Seq, Book)> {
     let Some((seq, state)) = latest_snapshot(folder)? else { return Ok(Default::default()) };
     Ok((seq, serde_json::from_slice(&state)?))
@@ -97,7 +103,7 @@ fn run_matcher(
     let mut inputs = journal.read_after(saved)?;
     loop {
         if inputs.position() == recovered {
-            println!("recovered up to {recovered}, from a snapshot at {saved}: {book}");
+            print_line(format!("recovered up to {recovered}, from a snapshot at {saved}: {book}"));
         }
         let Some(entry) = inputs.recv_by(book.next_expiry())? else { return Ok(()) };
         let seq = entry.seq;
@@ -127,7 +133,9 @@ fn follow(folder: &str) -> Result {
             let mut inputs = Reader::open(folder, SCHEMA, Postcard, saved)?;
             while let Some(entry) = inputs.recv()? {
                 let seq = entry.seq;
-                book.apply(entry, |client, line| println!("follower at {seq}: {client:?}: {line}"));
+                book.apply(entry, |client, line| {
+                    print_line(format!("follower at {seq}: {client:?}: {line}"));
+                });
             }
             Ok(())
         };
