@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mainspring::node::{Message, Node, Secret, Topic};
-use mainspring::{Broadcaster, Engine, Receiver};
+use mainspring::{Broadcaster, Engine, Receiver, TryRecvError};
 use quinn::{ClientConfig, Endpoint, ServerConfig};
 use rustls::RootCertStore;
 use rustls::pki_types::PrivateKeyDer;
@@ -62,7 +62,8 @@ fn owned_bytes() -> isize {
     ASKED.get().1 as isize - RETURNED.get() as isize
 }
 
-/// Returns the fewest allocations of so many rounds. Timers add some, and the more the slower the machine is.
+/// Returns the fewest allocations of so many rounds. Acknowledgements add some each few milliseconds, so a mean would
+/// depend on the speed of the machine.
 async fn allocations_of(rounds: usize, mut round: impl AsyncFnMut()) -> usize {
     let mut fewest = usize::MAX;
     for _ in 0..rounds {
@@ -143,22 +144,28 @@ async fn a_message_that_the_program_keeps_holds_one_small_block() {
     assert!((MESSAGE.len()..4200).contains(&held), "{held} bytes for each");
 }
 
-/// What stays is the slots of the two small lanes, and tables of quinn.
+/// Counts both nodes, with the default capacity. The subscribers wait for more, and the senders have gone.
 #[tokio::test]
-async fn the_buffers_of_a_burst_are_freed() {
-    const TOPICS: isize = 16;
-    const KEPT_MAX: isize = 32 << 10;
+async fn a_topic_takes_at_most_50_kib_also_after_a_burst() {
+    const TOPICS: isize = 32;
+    const KEPT_MAX: isize = 50 << 10;
     let (nodes, large) = (two_nodes(), Bytes::from(vec![7; 2000]));
-    let mut routes = Vec::new();
-    for number in 0..TOPICS {
-        routes.push(Route::open(nodes.each_ref(), &number.to_string(), 64).await);
-    }
-
-    let before = owned_bytes();
-    for route in &mut routes {
+    let mut topics = Vec::new();
+    let mut add_topic = async |number: isize| {
+        let mut route = Route::open(nodes.each_ref(), &number.to_string(), 1024).await;
         route.carry(&large, 300, drop).await;
-        route.carry(&MESSAGE, 100, drop).await;
+        route.carry(&MESSAGE, 3000, drop).await;
         route.settle().await;
+        topics.push(route.topic);
+        let mut receiver = route.receiver;
+        tokio::spawn(async move { receiver.recv_async().await });
+    };
+
+    // The connection is no part of a topic.
+    let _connected = Route::<Bytes>::open(nodes.each_ref(), "first", 1).await;
+    let before = owned_bytes();
+    for number in 0..TOPICS {
+        add_topic(number).await;
     }
 
     // No event tells that a link has freed its buffers.
@@ -167,4 +174,24 @@ async fn the_buffers_of_a_burst_are_freed() {
         assert!(began.elapsed() < Duration::from_secs(10), "{kept} bytes for each topic");
         tokio::task::yield_now().await;
     }
+}
+
+/// An idle link exchanges its lane.
+#[tokio::test]
+async fn messages_arrive_in_order_before_and_after_a_lane_is_freed() {
+    const LANE_BYTES: isize = 8 << 20;
+    let nodes = two_nodes();
+    let mut route = Route::open(nodes.each_ref(), "sparse", 1 << 20).await;
+    route.carry(&0_u64, 1, drop).await;
+    for number in 1..4 {
+        let (before, began) = (owned_bytes(), Instant::now());
+        while before - owned_bytes() < LANE_BYTES / 2 {
+            assert!(began.elapsed() < Duration::from_secs(10), "the lane stays");
+            assert_eq!(route.receiver.try_recv(), Err(TryRecvError::Empty));
+            tokio::task::yield_now().await;
+        }
+        route.carry(&number, 100, |message| assert_eq!(message, number)).await;
+    }
+    route.settle().await;
+    assert_eq!(route.topic.stats().subscribers[0].handled, 301);
 }

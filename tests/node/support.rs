@@ -1,9 +1,9 @@
 //! Nodes on the loopback interface, and a network between them that loses what the test wants to be lost.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use mainspring::cluster::Config;
@@ -113,9 +113,8 @@ pub(crate) struct Relay {
 struct State {
     /// Of a hundred datagrams, so many are lost.
     loss: AtomicU32,
-    /// The bytes of all datagrams that have come, and of the largest one.
-    bytes: AtomicUsize,
-    largest: AtomicUsize,
+    /// How many datagrams of each size have come.
+    sizes: Mutex<BTreeMap<usize, usize>>,
     has_ended: AtomicBool,
 }
 
@@ -164,18 +163,21 @@ impl Relay {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.state.bytes.load(Relaxed)
+        self.state.sizes.lock().unwrap().iter().map(|(size, count)| size * count).sum()
     }
 
     pub(crate) fn largest_datagram(&self) -> usize {
-        self.state.largest.load(Relaxed)
+        self.state.sizes.lock().unwrap().keys().copied().max().unwrap_or(0)
+    }
+
+    pub(crate) fn datagrams_of(&self, size: usize) -> usize {
+        self.state.sizes.lock().unwrap().get(&size).copied().unwrap_or(0)
     }
 }
 
 impl State {
     fn loses(&self, len: usize) -> bool {
-        self.bytes.fetch_add(len, Relaxed);
-        self.largest.fetch_max(len, Relaxed);
+        *self.sizes.lock().unwrap().entry(len).or_default() += 1;
         fastrand::u32(0..100) < self.loss.load(Relaxed)
     }
 }

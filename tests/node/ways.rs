@@ -7,7 +7,9 @@ use mainspring::cluster::Config;
 use mainspring::node::{Builder, Ended, Event, Gap, Node, ReachedError, Undeliverable};
 use mainspring::{Engine, Receiver};
 
-use super::support::{LONG, Nodes, Relay, behind_relay, connect, done, messages_of, wait_for};
+use super::support::{
+    LONG, Nodes, Relay, behind_relay, connect, done, messages_of, start, wait_for,
+};
 
 /// Two nodes whose datagrams all pass a relay. They never declare each other dead.
 pub(crate) struct Way {
@@ -22,10 +24,7 @@ impl Way {
         there: impl Fn(Builder) -> Builder,
     ) -> Self {
         let nodes = Nodes::new();
-        let patient =
-            Config { probe_period: 100 * LONG, probe_timeout: 10 * LONG, ..Config::lan() };
-        let start =
-            |builder: Builder| behind_relay(builder.membership(patient.clone()), &Engine::new());
+        let start = |builder: Builder| behind_relay(builder.membership(patient()), &Engine::new());
         let (there, relay) = start(there(nodes.builder("there", &[])));
         let (here, way_back) = start(here(nodes.builder("here", &[relay.address])));
         eventually(|| !here.members().is_empty() && !there.members().is_empty());
@@ -39,6 +38,11 @@ impl Way {
     fn largest_datagram(&self) -> usize {
         self.relays.iter().map(Relay::largest_datagram).max().unwrap()
     }
+}
+
+/// A membership that declares no node dead within a test.
+fn patient() -> Config {
+    Config { probe_period: 100 * LONG, probe_timeout: 10 * LONG, ..Config::lan() }
 }
 
 /// Waits for a state of which no event tells.
@@ -88,6 +92,24 @@ fn datagrams_grow_up_to_the_lower_limit_of_the_two_nodes() {
         receiver.recv_timeout(LONG).unwrap();
     }
     assert!((1201..=1400).contains(&limited.largest_datagram()));
+}
+
+#[test]
+fn only_the_first_connection_with_a_host_searches_for_the_largest_datagram() {
+    const FIRST_PROBE: usize = usize::midpoint(1200, 6500);
+    let nodes = Nodes::new();
+    let start_node = |name, join: &[_]| start(nodes.builder(name, join).membership(patient()));
+    let hub = start_node("hub", &[]);
+    // Each new node searches. The hub does so only once.
+    let _members = [("first", 2), ("second", 1)].map(|(name, searches)| {
+        let relay = Relay::new(hub.address());
+        let node = start_node(name, &[relay.address]);
+        eventually(|| relay.datagrams_of(6500) >= 2);
+        assert_eq!(relay.datagrams_of(FIRST_PROBE), searches, "{name}");
+        // The answer comes behind the acknowledgement of the last probe.
+        eventually(|| done(hub.cluster_stats()).iter().any(|stats| stats.id.name() == name));
+        (node, relay)
+    });
 }
 
 #[test]

@@ -46,7 +46,9 @@ pub(super) fn watch(node: &Node) -> ! {
         let due = unchanged.iter().filter(|(id, looks)| **looks >= patience(id));
         let asked: Vec<_> = due.map(|(id, _)| id).filter(|id| !named.contains(id)).collect();
         if !asked.is_empty() {
-            let answers = node.cluster_stats().wait();
+            // The question goes to all nodes. In a large cluster that starts, each of them has members to connect.
+            let can_ask = asked.iter().any(|id| is_connected(&stats, id));
+            let answers = if can_ask { node.cluster_stats().wait() } else { Vec::new() };
             let still = doubtful(node, &node.stats());
             for id in asked {
                 if still.get(id) == now.get(id) && answers.iter().all(|answer| answer.id != *id) {

@@ -3,7 +3,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quinn::Endpoint;
 use tokio::sync::mpsc;
@@ -15,16 +14,13 @@ use crate::cluster::{Config, Membership};
 use crate::node::Node;
 use crate::node::access::{Credentials, Entry, Keys, StateDir, default_folder};
 use crate::node::connect::{Host, accept, advertise, dial_members, join, join_neighbour};
-use crate::node::core::quic::{endpoint_config, transport_config};
+use crate::node::core::quic::{Configs, endpoint_config};
 use crate::node::core::{Core, Monitors, OwnAddress, Port, Tasks, Transport, keep_up};
 use crate::node::event::Feed;
 use crate::node::gossip::Gossip;
 use crate::node::identity::{Contact, NodeId, is_name, random, random_name};
 use crate::node::peers::Peers;
 use crate::node::registry::Registry;
-
-/// The round trip that a dial assumes. It repeats its first packet after 0.6 and 1.8 seconds.
-const FIRST_ROUND_TRIP: Duration = Duration::from_millis(200);
 
 impl Builder {
     /// Starts the node. Its messages get their numbers from `engine`.
@@ -55,12 +51,8 @@ impl Builder {
         let (socket, listens_at) = self.bind(&seeds).map_err(invalid_address(listen))?;
         let (credentials, state_dir) = self.find_credentials(listens_at)?;
         let keys = Keys::new(credentials);
-        let (mut server, mut client) = keys.configs();
-        let mut transport = transport_config(self.limits, self.idle_timeout);
-        transport.initial_rtt(FIRST_ROUND_TRIP);
-        let transport = Arc::new(transport);
-        server.transport_config(transport.clone());
-        client.transport_config(transport);
+        let tls = keys.configs();
+        let configs = Configs::new(&tls, self.limits, self.idle_timeout);
 
         let others: Vec<_> = seeds.iter().flat_map(|seed| seed.fixed.clone()).collect();
         let address = OwnAddress::new(listens_at, &others);
@@ -79,9 +71,8 @@ impl Builder {
         let port = Arc::new(Port::new(socket, runtime.clone()));
         let config = endpoint_config(self.limits);
         let endpoint =
-            Endpoint::new_with_abstract_socket(config, Some(server), port.clone(), port.clone());
-        let mut endpoint = endpoint.map_err(invalid_address(listen))?;
-        endpoint.set_default_client_config(client);
+            Endpoint::new_with_abstract_socket(config, Some(tls.0), port.clone(), port.clone());
+        let endpoint = endpoint.map_err(invalid_address(listen))?;
 
         let short_name = NodeId::new(&name, 0).name;
         let members = self.new_membership(Contact { name: short_name, address: address.get() });
@@ -95,7 +86,7 @@ impl Builder {
             engine: engine.clone(),
             limits: self.limits,
             tasks: Tasks::new(runtime.clone()),
-            transport: Transport::new(endpoint, self.cluster.clone(), address.get()),
+            transport: Transport::new(endpoint, configs, self.cluster.clone(), address.get()),
             keys,
             port,
             address,

@@ -49,7 +49,8 @@ pub(in crate::node) async fn accept(core: Arc<Core>) {
 
 /// Learns who has opened a connection. The error is a refusal that the other side has been told, too.
 async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<(), Refusal> {
-    let Ok(connecting) = incoming.accept() else { return Ok(()) };
+    let config = core.transport.config_for(incoming.remote_address(), &core.peers);
+    let Ok(connecting) = incoming.accept_with(config.server.clone()) else { return Ok(()) };
     let connection = match timeout(HANDSHAKE, connecting).await {
         Ok(Ok(connection)) => connection,
         Ok(Err(error)) => return refusal_by_tls(&error).map_or(Ok(()), Err),

@@ -137,7 +137,7 @@ async fn try_dial(
     core.address.ready().await;
 
     let number = core.peers.next_dial();
-    let connecting = core.transport.connect(address);
+    let connecting = core.transport.connect(address, &core.peers);
     let mut connecting = connecting.map_err(|error| DialError::NoAnswer(error.to_string()))?;
     let no_answer = |_| DialError::NoAnswer("no answer".to_owned());
     drop(timeout(ANSWER, connecting.handshake_data()).await.map_err(no_answer)??);

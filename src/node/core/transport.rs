@@ -7,7 +7,9 @@ use quinn::{ConnectError, Connecting, Endpoint, Incoming};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::quic::{Config, Configs};
 use crate::node::identity::NodeId;
+use crate::node::peers::Peers;
 use crate::node::reason::Refusal;
 use crate::node::wire::{Close, Hello};
 
@@ -18,6 +20,7 @@ const LAST_PACKETS: Duration = Duration::from_millis(50);
 
 pub(crate) struct Transport {
     endpoint: Endpoint,
+    configs: Configs,
     cluster: String,
     address: SocketAddr,
     /// Has a receiver for each [`FirstDial`].
@@ -30,8 +33,13 @@ pub(in crate::node) struct FirstDial {
 }
 
 impl Transport {
-    pub(in crate::node) fn new(endpoint: Endpoint, cluster: String, address: SocketAddr) -> Self {
-        Self { endpoint, cluster, address, first_dials: watch::Sender::new(()) }
+    pub(in crate::node) fn new(
+        endpoint: Endpoint,
+        configs: Configs,
+        cluster: String,
+        address: SocketAddr,
+    ) -> Self {
+        Self { endpoint, configs, cluster, address, first_dials: watch::Sender::new(()) }
     }
 
     /// Returns the address at which the other nodes reach this one.
@@ -39,8 +47,18 @@ impl Transport {
         self.address
     }
 
-    pub(in crate::node) fn connect(&self, address: SocketAddr) -> Result<Connecting, ConnectError> {
-        self.endpoint.connect(address, SERVER_NAME)
+    /// Returns the settings for a new connection with this address.
+    pub(in crate::node) fn config_for(&self, address: SocketAddr, peers: &Peers) -> &Config {
+        self.configs.choose(address, peers.all().iter().filter_map(|peer| peer.connection()))
+    }
+
+    pub(in crate::node) fn connect(
+        &self,
+        address: SocketAddr,
+        peers: &Peers,
+    ) -> Result<Connecting, ConnectError> {
+        let config = self.config_for(address, peers).client.clone();
+        self.endpoint.connect_with(config, address, SERVER_NAME)
     }
 
     /// Waits until another node dials. None after the end.

@@ -9,7 +9,7 @@ use crate::Seq;
 use crate::base::varint;
 
 /// The buffer is at least so large, and grows to the second size while the streams fill it.
-const BUFFER_MIN: usize = 1 << 10;
+const BUFFER_MIN: usize = 256;
 const BUFFER_MAX: usize = 256 << 10;
 
 /// Turns a stream back into messages.

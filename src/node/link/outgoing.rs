@@ -14,7 +14,7 @@ use crate::base::varint;
 
 /// How much of the buffer is kept for the next messages.
 const BUFFER: usize = 128 << 10;
-/// How much of it is kept when all messages are acknowledged, and the space for how many chunks.
+/// An idle link keeps a buffer of up to this size, and the space for so many chunks.
 const IDLE_BUFFER: usize = 256;
 const IDLE_CHUNKS: usize = 4;
 
@@ -361,18 +361,21 @@ impl Outgoing {
         }
         self.acknowledged = messages;
         self.release(messages);
-        if self.is_settled() {
-            self.shrink();
-        }
         Ok(())
     }
 
-    /// Frees the memory that only a busy link needs.
+    /// Frees the memory that only a busy link needs. The link has no message.
+    ///
+    /// An allocation that shrinks stays in its place, and leaves a hole that is too small for the next burst.
     fn shrink(&mut self) {
-        self.buffer.shrink_to(IDLE_BUFFER);
+        if self.buffer.capacity() > IDLE_BUFFER {
+            self.buffer = Vec::new();
+        }
         self.packer = Packer::default();
-        self.kept.shrink_to(IDLE_CHUNKS);
-        self.to_write.shrink_to(IDLE_CHUNKS);
+        if self.kept.capacity() > IDLE_CHUNKS {
+            self.kept = VecDeque::new();
+            self.to_write = self.to_write.drain(..).collect();
+        }
     }
 
     /// Frees the bytes of so many messages, which the subscriber has received.
@@ -383,6 +386,9 @@ impl Outgoing {
             self.released += chunk.messages;
             self.kept_bytes -= chunk.bytes.len();
             self.kept.pop_front();
+        }
+        if self.kept.is_empty() && self.buffered == 0 {
+            self.shrink();
         }
     }
 

@@ -11,6 +11,8 @@ const PACKED_MAX: usize = BLOCK_BYTES / 8;
 pub(crate) struct Packer {
     /// The unused end of the newest block.
     free: BytesMut,
+    /// The size of that block. The first blocks are smaller, so that a single copy takes only its own size.
+    block_bytes: usize,
 }
 
 impl Packer {
@@ -19,10 +21,17 @@ impl Packer {
         if bytes.len() > PACKED_MAX {
             return Bytes::copy_from_slice(bytes);
         }
-        if bytes.len() > self.free.capacity() && !self.free.try_reclaim(BLOCK_BYTES) {
-            self.free = BytesMut::with_capacity(BLOCK_BYTES);
+        if bytes.len() > self.free.capacity() {
+            self.begin_block(bytes.len());
         }
         self.free.extend_from_slice(bytes);
         self.free.split().freeze()
+    }
+
+    fn begin_block(&mut self, bytes_min: usize) {
+        self.block_bytes = (8 * self.block_bytes).clamp(bytes_min, BLOCK_BYTES);
+        if !self.free.try_reclaim(self.block_bytes) {
+            self.free = BytesMut::with_capacity(self.block_bytes);
+        }
     }
 }

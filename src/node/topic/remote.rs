@@ -28,7 +28,7 @@ pub(super) struct Remote {
     /// None when it leaves the group.
     listener: Mutex<Option<Listener>>,
     /// To the task of the link.
-    commands: mpsc::UnboundedSender<Command>,
+    commands: mpsc::UnboundedSender<Box<Command>>,
     sent: AtomicU64,
     settled: AtomicU64,
 }
@@ -45,6 +45,9 @@ pub(super) enum Command {
     End(Ended),
 }
 
+/// Each command has a box, because even an empty channel has space for 32 values.
+pub(super) type Commands = mpsc::UnboundedReceiver<Box<Command>>;
+
 impl Remote {
     pub(super) fn new(
         peer: Arc<Peer>,
@@ -52,7 +55,7 @@ impl Remote {
         address: Address<()>,
         worker: Option<WorkerHandle>,
         listener: Listener,
-    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Command>) {
+    ) -> (Arc<Self>, Commands) {
         let (commands, receiver) = mpsc::unbounded_channel();
         let remote = Self {
             peer,
@@ -71,7 +74,7 @@ impl Remote {
 
     pub(super) fn tell(&self, command: Command) {
         // An error means that the link has ended.
-        drop(self.commands.send(command));
+        drop(self.commands.send(Box::new(command)));
     }
 
     /// Whether it gets what is sent now.

@@ -19,6 +19,16 @@ const OTHER_STREAMS: u32 = 64;
 /// The search for the largest datagram ends with a step of this size. On Ethernet it finds 1,446 bytes.
 const DATAGRAM_STEP: u16 = 64;
 
+/// How a connection finds its largest datagram.
+#[derive(Clone, Copy)]
+pub(super) enum Probing {
+    /// It halves the range of sizes. Up to the default limit, the seven probes of each side cost more than the
+    /// cryptography of the handshake.
+    Search,
+    /// It probes only the node's limit, and keeps the smallest size if that fails.
+    Confirm,
+}
+
 /// The limits of a node.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::node) struct Limits {
@@ -61,7 +71,7 @@ impl Limits {
 /// Returns the settings of a node with this `unhandled_max`, for a bare connection that is compared with it.
 pub fn quic_settings(unhandled_max: usize) -> (EndpointConfig, TransportConfig) {
     let limits = Limits { unhandled_bytes: unhandled_max, ..Limits::DEFAULT };
-    (endpoint_config(limits), transport_config(limits, Duration::from_secs(15)))
+    (endpoint_config(limits), transport_config(limits, Duration::from_secs(15), Probing::Search))
 }
 
 /// Returns the settings of the socket of a node.
@@ -72,10 +82,19 @@ pub(in crate::node) fn endpoint_config(limits: Limits) -> EndpointConfig {
 }
 
 /// Returns the settings of each connection of a node.
-pub(in crate::node) fn transport_config(limits: Limits, idle_timeout: Duration) -> TransportConfig {
+pub(super) fn transport_config(
+    limits: Limits,
+    idle_timeout: Duration,
+    probing: Probing,
+) -> TransportConfig {
+    let step = match probing {
+        Probing::Search => DATAGRAM_STEP,
+        // quinn probes the upper bound when half of the range is less than a step.
+        Probing::Confirm => DATAGRAM_STEP.max(limits.datagram_bytes - Limits::DATAGRAM_MIN),
+    };
     // A connection begins with the smallest datagrams. It uses a larger size only after a probe of it has arrived.
     let mut discovery = MtuDiscoveryConfig::default();
-    discovery.upper_bound(limits.datagram_bytes).minimum_change(DATAGRAM_STEP);
+    discovery.upper_bound(limits.datagram_bytes).minimum_change(step);
 
     let mut transport = TransportConfig::default();
     transport

@@ -112,12 +112,11 @@ impl<T: Message> Account<T> {
         };
         let tells_clock = wanted.is_some() && !open.outgoing.has_unwritten();
         let clock = tells_clock.then(|| open.topic.core.engine.clock());
-        let taking = input.lend(open.pusher());
         let taken = match clock {
-            None => taking.await,
+            None => input.lend(open.pusher()).await,
             Some(clock) => tokio::select! {
                 biased;
-                taken = taking => taken,
+                taken = input.lend(open.pusher()) => taken,
                 Ok(_) = clock.reached(Seq::new(told.get() + 1)) => Ok(true),
             },
         };
@@ -211,7 +210,7 @@ impl<T: Message> Account<T> {
 
 impl<T: Message> Source for Account<T> {
     fn read_bytes(&self) -> usize {
-        1 << 10
+        256
     }
 
     /// While a chunk is on its way, the next one gathers in the group, unless no subscriber may block the group.

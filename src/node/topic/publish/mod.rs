@@ -42,10 +42,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn::SendStream;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::remote::{Command, Remote};
+use super::remote::{Command, Commands, Remote};
 use super::state::{Halt, Source, TopicState};
 use crate::node::core::{BoxFuture, GOODBYE};
 use crate::node::link::Request;
@@ -59,7 +58,7 @@ const DETACHED_MAX: Duration = Duration::from_secs(10);
 /// What a link begins with, beside its account.
 pub(super) struct Beginning {
     pub(super) remote: Arc<Remote>,
-    pub(super) commands: mpsc::UnboundedReceiver<Command>,
+    pub(super) commands: Commands,
     pub(super) place: Place,
     pub(super) answer: Bytes,
 }
@@ -72,7 +71,7 @@ pub(super) struct Publishing {
     account: Box<dyn Source>,
     /// What the subscriber is told on each new stream.
     answer: Bytes,
-    commands: mpsc::UnboundedReceiver<Command>,
+    commands: Commands,
     /// The link ends for this reason when the subscriber has handled everything.
     stopping: Option<Ended>,
     /// The reason if the subscriber ends its half of the stream.
@@ -94,7 +93,7 @@ struct Streams {
 
 /// What happens next.
 enum Step {
-    Command(Option<Command>),
+    Command(Option<Box<Command>>),
     Over(Ended),
     Taken(Result<(), Halt>),
     /// So many bytes have arrived; none if the stream has broken.
@@ -120,7 +119,7 @@ impl Publishing {
         let (mut streams, mut requests) = (Streams::default(), vec![0; self.account.read_bytes()]);
         let reason = loop {
             let flow = match self.next_step(&mut streams, &mut requests, over.as_mut()).await {
-                Step::Command(Some(command)) => self.follow(command, &mut streams),
+                Step::Command(Some(command)) => self.follow(*command, &mut streams),
                 // The topic forgets the link only after its end.
                 Step::Command(None) => ControlFlow::Break(Ended::Left),
                 Step::Over(reason) | Step::Taken(Err(Halt::End(reason))) => {
@@ -172,11 +171,12 @@ impl Publishing {
         let watch_absence = || Box::pin(gone(self.topic.name.clone(), self.remote.clone())) as _;
         tokio::select! {
             biased;
+            // Only the steps below make more to write, so this one cannot starve them.
+            written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
             command = self.commands.recv() => Step::Command(command),
             read = read_some(recv.as_mut(), requests), if recv.is_some() => Step::Read(read),
             // After the last acknowledgements of a node that has gone.
             reason = over => Step::Over(reason),
-            written = write_some(send.as_mut(), writing), if is_writing => Step::Written(written),
             taken = async { self.account.take().await }, if can_take => Step::Taken(taken),
             () = async { absence.get_or_insert_with(watch_absence).await }, if recv.is_none() => {
                 Step::Over(Ended::Dropped)

@@ -146,6 +146,9 @@ impl Arrivals {
         self.incoming.shrink();
         self.packer = Packer::default();
         self.handover.outcomes.shrink();
+        if !self.to.subscription.is_worker() {
+            self.handover.renew_lane();
+        }
     }
 
     /// Hands the next run or gap to the subscriber. Waits while its lane is full, which blocks the publisher.

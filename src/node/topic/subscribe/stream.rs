@@ -17,7 +17,7 @@ use crate::node::wire::{LinkEnd, Reader, skip_to_end};
 
 /// How often the task looks how far the subscriber has come, while it goes on.
 const LOOK: Duration = Duration::from_millis(5);
-/// A link frees its buffers so long after a step. A busy one allocates them again, which costs little at this rate.
+/// A link frees its buffers so long after any event. A busy one allocates them again, which costs little at this rate.
 const SHRINK: Duration = Duration::from_millis(250);
 
 pub(super) struct Stream {
@@ -111,9 +111,6 @@ impl Stream {
                 }
                 step = step(&mut self.recv, link) => {
                     news = None;
-                    if std::mem::take(&mut is_shrunk) {
-                        shrink_timer.as_mut().reset((now() + SHRINK).into());
-                    }
                     match step {
                         Ok(()) if link.is_news_due() => link.take_news(),
                         Ok(()) => Vec::new(),
@@ -122,6 +119,9 @@ impl Stream {
                     }
                 }
             };
+            if std::mem::take(&mut is_shrunk) {
+                shrink_timer.as_mut().reset((now() + SHRINK).into());
+            }
             if is_wanted {
                 link.publish();
             }

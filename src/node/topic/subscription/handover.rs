@@ -83,6 +83,15 @@ impl Handover {
         Some(())
     }
 
+    /// Exchanges an empty lane for a new one, which allocates its slots only for its first message.
+    ///
+    /// Not for a worker, whose recalls name positions in the lane.
+    pub(in crate::node::topic) fn renew_lane(&mut self) {
+        if !self.has_run() && self.sink.unread() == 0 && !self.sink.is_closed() {
+            self.sink = self.sink.new_lane();
+        }
+    }
+
     /// Sends one run of jobs of this node, and places it.
     pub(in crate::node::topic) async fn place_copies(
         &mut self,
