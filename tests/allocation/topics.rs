@@ -144,6 +144,23 @@ async fn a_message_that_the_program_keeps_holds_one_small_block() {
     assert!((MESSAGE.len()..4200).contains(&held), "{held} bytes for each");
 }
 
+#[tokio::test]
+async fn a_retained_message_or_a_job_holds_no_block() {
+    let [node, _] = &two_nodes();
+    let topic = node.topic_options().retain(1).open::<Bytes>("relayed").unwrap();
+    let mut worker = topic.subscribe_options().pool("workers").open().unwrap();
+    let block = Bytes::from(vec![7; 4096]);
+    topic.broadcaster().send(block.slice(..MESSAGE.len())).unwrap();
+    let (_, job) = worker.recv_async().await.unwrap();
+
+    let began = Instant::now();
+    while !block.is_unique() {
+        assert!(began.elapsed() < Duration::from_secs(10), "the topic holds the block");
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(job, MESSAGE);
+}
+
 /// Counts both nodes, with the default capacity. The subscribers wait for more, and the senders have gone.
 #[tokio::test]
 async fn a_topic_takes_at_most_50_kib_also_after_a_burst() {

@@ -69,7 +69,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "SIZE", value_parser = size::<usize>)]
     unhandled_max: Option<usize>,
 
-    /// Most bytes of a UDP datagram, from 1200 [default: 6500]
+    /// Most bytes of a UDP datagram, from 1200 to 6500 [default: 6500]
     #[arg(long, value_name = "SIZE", value_parser = size_within(1200, 6500))]
     datagram_max: Option<u64>,
 

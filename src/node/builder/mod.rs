@@ -278,7 +278,8 @@ impl Builder {
     /// Sets how many bytes a UDP datagram may carry: 6,500 by default, and 1,200 to 6,500.
     ///
     /// Each connection finds out by probes what its network carries. Lower the limit for a tunnel that splits large
-    /// datagrams in spite of their flag. The lower limit of the two nodes counts.
+    /// datagrams in spite of their flag. No datagram exceeds the lower limit of the two nodes. Give all nodes with one
+    /// IP address [the same limit](crate::node#distance).
     pub fn datagram_max(mut self, bytes: u16) -> Self {
         self.limits.datagram_bytes = bytes.clamp(Limits::DATAGRAM_MIN, Limits::DATAGRAM_MAX);
         self

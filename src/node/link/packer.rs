@@ -4,8 +4,6 @@ use bytes::{Bytes, BytesMut};
 
 /// A copy that is kept keeps its whole block.
 const BLOCK_BYTES: usize = 4 << 10;
-/// A longer run gets memory of its own. So at most an eighth of a block stays unused.
-const PACKED_MAX: usize = BLOCK_BYTES / 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Packer {
@@ -16,9 +14,12 @@ pub(crate) struct Packer {
 }
 
 impl Packer {
+    /// A longer run gets memory of its own. So at most an eighth of a block stays unused.
+    pub(crate) const PACKED_MAX: usize = BLOCK_BYTES / 8;
+
     #[inline]
     pub(crate) fn copy(&mut self, bytes: &[u8]) -> Bytes {
-        if bytes.len() > PACKED_MAX {
+        if bytes.len() > Self::PACKED_MAX {
             return Bytes::copy_from_slice(bytes);
         }
         if bytes.len() > self.free.capacity() {

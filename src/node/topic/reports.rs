@@ -1,10 +1,13 @@
 //! The receivers of what is undelivered. A report never waits for them, so a destructor can make one.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::node::link::Packer;
 use crate::sync::drop_catching;
 use crate::{Address, Engine, Receiver, Sender, TrySendError};
 
@@ -17,6 +20,17 @@ const UNREAD_MAX: u64 = 1 << 20;
 #[inline]
 pub(super) fn try_clone<T: Clone>(value: &T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(|| value.clone())).ok()
+}
+
+/// Gives short `Bytes` memory of their own, for a store with a limit in bytes. They may hold a block of a [`Packer`].
+#[inline]
+pub(super) fn unpacked<T: 'static>(mut value: T) -> T {
+    if let Some(bytes) = (&mut value as &mut dyn Any).downcast_mut::<Bytes>()
+        && bytes.len() <= Packer::PACKED_MAX
+    {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    value
 }
 
 /// Drops a value of the program's type. A panic of its destructor ends no task.

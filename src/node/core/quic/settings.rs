@@ -25,7 +25,7 @@ pub(super) enum Probing {
     /// It halves the range of sizes. Up to the default limit, the seven probes of each side cost more than the
     /// cryptography of the handshake.
     Search,
-    /// It probes only the node's limit, and keeps the smallest size if that fails.
+    /// It probes the lower limit of the two nodes at once. It finds no size in the lower half of this node's range.
     Confirm,
 }
 
@@ -90,7 +90,9 @@ pub(super) fn transport_config(
     let step = match probing {
         Probing::Search => DATAGRAM_STEP,
         // quinn probes the upper bound when half of the range is less than a step.
-        Probing::Confirm => DATAGRAM_STEP.max(limits.datagram_bytes - Limits::DATAGRAM_MIN),
+        Probing::Confirm => {
+            DATAGRAM_STEP.max((limits.datagram_bytes - Limits::DATAGRAM_MIN) / 2 + 1)
+        }
     };
     // A connection begins with the smallest datagrams. It uses a larger size only after a probe of it has arrived.
     let mut discovery = MtuDiscoveryConfig::default();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::retained::Capacity;
 use crate::node::codec::{Message, size_of_message};
-use crate::node::topic::reports::try_clone;
+use crate::node::topic::reports::{try_clone, unpacked};
 use crate::{Receiver, RecvError, Seq, TryRecvError};
 
 /// How many messages one call lends.
@@ -99,7 +99,7 @@ impl<T: Message> Input<T> {
             && self.added_bytes_max.is_none_or(|max| self.added_bytes < max)
         {
             let keep: Visit<'_, T> = &mut |seq, message: &T| {
-                self.replay.push_back((seq, Arc::new(message.clone())));
+                self.replay.push_back((seq, Arc::new(unpacked(message.clone()))));
                 if self.added_bytes_max.is_some() {
                     let size = size_of_message(message);
                     self.added_sizes.push_back(size);

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use crate::engine::{MemberOptions, Selectable};
 use crate::node::codec::{Message, size_of_message};
-use crate::node::topic::reports::discard;
+use crate::node::topic::reports::{discard, unpacked};
 use crate::{Group, Receiver, RecvError, Seq};
 
 pub(in crate::node::topic) struct Retained<T: Message>(Mutex<Log<T>>);
@@ -136,7 +136,7 @@ impl<T: Message> Log<T> {
         if self.messages.len() == self.messages_max {
             self.drop_oldest();
         }
-        self.messages.push_back((seq, Arc::new(message)));
+        self.messages.push_back((seq, Arc::new(unpacked(message))));
         while self.bytes_max.is_some_and(|max| self.bytes > max) {
             self.drop_oldest();
         }

@@ -10,7 +10,7 @@ use crate::node::identity::NodeId;
 use crate::node::topic::feed::{Input, Replay, Visit};
 use crate::node::topic::loss::Undeliverable;
 use crate::node::topic::pool::{AnyMessage, Job};
-use crate::node::topic::reports::{Reporter, try_clone};
+use crate::node::topic::reports::{Reporter, try_clone, unpacked};
 use crate::node::topic::state::{AnyMessages, JobReader, Messages, NewAccount, Source, TopicState};
 use crate::{Address, Progress, Receiver, RecvError, Seq, TryRecvError};
 
@@ -123,7 +123,7 @@ fn add_job<T: Message>(
     message: &T,
     key: Option<u64>,
 ) {
-    match try_clone(message) {
+    match try_clone(message).map(unpacked) {
         Some(copy) => jobs.push(Job::new(AnyMessage::new(copy), Some(seq), key)),
         None => topic.report::<T>(vec![(None, None)], &topic.core.id, &Undeliverable::Skipped),
     }

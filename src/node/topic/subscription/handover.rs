@@ -87,7 +87,9 @@ impl Handover {
     ///
     /// Not for a worker, whose recalls name positions in the lane.
     pub(in crate::node::topic) fn renew_lane(&mut self) {
-        if !self.has_run() && self.sink.unread() == 0 && !self.sink.is_closed() {
+        let is_empty = !self.has_run() && self.sink.unread() == 0;
+        // The receiver frees the old lane, and one that spins must not call the allocator.
+        if is_empty && !self.sink.is_closed() && !self.sink.serves_spinning() {
             self.sink = self.sink.new_lane();
         }
     }

@@ -63,6 +63,9 @@ pub(in crate::node::topic) trait Sink: Send + Sync {
 
     fn has_lost_receiver(&self) -> bool;
 
+    /// Whether a thread that spins may read the lane, as in a merge.
+    fn serves_spinning(&self) -> bool;
+
     fn source(&self) -> Source;
 }
 
@@ -145,6 +148,10 @@ impl<T: Message, U: Wrap<T>> Sink for TypedSink<T, U> {
 
     fn has_lost_receiver(&self) -> bool {
         self.is_closed() && self.0.address().has_left()
+    }
+
+    fn serves_spinning(&self) -> bool {
+        self.0.address().endpoint.inbox.serves_spinning()
     }
 
     fn source(&self) -> Source {
