@@ -20,6 +20,8 @@
 fn main() {}
 
 #[cfg(loom)]
+mod accounts;
+#[cfg(loom)]
 mod barriers;
 #[cfg(loom)]
 mod clock;
@@ -132,6 +134,7 @@ fn main() -> std::process::ExitCode {
         merge::MODELS,
         follower::MODELS,
         shutdown::MODELS,
+        accounts::MODELS,
         steps::MODELS,
         supervise::MODELS,
     ]

@@ -30,7 +30,7 @@ models! {
     a_late_number_opens_a_shared_lane, 2, 1000;
 }
 
-const LONG: Duration = Duration::from_secs(1_000_000);
+pub(crate) const LONG: Duration = Duration::from_secs(1_000_000);
 
 /// A value whose drop is counted.
 struct Counted(Arc<AtomicUsize>);
@@ -104,11 +104,12 @@ fn a_close_with_time_leaves_nothing() {
     drop(tx);
 }
 
-/// A sender sees that a close has begun, and goes on only when its message is received and the engine is closed.
+/// A send overlaps the beginning of a close, and goes on only when its message is received and the engine is closed.
 ///
 /// The hook keeps the sender in its call. Its flags are not loom's, so they order nothing.
 fn a_received_message_does_not_come_back() {
-    let [holds_next, is_closed] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+    must_reach(&["received"]);
+    let [holds_next, is_closed, is_refused] = [(); 3].map(|()| Arc::new(AtomicBool::new(false)));
     let (holds, may_go_on) = (holds_next.clone(), is_closed.clone());
     let hook = move || {
         let is_held = holds.swap(false, Ordering::Relaxed);
@@ -122,25 +123,30 @@ fn a_received_message_does_not_come_back() {
     early.send(0).unwrap();
     engine.run_until_idle();
 
+    let refuses = is_refused.clone();
     let author = thread::spawn(move || {
         holds_next.store(true, Ordering::Relaxed);
-        (tx.send(1).is_ok(), tx)
+        let is_sent = tx.send(1).is_ok();
+        holds_next.store(false, Ordering::Relaxed);
+        refuses.store(!is_sent, Ordering::Relaxed);
+        (is_sent, tx)
     });
     let driver = engine.clone();
     let receiver = thread::spawn(move || {
-        while rx.try_recv().is_err() {
+        let mut is_received = false;
+        while !is_received && !is_refused.load(Ordering::Relaxed) {
             driver.pass();
             thread::yield_now();
+            is_received = rx.try_recv().is_ok();
         }
         slow.try_recv().unwrap();
-        // This wakes the thread that closes.
-        drop(slow);
-        (driver, rx)
+        (is_received, driver, rx, slow)
     });
     assert!(engine.close(LONG).is_clean());
     is_closed.store(true, Ordering::Relaxed);
-    assert!(author.join().unwrap().0);
-    receiver.join().unwrap();
+    let is_received = receiver.join().unwrap().0;
+    assert_eq!(author.join().unwrap().0, is_received);
+    reach(if is_received { "received" } else { "refused" });
 }
 
 fn a_send_beside_a_close_and_a_leaving_receiver() {
@@ -250,7 +256,7 @@ fn a_blocked_sender_wakes_for_a_close_before_the_drain() {
 }
 
 /// With passes by hand, so that only the barriers order the two.
-fn by_hand() -> Engine {
+pub(crate) fn by_hand() -> Engine {
     Engine::builder().capacity(2).inbox(2).drive(Drive::manual(|| {})).build().unwrap()
 }
 

@@ -100,16 +100,6 @@ const ORDERS_CLAIMS: &str =
 const HIDDEN: &[(&str, &str, &str)] = &[
     // A light barrier is a fence here.
     ("latest.cut=Relaxed", "pins.look.light=none", "a_pending_state_hides_no_other"),
-    (
-        "wait.nap.fence=AcqRel",
-        "close.receiver.light=none",
-        "a_task_wakes_for_the_first_message_of_a_second_lane",
-    ),
-    (
-        "wait.nap.fence=none",
-        "close.receiver.light=none",
-        "a_task_wakes_for_the_first_message_of_a_second_lane",
-    ),
     ("skip.reader.fence=AcqRel", "tap.begin.light=none", SKIPS_SAFELY),
     ("skip.reader.fence=none", "tap.begin.light=none", SKIPS_SAFELY),
     ("lane.head.fence=AcqRel", "lane.head.light=none", SENDER_WAKES),

@@ -20,6 +20,11 @@ impl Count {
         self.0.fetch_add(more, Relaxed).wrapping_add(more)
     }
 
+    pub(crate) fn decrement(&self) {
+        // Relaxed: see the type.
+        self.0.fetch_sub(1, Relaxed);
+    }
+
     /// Adds 1, and returns the count. The caller is its only writer, so this takes no locked instruction.
     #[inline]
     pub(crate) fn increment_alone(&self) -> u64 {

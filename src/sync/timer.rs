@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
-use std::thread;
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 // The thread sanitizer does not see the standard library's lock when a thread waits for it.
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{wake_task, without_signals};
 use crate::base::Deadlines;
@@ -29,8 +29,6 @@ pub(crate) struct TimerThread {
 
 struct Queue {
     state: Mutex<State>,
-    /// A deadline is earlier than the end of the thread's wait, or the queue is closed.
-    has_changed: Condvar,
 }
 
 struct State {
@@ -39,7 +37,8 @@ struct State {
     wakers: BTreeMap<u64, Waker>,
     /// When the thread looks again. A timer that is set and cleared before then does not wake it.
     looks_at: Option<Instant>,
-    has_thread: bool,
+    /// The thread parks, and uses no condition variable: after a fork, its entry would stay in parking_lot's table.
+    thread: Option<Thread>,
     is_closed: bool,
 }
 
@@ -49,10 +48,10 @@ impl TimerThread {
             deadlines: Deadlines::new(),
             wakers: BTreeMap::new(),
             looks_at: None,
-            has_thread: false,
+            thread: None,
             is_closed: false,
         });
-        Self { name, queue: Arc::new(Queue { state, has_changed: Condvar::new() }) }
+        Self { name, queue: Arc::new(Queue { state }) }
     }
 
     /// Sets or replaces the timer with this key. Returns false if the system refuses a thread; the next call tries
@@ -61,17 +60,18 @@ impl TimerThread {
     pub(crate) fn set(&self, key: u64, at: Instant, waker: Waker) -> bool {
         let mut state = self.queue.state.lock();
         if state.looks_at.is_some_and(|looks_at| at < looks_at) {
-            self.queue.has_changed.notify_one();
+            state.wake_thread();
         }
         state.deadlines.set(key, at);
         let _previous = state.wakers.insert(key, waker);
 
-        if !state.has_thread {
+        if state.thread.is_none() {
             let queue = self.queue.clone();
             let builder = thread::Builder::new().name(self.name.to_owned());
-            state.has_thread = without_signals(|| builder.spawn(move || queue.run())).is_ok();
+            let spawned = without_signals(|| builder.spawn(move || queue.run()));
+            state.thread = spawned.ok().map(|handle| handle.thread().clone());
         }
-        let has_thread = state.has_thread;
+        let has_thread = state.thread.is_some();
         drop(state);
         has_thread
     }
@@ -87,8 +87,17 @@ impl TimerThread {
 
 impl Drop for TimerThread {
     fn drop(&mut self) {
-        self.queue.state.lock().is_closed = true;
-        self.queue.has_changed.notify_one();
+        let mut state = self.queue.state.lock();
+        state.is_closed = true;
+        state.wake_thread();
+    }
+}
+
+impl State {
+    fn wake_thread(&self) {
+        if let Some(thread) = &self.thread {
+            thread.unpark();
+        }
     }
 }
 
@@ -115,9 +124,9 @@ impl Queue {
                 break;
             }
             state.looks_at = Some(until);
-            self.has_changed.wait_until(&mut state, until);
+            MutexGuard::unlocked(&mut state, || thread::park_timeout(until - now));
         }
-        state.has_thread = false;
+        state.thread = None;
         None
     }
 }

@@ -334,17 +334,17 @@ fn a_send_races_with_its_receivers_drop() {
     });
 }
 
-/// Goal: a leaving receiver also drops what is sent while it drops its unread messages: at once, not with the lane.
+/// Goal: a leaving receiver refuses what is sent while it drops its unread messages.
 /// Method: a value that sends when it is dropped; its sender stays.
 #[test]
-fn a_leaving_receiver_drops_what_is_sent_while_it_drops() {
+fn a_leaving_receiver_refuses_what_is_sent_while_it_drops() {
     let (drops, sender) = (Drops::default(), Arc::new(Mutex::new(None::<Sender<OnDrop>>)));
     let (mut tx, rx) = Engine::new().channel();
     let (later, value) = (sender.clone(), drops.value());
     let sends = OnDrop::new(move || {
         let mut sender = later.lock();
-        // The receiver is gone, but still drops: it drops this value, too.
-        assert!(sender.as_mut().unwrap().send(OnDrop::new(move || drop(value))).is_ok());
+        // The receiver has counted what it drops. A close would miss this value.
+        assert!(sender.as_mut().unwrap().send(OnDrop::new(move || drop(value))).is_err());
     });
     tx.send(sends).unwrap();
     *sender.lock() = Some(tx);

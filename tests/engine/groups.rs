@@ -8,6 +8,7 @@
 mod ending;
 mod fullness;
 mod joining;
+mod leaving;
 mod lending;
 mod losses;
 mod model;

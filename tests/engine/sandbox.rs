@@ -1,14 +1,15 @@
-//! A sandbox that refuses `membarrier` after the first engine was made: the engine goes on with fences.
+//! What changes a whole process after its first engine was made: a sandbox that refuses `membarrier`, and a fork.
 //!
-//! A process cannot remove such a filter. So each test starts this program again, to run itself alone in there.
+//! Other tests must not be affected. So each test starts this program again, to run itself alone in there.
 
-#![expect(unsafe_code, reason = "no safe crate puts up a filter")]
+#![expect(unsafe_code, reason = "no safe crate puts up a filter, or forks")]
 
 use std::env;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use crate::support::executors::{block_on, only_own};
 use crate::support::to_the_end;
 use mainspring::{Engine, RecvTimeoutError, parts};
 
@@ -93,5 +94,37 @@ fn receivers_leave_when_a_sandbox_refuses_membarrier() {
         drop(rx);
         assert_eq!(parts::barrier_form(), "fence");
         assert_eq!(tx.send(2).unwrap_err().value, 2);
+    });
+}
+
+/// The limit of the first close starts the timer thread, which the child does not inherit.
+#[test]
+fn the_limit_of_a_close_holds_after_a_fork() {
+    // The thread sanitizer allows no new thread after such a fork.
+    if only_own() {
+        return;
+    }
+    in_own_process("sandbox::the_limit_of_a_close_holds_after_a_fork", || {
+        let times_out = || {
+            let engine = Engine::new();
+            let (mut tx, _rx) = engine.channel();
+            tx.send(1).is_ok()
+                && !block_on(engine.close_async(Duration::from_millis(50))).is_clean()
+        };
+        assert!(times_out());
+
+        // SAFETY: the child uses nothing that the other threads can have locked, and ends by `_exit`.
+        let child = unsafe { libc::fork() };
+        if child == 0 {
+            // SAFETY: takes a number only. The signal ends a child that hangs.
+            unsafe { libc::alarm(20) };
+            let code = i32::from(!times_out());
+            // SAFETY: takes a number only.
+            unsafe { libc::_exit(code) };
+        }
+        let mut status = -1;
+        // SAFETY: `status` lives until the call returns.
+        assert_eq!(unsafe { libc::waitpid(child, &mut status, 0) }, child);
+        assert_eq!(status, 0);
     });
 }

@@ -1,12 +1,15 @@
 //! `Engine::close`: it refuses new messages, delivers the sent ones, closes everything, and reports.
 
+mod accounts;
 mod again;
 mod blocked;
+mod handled;
 mod jobs;
 mod pipelines;
 mod quiet;
 mod storm;
 mod tasks;
+mod wake_ups;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

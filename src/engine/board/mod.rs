@@ -49,13 +49,14 @@ pub(crate) use report::{Alive, AnyReceiver, LaneReport, Registry};
 pub use report::{HeldUp, LaneStats, ReceiverStats};
 pub(crate) use reservations::{Epoch, settle_all};
 pub use seq_times::SeqTimes;
-pub(crate) use topology::{Change, Join, Membership, Sent, Topology, TopologyGuard};
+pub(crate) use topology::{Change, Join, Leave, Membership, Sent, Topology, TopologyGuard};
 
 use std::num::NonZeroU64;
 
 use crossbeam_utils::CachePadded;
 
 use crate::engine::clock::{ClockCell, ClockRecord, Seq, Withdrawal};
+use crate::engine::lane::ClosingFlag;
 use crate::engine::wait::{CombiningGuard, CombiningLock, ReadySet, SeqWaiters, Stack};
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Count, Ordering::Relaxed, prefetch};
@@ -104,8 +105,8 @@ pub(crate) struct Global {
     /// Sequence numbers for which slots keep old versions.
     pub(crate) read_points: ReadPoints,
     pub(crate) spare_reservations: CachePadded<Spares>,
-    /// No source can join any more.
-    is_closing: AtomicBool,
+    /// No source can join or send any more.
+    pub(crate) closing: ClosingFlag,
 }
 
 /// What has happened at least once. Each flag is written once, and receivers with dependencies read it for each
@@ -227,7 +228,7 @@ impl Global {
             watch: CachePadded::default(),
             read_points: ReadPoints::default(),
             spare_reservations: CachePadded::default(),
-            is_closing: AtomicBool::new(false),
+            closing: ClosingFlag::default(),
         }
     }
 
@@ -254,15 +255,13 @@ impl Global {
         decision
     }
 
-    /// Refuses sources that join from now on. The caller holds the list of changes of each shard, or locks each next.
+    /// Refuses new sources and messages. The caller holds the list of changes of each shard, or locks each next.
     pub(crate) fn start_closing(&self) {
-        // Relaxed: see `is_closing`.
-        self.is_closing.store(true, Relaxed);
+        self.closing.set();
     }
 
     /// Whether the engine is closing or closed.
     pub(crate) fn is_closing(&self) -> bool {
-        // Relaxed: a caller that relies on the answer has locked its shard's list of changes before.
-        self.is_closing.load(Relaxed)
+        self.closing.is_set()
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! `stats/mod.rs` collects the reports into one [`Stats`](crate::Stats).
 
+use std::any::Any;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -154,14 +155,7 @@ impl ReceiverStats {
 }
 
 /// A receiver of messages of any type, for reports.
-pub(crate) trait AnyReceiver: Send + Sync {
-    /// Whether the receiver has gone, or has received everything that was sent to it. With a `Progress`, it also has to
-    /// have handled everything.
-    fn is_drained(&self) -> bool;
-
-    /// Returns the receiver's id if the program holds a `Progress` of it, and it has not handled all its messages.
-    fn unfinished_id(&self) -> Option<u64>;
-
+pub(crate) trait AnyReceiver: Any + Send + Sync {
     /// Whether a lane to the receiver has a message that no pass has handed out. True if the receiver has gone.
     fn has_unassigned(&self) -> bool;
 

@@ -26,8 +26,8 @@ pub(crate) enum Change {
     AddBroadcaster { lane: Arc<LaneState>, after: Option<Arc<LaneState>>, members: Vec<Membership> },
     /// A receiver joins a group.
     AddMembers { join: Join },
-    /// Receivers are removed from lanes.
-    RemoveMembers { memberships: Vec<Membership> },
+    /// A member leaves a group, or is removed.
+    RemoveMembers { leave: Leave },
     /// A forwarder joins.
     AddForwarder { explicit_seqs: Arc<ExplicitSeqs>, inbox: Arc<Inbox>, key: u32 },
     /// A forwarder to a group joins, with its members.
@@ -68,6 +68,17 @@ pub(crate) struct Join {
     pub(crate) memberships: Vec<Membership>,
     /// The broadcasts that the receiver must not get, and that may have no sequence numbers yet.
     pub(crate) sent: Vec<Sent>,
+}
+
+/// How a membership ends.
+pub(crate) struct Leave {
+    pub(crate) inbox: Arc<Inbox>,
+    /// One for each lane of the group.
+    pub(crate) memberships: Vec<Membership>,
+    /// The broadcasts that the receiver still gets, and that may have no sequence numbers yet.
+    pub(crate) sent: Vec<Sent>,
+    /// For a stage that closes: the pass calls this with the clock, when these broadcasts have their numbers.
+    pub(crate) stop_stage: Option<Box<dyn FnOnce(u64) + Send + Sync>>,
 }
 
 /// What a broadcaster, or an outbox, had sent at one moment.

@@ -156,6 +156,7 @@ pub(super) fn add_member(
     // The lane may be retired.
     let found = source_of(membership).map(|(id, target)| (id, sources.broadcast_mut(id, target)));
     let Some((id, Some(broadcast))) = found else {
+        membership.cursor.end_at(0);
         membership.inbox.sources.withdraw();
         return destinations.close_if_abandoned(&membership.inbox);
     };

@@ -1,5 +1,5 @@
-//! A receiver that joins a group gets none of the broadcasts that were sent before, although these may have no
-//! sequence numbers yet.
+//! A membership begins and ends by the sends. A receiver that joins a group gets none of the broadcasts that were sent
+//! before, and one that leaves gets all of them, although these may have no sequence numbers yet.
 //!
 //! ```text
 //!   joining thread    reads the tails of the group's lanes, and submits them with its change
@@ -12,16 +12,23 @@
 //!
 //! A message that was sent after the join lies beyond its lane's tail, so the member gets it. The marks come in
 //! between, since a mark that was submitted before one of the older messages has to get a lower number.
+//!
+//! A leave carries the tails in the same way, and its member ends where a new one would begin. A pass finishes its
+//! joins and leaves in the order in which they were submitted.
 
 use super::Dispatcher;
 use super::broadcast;
 use super::source::{Broadcast, SourceKind};
-use crate::engine::board::{Join, Sent};
+use crate::engine::board::{Join, Leave, Membership, Sent};
 use crate::engine::lane::{Inbox, LaneState};
 use crate::sync::Arc;
 
-/// A join whose member has not begun, and the inbox if the receiver is new.
-pub(super) type OpenJoin = (Join, Option<Arc<Inbox>>);
+/// A change of a group's members that waits until the messages before it have their numbers.
+pub(super) enum OpenChange {
+    /// Has the inbox if the receiver is new.
+    Join(Join, Option<Arc<Inbox>>),
+    Leave(Leave),
+}
 
 impl Dispatcher {
     /// Applies the change by which a receiver joins. It begins at once if no message has to get its number first.
@@ -30,13 +37,25 @@ impl Dispatcher {
             broadcast::add_member(membership, &mut self.sources, &mut self.destinations);
         }
         if join.sent.is_empty() && self.joins.is_empty() {
-            self.finish_join((join, new_inbox));
+            self.finish_join(&join, new_inbox);
         } else {
-            self.joins.push((join, new_inbox));
+            self.joins.push(OpenChange::Join(join, new_inbox));
         }
     }
 
-    /// Assigns numbers to the marks, and has the new members begin.
+    /// Applies the change by which a member leaves. It ends at once if no message has to get its number first.
+    pub(super) fn add_leave(&mut self, mut leave: Leave) {
+        if leave.sent.is_empty() {
+            return self.finish_leave(leave);
+        }
+
+        // The next change can end a lane that has had no message, and would not tell a former member.
+        let unused = leave.memberships.extract_if(.., |it| it.lane.published().0 == 0);
+        unused.for_each(|membership| self.remove_member(&membership));
+        self.joins.push(OpenChange::Leave(leave));
+    }
+
+    /// Assigns numbers to the marks, and then has members begin and end.
     #[inline]
     pub(super) fn assign_marks_and_joins(&mut self) {
         // A mark can have further changes applied. Then the marks that came before those have to be taken, too.
@@ -48,19 +67,47 @@ impl Dispatcher {
             }
         }
         if !self.joins.is_empty() {
-            std::mem::take(&mut self.joins).into_iter().for_each(|join| self.finish_join(join));
+            self.finish_open_changes();
         }
     }
 
     #[cold]
-    fn finish_join(&mut self, (Join { memberships, sent }, new_inbox): OpenJoin) {
-        for Sent { origin, tail } in &sent {
-            self.assign_sent(origin.state(), *tail);
+    fn finish_open_changes(&mut self) {
+        for change in std::mem::take(&mut self.joins) {
+            match change {
+                OpenChange::Join(join, new_inbox) => self.finish_join(&join, new_inbox),
+                OpenChange::Leave(leave) => self.finish_leave(leave),
+            }
         }
+    }
+
+    fn finish_join(&mut self, Join { memberships, sent }: &Join, new_inbox: Option<Arc<Inbox>>) {
+        self.assign_all_sent(sent);
         new_inbox.inspect(|inbox| inbox.set_joined_at(self.sequencer.now()));
-        for membership in &memberships {
+        for membership in memberships {
             broadcast::begin_member(membership, &mut self.sources);
         }
+    }
+
+    fn finish_leave(&mut self, Leave { inbox, memberships, sent, stop_stage }: Leave) {
+        self.assign_all_sent(&sent);
+        if let Some(stop_stage) = stop_stage {
+            stop_stage(self.sequencer.now());
+            // No run wakes the member of a group without lanes.
+            if let Some(id) = inbox.destination_id() {
+                self.destinations.wake_receiver(id);
+            }
+        }
+        memberships.iter().for_each(|membership| self.remove_member(membership));
+    }
+
+    fn remove_member(&mut self, membership: &Membership) {
+        let Self { sequencer, sources, destinations, .. } = self;
+        broadcast::remove_member(membership, sequencer, sources, destinations);
+    }
+
+    fn assign_all_sent(&mut self, sent: &[Sent]) {
+        sent.iter().for_each(|Sent { origin, tail }| self.assign_sent(origin.state(), *tail));
     }
 
     /// Assigns numbers to the messages of a source before `tail`, unless the source has been released.

@@ -116,6 +116,10 @@ impl Dispatcher {
     }
 
     fn add_gate(&mut self, mark: Arc<Mark>, writers: &[Origin]) {
+        // A gate over no source opens when the joins and leaves before it are finished.
+        if writers.is_empty() {
+            self.apply_listed_changes();
+        }
         self.apply_changes_until(|| writers.iter().all(|writer| writer.state().is_known()));
         self.sources.add_gate(mark, writers);
     }
@@ -166,11 +170,7 @@ impl Dispatcher {
         }
         super::source::reach_suspended_writers();
         // A writer that waits for a free slot at a target has announced the target before.
-        let listed = self.board.topology.generation();
-        while self.changes.generation() < listed {
-            self.apply_changes();
-            self.sources.request_pass();
-        }
+        self.apply_listed_changes();
         for id in writers().filter_map(LaneState::id) {
             self.revoke_writer(id as usize);
         }
@@ -204,6 +204,15 @@ impl Dispatcher {
         // The next pass assigns the remaining numbers.
         self.sources.reactivate(id);
         self.sources.request_pass();
+    }
+
+    /// Applies all changes that are listed now, beyond the limit of a pass.
+    fn apply_listed_changes(&mut self) {
+        let listed = self.board.topology.generation();
+        while self.changes.generation() < listed {
+            self.apply_changes();
+            self.sources.request_pass();
+        }
     }
 
     /// Applies the changes that were listed after this pass read the topology, until `is_known`. The next pass polls

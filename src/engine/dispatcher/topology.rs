@@ -61,7 +61,7 @@ impl Shutdown {
                 self.close_members(&join.memberships);
             }
             Change::AddMembers { join } => self.close_members(&join.memberships),
-            Change::RemoveMembers { memberships } => self.close_members(memberships),
+            Change::RemoveMembers { leave } => self.close_members(&leave.memberships),
             Change::AddGroupForwarder { explicit_seqs, members } => {
                 self.close_lane(explicit_seqs.state());
                 self.close_members(members);
@@ -143,6 +143,12 @@ impl Dispatcher {
         self.board.topology.generation() == self.changes.generation
     }
 
+    /// Returns how many changes of the topology were applied, as of the last list that was finished.
+    #[inline]
+    pub(crate) fn generation(&self) -> u64 {
+        self.changes.generation
+    }
+
     /// Applies the changes that were listed, up to the limit of a pass.
     pub(super) fn apply_changes(&mut self) {
         let changes = &mut self.changes;
@@ -184,12 +190,7 @@ impl Dispatcher {
                 self.add_members(&members);
             }
             Change::AddMembers { join } => self.add_join(join, None),
-            Change::RemoveMembers { memberships } => {
-                let Self { sequencer, sources, destinations, .. } = self;
-                for membership in &memberships {
-                    broadcast::remove_member(membership, sequencer, sources, destinations);
-                }
-            }
+            Change::RemoveMembers { leave } => self.add_leave(leave),
             Change::AddForwarder { explicit_seqs, inbox, key } => {
                 match self.destinations.connect(&inbox, key) {
                     Some(route) => self.add_forwarder(explicit_seqs, Recipients::One(route)),

@@ -28,12 +28,15 @@ impl Shard {
     ///
     /// While `is_drained` and `report` run, no sender publishes a message that counts as sent. No receiver has learned
     /// of the end yet, and leaves because of it. The two must not wait for a shard, since all are locked.
+    ///
+    /// With `has_stopped_senders`, the caller has had each shard apply the last join of a source.
     pub(crate) fn try_close<D, R>(
         &self,
+        has_stopped_senders: bool,
         is_drained: impl Fn() -> Option<D>,
         report: impl Fn(D) -> R,
     ) -> CloseAttempt<R> {
-        let added = self.engine.shards.added();
+        let added = (!has_stopped_senders).then(|| self.engine.shards.added());
         let shards = self.shards();
         let Some(mut all) = self.lock_all(&shards) else { return CloseAttempt::AlreadyClosed };
         let decide = || self.decide_close(&mut all, added, is_drained).map(report);
@@ -55,10 +58,12 @@ impl Shard {
     }
 
     /// Suspends all senders, and asks `is_drained`. If that returns something, no event gets a number any more.
+    ///
+    /// If sources can still join, `added` says how many shards were ever made.
     fn decide_close<D>(
         &self,
         all: &mut [Locked<'_>],
-        added: u64,
+        added: Option<u64>,
         is_drained: impl Fn() -> Option<D>,
     ) -> Option<D> {
         all.iter_mut().for_each(|locked| locked.dispatcher.seal_posts());
@@ -68,7 +73,8 @@ impl Shard {
         // sees that its lane is suspended.
         heavy!("close.decide.heavy");
         // A source that has joined since the last pass may have sent something.
-        let drained = is_drained().filter(|_| self.start_closing_if_current(all, added));
+        let knows_all = || added.is_none_or(|added| self.start_closing_if_current(all, added));
+        let drained = is_drained().filter(|_| knows_all());
         lanes().for_each(if drained.is_some() { LaneState::set_closed } else { LaneState::resume });
         let drained = drained?;
         // Their senders cannot post, so a first message has to come back. No receiver may leave with it before.
@@ -86,16 +92,15 @@ impl Shard {
     /// Refuses sources that join from now on, unless there is a new shard or a change to apply. Returns whether sources
     /// are refused.
     fn start_closing_if_current(&self, all: &[Locked<'_>], added: u64) -> bool {
-        self.global.is_closing()
-            || self.engine.shards.if_unchanged(added, || {
-                let _lists: Vec<_> =
-                    all.iter().map(|locked| locked.shard.board.topology.lock()).collect();
-                let is_current = all.iter().all(|locked| locked.dispatcher.is_current());
-                if is_current {
-                    self.global.start_closing();
-                }
-                is_current
-            })
+        self.engine.shards.if_unchanged(added, || {
+            let _lists: Vec<_> =
+                all.iter().map(|locked| locked.shard.board.topology.lock()).collect();
+            let is_current = all.iter().all(|locked| locked.dispatcher.is_current());
+            if is_current {
+                self.global.start_closing();
+            }
+            is_current
+        })
     }
 
     /// Locks these shards, or their successors. Waits for passes that are running. None if the engine has ended.

@@ -19,15 +19,9 @@
 
 use super::mode::Drive;
 use super::{Caller, Condition, Shard, WaitFor};
-use crate::engine::board::{Mark, MarkKind, Sent};
 use crate::engine::wait::Parker;
 use crate::sync::atomic::AtomicBool;
 use crate::sync::{Arc, Mutex, Ordering::Relaxed, back_off, pause};
-
-/// A change of the topology can postpone a lane to the next pass, which goes on with it whatever changes meanwhile. A
-/// broadcaster can wait one more pass for the sender that it was before. So a lane that is still behind after so many
-/// requests for a pass belongs to an engine that only its program drives.
-pub(crate) const PASSES_MAX: usize = 8;
 
 /// The callers that wait for a pass.
 #[derive(Default)]
@@ -121,7 +115,7 @@ impl Shard {
     /// something that a pass can find. Then the call may wait, until a pass has begun and ended.
     pub(crate) fn pass_for_try(&self, is_needed: impl FnOnce() -> bool) {
         match &self.engine.drive {
-            Drive::Manual(hook) => return hook.0(),
+            Drive::Manual(hook) => return self.call_hook(hook),
             Drive::Callers => {
                 if let Some(held) = self.try_lock() {
                     self.run_passes_and_callbacks(held);
@@ -135,41 +129,18 @@ impl Shard {
         }
     }
 
-    /// Runs passes as a `try_` method does, until `is_done`, but no more than [`PASSES_MAX`].
+    /// Runs passes as a `try_` method does, until `is_done`, or until no further pass is due.
+    ///
+    /// Asks only once if the program runs the passes, or if they wait for forwarders.
     pub(crate) fn pass_until(&self, is_done: impl Fn() -> bool) {
-        for _ in 0..PASSES_MAX {
+        let may_help = || !(self.is_manual() || self.is_follower() || self.is_poisoned());
+        loop {
             self.pass_for_try(|| true);
-            if is_done() {
-                break;
+            let is_due = may_help() && self.live().board.description.needs_pass();
+            if !is_due || is_done() {
+                return;
             }
         }
-    }
-
-    /// Runs passes until these messages have their sequence numbers, and calls `then`. If only the program drives the
-    /// engine, one of its next passes makes that call. A follower does not wait for a forwarder that is behind.
-    pub(crate) fn when_assigned(
-        self: &Arc<Self>,
-        sent: Vec<Sent>,
-        then: impl FnOnce() + Send + 'static,
-    ) {
-        self.pass_until(|| sent.iter().all(Sent::is_assigned));
-        let passes = if self.is_follower() { 0 } else { PASSES_MAX };
-        self.call_within(passes, sent, Box::new(then));
-    }
-
-    fn call_within(
-        self: &Arc<Self>,
-        passes: usize,
-        sent: Vec<Sent>,
-        then: Box<dyn FnOnce() + Send>,
-    ) {
-        if passes == 0 || sent.iter().all(Sent::is_assigned) {
-            return then();
-        }
-        let shard = self.clone();
-        let again = Box::new(move |_| shard.call_within(passes - 1, sent, then));
-        // A gate over no source gets its number at the end of the next pass.
-        self.submit_mark(&Mark::new(Some(again), MarkKind::Gate(Vec::new())));
     }
 
     /// Returns when a pass has ended that has begun after the call, or when the engine is closed.

@@ -12,7 +12,7 @@
 //! themselves.
 
 use super::Shard;
-use super::mode::Drive;
+use super::mode::{Drive, Hook};
 use super::shards::Locked;
 use super::sweep::Occasion;
 use crate::engine::dispatcher::PassEffects;
@@ -34,7 +34,7 @@ impl Shard {
             Drive::Callers => self.try_pass_beside_thread(),
             Drive::Thread(_) if !self.engine.thread.has_ended() => {}
             Drive::Thread(_) => self.try_pass_beside_thread(),
-            Drive::Manual(hook) => hook.0(),
+            Drive::Manual(hook) => self.call_hook(hook),
         }
     }
 
@@ -42,7 +42,7 @@ impl Shard {
     #[inline]
     pub(super) fn try_pass_beside_thread(&self) {
         match &self.engine.drive {
-            Drive::Manual(hook) => hook.0(),
+            Drive::Manual(hook) => self.call_hook(hook),
             _ => {
                 self.pass_if_free();
             }
@@ -77,8 +77,15 @@ impl Shard {
                     self.engine.thread.wake();
                 }
             }
-            Drive::Manual(hook) => hook.0(),
+            Drive::Manual(hook) => self.call_hook(hook),
         }
+    }
+
+    /// Asks the program for a pass. A close that waits runs the passes in its place.
+    #[cold]
+    pub(super) fn call_hook(&self, hook: &Hook) {
+        self.notify_drain();
+        hook.0();
     }
 
     /// Runs a pass, and one of each other shard that has a message without a number. True if a pass did something.
@@ -130,7 +137,9 @@ impl Shard {
             }
             let shard = held.shard;
             let tickets = shard.pass_tickets.begin_pass();
+            let generation = held.dispatcher.generation();
             let mut effects = self.run_pass(&mut held, watches);
+            let has_changed = effects.needs_pass || held.dispatcher.generation() != generation;
             outcome.did_something |= effects.has_assigned || effects.needs_pass;
             outcome.has_callbacks |= effects.has_callbacks;
             let to_list = held.dispatcher.take_to_list();
@@ -141,6 +150,10 @@ impl Shard {
             }
             let is_due = effects.needs_pass || is_requested;
             let has_waiters_left = shard.apply_effects(&mut effects);
+            if has_changed {
+                // No barrier: a close locks the shard after it has added itself.
+                self.wake_drain_waiters();
+            }
             // A spinning end sweeps only when sources join, so that those that have ended do not pile up.
             let may_sweep = !self.spins() || to_list.is_some() && shard.has_many_listings();
             if to_list.is_some_and(|sources| shard.list_sources(sources, serves_spinning)) {

@@ -68,30 +68,16 @@ impl Shard {
         record.read()
     }
 
-    /// Counts messages that a leaving receiver has not received, and will drop.
-    pub(crate) fn add_discarding(&self, messages: u64) {
-        // Relaxed: a count.
-        self.engine.discarding.fetch_add(messages, Relaxed);
-    }
-
-    /// Counts the messages that a leaving receiver has dropped. It had expected `expected`.
-    pub(crate) fn add_discarded(&self, messages: u64, expected: u64) {
+    /// Counts messages that a leaving receiver has not received, and drops.
+    pub(crate) fn add_discarded(&self, messages: u64) {
         // Relaxed: a count.
         self.engine.discarded.fetch_add(messages, Relaxed);
-        // Relaxed: a count. Wrapping, both: there can be fewer than expected.
-        self.engine.discarding.fetch_add(messages.wrapping_sub(expected), Relaxed);
     }
 
     /// How many messages were dropped with their receivers. Never falls.
     pub(crate) fn discarded(&self) -> u64 {
         // Relaxed: a count.
         self.engine.discarded.load(Relaxed)
-    }
-
-    /// How many messages were dropped with their receivers, or will be.
-    pub(crate) fn discarding(&self) -> u64 {
-        // Relaxed: a count.
-        self.engine.discarding.load(Relaxed)
     }
 
     /// The time since a timestamp. None if timestamps are off.

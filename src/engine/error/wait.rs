@@ -42,7 +42,8 @@ impl WaitTimeoutError {
 #[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum HandledError {
-    /// The receiver was dropped, or its stage has ended early, before it had handled so much.
+    /// The receiver was dropped, or its stage has ended early, before it had handled so much. Or it has lost the
+    /// message: with a worker that has ended, or by its removal from a group.
     Ended {
         /// How far it had come.
         handled: Seq,
@@ -59,7 +60,8 @@ pub enum HandledError {
 pub enum HandledTimeoutError {
     /// The time was up.
     Timeout,
-    /// The receiver was dropped, or its stage has ended early, before it had handled so much.
+    /// The receiver was dropped, or its stage has ended early, before it had handled so much. Or it has lost the
+    /// message: with a worker that has ended, or by its removal from a group.
     Ended {
         /// How far it had come.
         handled: Seq,

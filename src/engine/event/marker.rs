@@ -339,7 +339,7 @@ impl Marker {
         Ok(Prepared::new(to.shard.clone(), mark))
     }
 
-    /// Submits a mark that gets its number at the end of the next pass of the marker's shard.
+    /// Submits a mark that gets its number at the end of the next pass of the marker's shard, after all earlier leaves.
     pub(crate) fn after_pass(&self) -> Ticket {
         Prepared::new(self.shard.clone(), Mark::new(None, MarkKind::Gate(Vec::new()))).fire()
     }

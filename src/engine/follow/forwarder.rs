@@ -149,7 +149,7 @@ impl<T: Send + 'static> Forwarder<T> {
             Change::AddGroupForwarder { explicit_seqs: explicit_seqs.clone(), members }
         });
         let (shard, passed) = (group.shard().clone(), explicit_seqs.state().advanced_to());
-        let mut producer = Producer::new(lane);
+        let mut producer = Producer::new(lane, shard.global.closing.clone());
         if shard.is_closing() {
             // The closing engine may have missed the lane on the group's list.
             producer.close();
@@ -403,7 +403,7 @@ impl<T: Send + 'static> Forwarder<T> {
             (None, Some(value)) => {
                 Err(ForwardError { seq, value, reason: ForwardReason::Duplicate })
             }
-            (_, Some(value)) if self.producer.state().is_refused() => Err(closed(seq, value)),
+            (_, Some(value)) if self.producer.is_refused() => Err(closed(seq, value)),
             (_, Some(value)) => Ok(Some(value)),
             (_, None) => {
                 let flags = self.producer.state().check_flags();

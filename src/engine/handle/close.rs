@@ -1,7 +1,7 @@
 //! `Engine::close`: refuses new messages, waits until the sent ones are received, then closes everything.
 //!
 //! ```text
-//!   join refused   no sender or receiver joins any more
+//!   refused        no sender joins any more, and no send begins
 //!   CLOSING        flag of each lane: what the sender has published counts as sent, and it sends nothing more
 //!   drain          runs passes until every lane is read to its end, or the time is up
 //!   SUSPENDED      flag of each lane: the sender waits. Is everything received? If not, back to the drain
@@ -15,7 +15,7 @@
 //! - It finds SUSPENDED: the sender waits until that is decided. So no message that counts as sent can come between the
 //!   check that finds everything received, and the end.
 //!
-//! Each sender publishes at most once after CLOSING was set, so the drain is repeated a limited number of times.
+//! Only a send that had begun before the close can publish, so the drain is repeated a limited number of times.
 //!
 //! **When all is quiet.** [`Engine::close_when_quiet`](crate::Engine::close_when_quiet) leaves out the first two steps
 //! until its time is up. So senders go on, and the drain is repeated until one check finds everything received.
@@ -25,132 +25,28 @@
 //! reported. Marks that were submitted until then get their numbers before that: an answer to a message that was
 //! received counts as sent, too.
 //!
-//! **What wakes the drain.** A receiver wakes it when it parks or is dropped. A receiver that stops after the last
-//! message does neither, so the drain also checks every few milliseconds. A wake-up for each message would cost every
-//! message.
+//! **The drain** goes through the receivers, and waits for one after the other. `receive/endpoint/remainder.rs` says
+//! what wakes it. Threads and tasks take the same [steps](Step); a task yields between them.
 
 use std::collections::HashSet;
-use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::engine::board::ReceiverStats;
+use super::report::{Closing, Left};
+use crate::engine::board::{Alive, ReceiverStats};
 use crate::engine::clock::Seq;
-use crate::engine::driver::{CloseAttempt, Condition, Shard, TaskWait, WaitFor};
+use crate::engine::driver::{CloseAttempt, Shard, TaskWait};
 use crate::engine::lane::LaneState;
+use crate::engine::receive::{Endpoint, Remainder};
 use crate::engine::stats::Stats;
 use crate::engine::trace;
-use crate::engine::wait::{Deadline, Parker, WaiterId};
-use crate::sync::{Arc, CLOSE_POLL_INTERVAL, Sleep, back_off};
+use crate::engine::wait::{Deadline, Parker};
+use crate::sync::{Arc, Sleep, ThreadBudget, back_off};
 
-/// A report on a closed engine: what was not received, and why. Returned by [`Engine::close`](crate::Engine::close).
-///
-/// It prints as text, with a line for each receiver that left something. [Embedding](crate::embedding#closing) says how
-/// a program ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-#[must_use = "it tells whether anything was left"]
-pub struct Closing {
-    /// The last sequence number that was assigned.
-    pub clock: Seq,
-    /// The receivers that did not receive everything that was sent to them, or did not [finish](Left::unfinished) it.
-    pub left: Vec<Left>,
-    /// How many messages were dropped with their receivers during the close.
-    ///
-    /// If a receiver is being dropped at this moment, this can include one message that returns to its sender.
-    pub discarded: u64,
-    /// How many messages were dropped with their receivers before the close began.
-    ///
-    /// A receiver that was dropped while it had unread messages is the cause, also if its thread has panicked. What a
-    /// removed member of a group has missed is not counted: see
-    /// [`ReceiverStats::missed`](crate::ReceiverStats::missed).
-    #[cfg_attr(feature = "serde", serde(default))]
-    pub discarded_before: u64,
-}
-
-/// The messages that were sent to a receiver, and that it has not received or not finished.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Left {
-    /// The receiver.
-    pub receiver: Holder,
-    /// How many messages have a number and were not received. The receiver can still read those that were handed out.
-    pub unread: u64,
-    /// How many messages have no number, and never get one.
-    ///
-    /// This can include a message that returns to its sender at this moment.
-    pub unnumbered: u64,
-    /// The receiver has received everything, but has not handled all of it.
-    ///
-    /// That is known only if the program holds a [`Progress`](crate::Progress) of the receiver.
-    #[cfg_attr(feature = "serde", serde(default))]
-    pub unfinished: bool,
-    /// The receivers that blocked these messages: the receiver itself, since no receiver keeps a message from another.
-    pub held_by: Vec<Holder>,
-}
-
-/// Names a receiver in a report.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Holder {
-    /// The receiver's id: [`Address::id`](crate::Address::id).
-    pub id: u64,
-    /// The receiver's name, if it was given one.
-    pub name: Option<Box<str>>,
-}
-
-impl Closing {
-    /// Returns whether everything that was sent was received, since the engine was made.
-    ///
-    /// A member of a group that was dropped with unread broadcasts makes this false. The broadcasts that a member has
-    /// skipped do not. To judge only the close itself, read [`left`](Self::left) and [`discarded`](Self::discarded).
-    pub fn is_clean(&self) -> bool {
-        self.left.is_empty() && self.discarded == 0 && self.discarded_before == 0
-    }
-}
-
-impl fmt::Display for Closing {
-    /// Writes a line for each receiver that left something, and one for each count of dropped messages.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { clock, left, discarded, discarded_before } = self;
-        if self.is_clean() {
-            return write!(f, "all received up to {clock}");
-        }
-        let mut line = "";
-        for Left { receiver, unread, unnumbered, unfinished, held_by } in left {
-            write!(f, "{line}{receiver}: {unread} not received, {unnumbered} without a number")?;
-            if *unfinished {
-                f.write_str(", not all handled")?;
-            }
-            for (nth, holder) in held_by.iter().enumerate() {
-                write!(f, "{} {holder}", if nth == 0 { "; held by" } else { "," })?;
-            }
-            line = "\n";
-        }
-        if *discarded > 0 {
-            write!(f, "{line}{discarded} not received by receivers that have gone")?;
-            line = "\n";
-        }
-        if *discarded_before > 0 {
-            write!(f, "{line}{discarded_before} not received by receivers that had gone before")?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for Holder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.name {
-            Some(name) => f.write_str(name),
-            None => write!(f, "receiver {}", self.id),
-        }
-    }
-}
+/// A task yields when it has looked at so many shards and receivers.
+const LOOKS_PER_STEP: usize = 256;
 
 /// Until when senders may go on.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -167,69 +63,133 @@ pub(super) struct Close<'a> {
     deadline: Option<Deadline>,
     /// How many messages were discarded before.
     before: u64,
+    has_stopped_senders: bool,
+    /// What this round of the drain has yet to look at: first the shards, then the receivers.
+    shards: Alive<Shard>,
+    receivers: Vec<Arc<Endpoint>>,
+    /// This round has waited, so the receivers that it has passed can have new messages.
+    has_waited: bool,
+}
+
+/// What the thread or task of a close does next.
+enum Step {
+    Yield,
+    Wait(Remainder),
+    Return(Closing),
 }
 
 impl<'a> Close<'a> {
     pub(super) fn begin(shard: &'a Arc<Shard>, within: Duration, stop: StopSenders) -> Self {
-        let close = Self { shard, deadline: Deadline::after(within), before: shard.discarding() };
+        let mut close = Self {
+            shard,
+            deadline: Deadline::after(within),
+            before: shard.discarded(),
+            has_stopped_senders: false,
+            shards: Alive::new(),
+            receivers: Vec::new(),
+            has_waited: false,
+        };
         if stop == StopSenders::AtOnce {
-            stop_senders(shard);
+            close.stop_senders();
         }
+        close.begin_round();
         close
     }
 
-    pub(super) fn wait(self) -> Closing {
-        let mut drained = self.drained();
+    pub(super) fn wait(mut self) -> Closing {
         loop {
-            if self.shard.park_once(&mut drained, self.deadline)
-                && let Some(closing) = self.try_finish()
-            {
-                return closing;
+            match self.step() {
+                Step::Yield => {}
+                Step::Wait(mut remainder) => {
+                    while !self.shard.park_once(&mut remainder, self.deadline) && !self.is_late() {}
+                }
+                Step::Return(closing) => return closing,
             }
         }
     }
 
-    pub(super) async fn wait_async(self) -> Closing {
+    pub(super) async fn wait_async(mut self) -> Closing {
+        let mut limit = Sleep::after(self.deadline.map_or(Duration::MAX, Deadline::time_left));
         loop {
-            let (mut drained, mut task_wait) = (self.drained(), TaskWait::default());
-            let mut interval = Sleep::after(CLOSE_POLL_INTERVAL.unwrap_or(Duration::MAX));
-            let is_drained =
-                poll_fn(|cx| match self.shard.poll(&mut drained, &mut task_wait, cx) {
-                    Poll::Ready(_) => Poll::Ready(true),
-                    Poll::Pending => Pin::new(&mut interval).poll(cx).map(|()| false),
-                });
-            if is_drained.await
-                && let Some(closing) = self.try_finish()
-            {
-                return closing;
+            let mut budget = ThreadBudget::default();
+            poll_fn(|cx| budget.poll_proceed(cx)).await;
+            match self.step() {
+                Step::Yield => yield_task().await,
+                Step::Wait(mut remainder) => {
+                    let mut task_wait = TaskWait::default();
+                    let done_or_late =
+                        poll_fn(|cx| match self.shard.poll(&mut remainder, &mut task_wait, cx) {
+                            Poll::Ready(_) => Poll::Ready(()),
+                            Poll::Pending => Pin::new(&mut limit).poll(cx),
+                        });
+                    done_or_late.await;
+                }
+                Step::Return(closing) => return closing,
             }
         }
     }
 
-    fn drained(&self) -> Drained<'a> {
-        Drained { shard: self.shard, deadline: self.deadline, id: None }
+    fn step(&mut self) -> Step {
+        // The last round waits for no receiver. It gives the remaining messages their numbers.
+        let is_last = self.is_late() || self.shard.is_poisoned();
+        if is_last && !self.has_stopped_senders {
+            self.stop_senders();
+            self.begin_round();
+        }
+
+        for _ in 0..LOOKS_PER_STEP {
+            if let Some(shard) = self.shards.pop() {
+                shard.run_until_idle();
+            } else if let Some(receiver) = self.receivers.last().filter(|_| !is_last) {
+                if let Some(remainder) = receiver.remainder() {
+                    self.has_waited = true;
+                    return Step::Wait(remainder);
+                }
+                self.receivers.pop();
+            } else if self.has_waited {
+                self.begin_round();
+            } else if let Some(closing) = self.try_finish(is_last) {
+                return Step::Return(closing);
+            } else {
+                self.begin_round();
+                break;
+            }
+        }
+        Step::Yield
     }
 
-    /// Closes everything after a drain. None if another message has come meanwhile.
-    fn try_finish(&self) -> Option<Closing> {
-        let Self { shard, deadline, .. } = *self;
-        if deadline.is_some_and(Deadline::has_passed) {
-            stop_senders(shard);
-        }
-        let report_on = |stats: &Stats| self.report(stats.clock, left_in(shard, stats));
-        let closed = shard.try_close(
-            || drain_end(shard, deadline),
-            |end| match end {
-                // No statistics: they would include messages that are returning to their senders.
-                DrainEnd::AllReceived => self.report(Seq::new(shard.clock().now()), Vec::new()),
-                DrainEnd::Timeout => report_on(&Stats::without_dispatcher(shard)),
-            },
-        );
-        let closing = match closed {
-            CloseAttempt::Closed(closing) => closing,
-            CloseAttempt::NotDrained => return None,
-            CloseAttempt::AlreadyClosed => report_on(&Stats::of(shard)),
+    fn begin_round(&mut self) {
+        self.shards = self.shard.shards();
+        // The oldest shard gets its numbers first.
+        self.shards.reverse();
+        self.receivers = Endpoint::all(self.shard);
+        self.has_waited = false;
+    }
+
+    fn is_late(&self) -> bool {
+        self.deadline.is_some_and(Deadline::has_passed)
+    }
+
+    fn stop_senders(&mut self) {
+        stop_senders(self.shard);
+        self.has_stopped_senders = true;
+    }
+
+    /// Closes everything after a drain. None if another message has come meanwhile, and there is time for it.
+    fn try_finish(&self, is_last: bool) -> Option<Closing> {
+        let shard = self.shard;
+        let find_left = || {
+            if Endpoint::all(shard).iter().all(|receiver| receiver.is_drained()) {
+                return Some(Vec::new());
+            }
+            is_last.then(|| left_in(shard, &Stats::without_dispatcher(shard)))
         };
+        let closing =
+            match shard.try_close(self.has_stopped_senders, find_left, |left| self.report(left)) {
+                CloseAttempt::Closed(closing) => closing,
+                CloseAttempt::NotDrained => return None,
+                CloseAttempt::AlreadyClosed => self.report(left_in(shard, &Stats::of(shard))),
+            };
         trace::closed(
             closing.clock,
             closing.left.len(),
@@ -239,26 +199,31 @@ impl<'a> Close<'a> {
         Some(closing)
     }
 
-    fn report(&self, clock: Seq, left: Vec<Left>) -> Closing {
-        let total = self.shard.discarding();
-        // The total can be lower than before, when a receiver has finished leaving: see `Closing::discarded`.
-        let discarded_before = total.min(self.before);
-        Closing { clock, left, discarded: total - discarded_before, discarded_before }
+    fn report(&self, left: Vec<Left>) -> Closing {
+        // A receiver that has left during the decision can have taken the message of a suspended sender.
+        Endpoint::all(self.shard)
+            .iter()
+            .for_each(|receiver| receiver.wait_until_discards_counted());
+        Closing {
+            clock: Seq::new(self.shard.clock().now()),
+            left,
+            discarded: self.shard.discarded() - self.before,
+            discarded_before: self.before,
+        }
     }
 }
 
-/// Why the drain has ended.
-enum DrainEnd {
-    AllReceived,
-    Timeout,
-}
-
-/// Returns why the drain has ended, or none if it has not.
-fn drain_end(shard: &Shard, deadline: Option<Deadline>) -> Option<DrainEnd> {
-    if shard.engine.receivers.all().iter().all(|receiver| receiver.is_drained()) {
-        return Some(DrainEnd::AllReceived);
-    }
-    deadline.is_some_and(Deadline::has_passed).then_some(DrainEnd::Timeout)
+/// Has the executor poll the task again, behind its other tasks.
+async fn yield_task() {
+    let mut has_yielded = false;
+    let once = poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    });
+    once.await;
 }
 
 /// Sets the flag CLOSING on every lane, so that nothing more is sent.
@@ -307,59 +272,13 @@ fn parker_of(lane: &LaneState) -> Arc<Parker> {
     lane.parker().clone()
 }
 
-/// The drain has ended. Receivers publish their heads, and wake the waiters of the drain when they park or leave.
-struct Drained<'a> {
-    shard: &'a Shard,
-    deadline: Option<Deadline>,
-    /// The place among the waiters of the drain.
-    id: Option<WaiterId>,
-}
-
-impl Condition for Drained<'_> {
-    fn kind(&self) -> WaitFor {
-        WaitFor::Drain
-    }
-
-    fn look(&mut self) -> bool {
-        self.shard.shards().iter().for_each(|shard| shard.run_until_idle());
-        self.shard.is_poisoned() || drain_end(self.shard, self.deadline).is_some()
-    }
-
-    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
-        self.withdraw();
-        self.id = Some(self.shard.engine.drain_waiters.add(parker, 0));
-        // Receivers pass only a light barrier.
-        true
-    }
-
-    fn withdraw(&mut self) {
-        self.id.take().into_iter().for_each(|id| self.shard.engine.drain_waiters.remove(id));
-    }
-}
-
-impl Drop for Drained<'_> {
-    fn drop(&mut self) {
-        self.withdraw();
-    }
-}
-
 /// The receivers that have not received everything, or have not handled it.
 fn left_in(shard: &Shard, stats: &Stats) -> Vec<Left> {
-    let receivers = shard.engine.receivers.all();
-    let unfinished: HashSet<u64> = receivers.iter().filter_map(|it| it.unfinished_id()).collect();
+    let receivers = Endpoint::all(shard);
+    // The statistics lack a receiver that is leaving. It has to count its messages before their lanes are closed.
+    receivers.iter().for_each(|receiver| receiver.wait_until_discards_counted());
+    let unfinished: HashSet<u64> =
+        receivers.iter().filter(|it| it.is_unfinished()).map(|it| it.id).collect();
     let is_left = |it: &&ReceiverStats| it.depth > 0 || unfinished.contains(&it.id);
     stats.receivers.iter().filter(is_left).map(Left::of).collect()
-}
-
-impl Holder {
-    fn of(ReceiverStats { id, name, .. }: &ReceiverStats) -> Self {
-        Self { id: *id, name: name.clone() }
-    }
-}
-
-impl Left {
-    fn of(stats @ &ReceiverStats { depth, lag, .. }: &ReceiverStats) -> Self {
-        let (receiver, held_by) = (Holder::of(stats), vec![Holder::of(stats)]);
-        Self { receiver, unread: lag, unnumbered: depth - lag, unfinished: depth == 0, held_by }
-    }
 }

@@ -16,11 +16,34 @@
 //! A receiver that leaves after `REVOKED` does not touch the messages beyond the end (`TAKEN_BACK`). If it has left
 //! before, the rules of [`drain`](mod@super::drain) hold.
 
+use crossbeam_utils::CachePadded;
+
 use super::flags::{
     CLOSED, CLOSING, POISONED, RECEIVER_GONE, REFUSED, REVOKED, SUSPENDED, TAKEN_BACK,
 };
 use super::state::LaneState;
-use crate::sync::{Ordering::Relaxed, back_off};
+use crate::sync::atomic::AtomicBool;
+use crate::sync::{Arc, Ordering::Relaxed, back_off};
+
+/// Says that the engine is closing or closed. All its producers read this one flag before they write a message.
+///
+/// The flags of a lane would come too late: a sender reads them when a pass may have numbered its message already.
+#[derive(Clone, Default)]
+pub(crate) struct ClosingFlag(Arc<CachePadded<AtomicBool>>);
+
+impl ClosingFlag {
+    pub(crate) fn set(&self) {
+        // Relaxed: see `is_set`.
+        self.0.store(true, Relaxed);
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_set(&self) -> bool {
+        // Relaxed: a source that joins has locked its shard's list of changes before. A sender that misses the flag
+        // overlaps the close, and the flags of its lane decide about its message.
+        self.0.load(Relaxed)
+    }
+}
 
 impl LaneState {
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────

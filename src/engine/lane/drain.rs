@@ -4,18 +4,18 @@
 //!  receiver                              sender
 //!    sets RECEIVER_GONE                    publishes the tail
 //!    heavy barrier                         light barrier
-//!    drops head..tail                      reads the flags: RECEIVER_GONE?
+//!    takes head..tail                      reads the flags: RECEIVER_GONE?
 //!    sets DRAINED, unless DRAIN_AGAIN      DRAINED: the messages from head on are the sender's
-//!      is set: then it drops once more     else: sets DRAIN_AGAIN, the receiver drops the message
+//!      is set: then it takes once more     else: sets DRAIN_AGAIN, the receiver takes the message
 //! ```
 //!
-//! *If a publication precedes the heavy barrier*, the receiver sees it and drops the message. *Otherwise* the sender
-//! sees `RECEIVER_GONE`. So each message is either dropped by the receiver, and counts as sent and never read, or it
+//! *If a publication precedes the heavy barrier*, the receiver sees it and takes the message. *Otherwise* the sender
+//! sees `RECEIVER_GONE`. So each message is either taken by the receiver, and counts as sent and never read, or it
 //! comes back to the sender.
 //!
-//! The sender does not wait for the end of the drain, because that runs foreign destructors.
+//! The sender does not wait for the end of the drain. The drain runs no user code, so a close can wait for its count.
 
-use super::flags::{CLOSED, DRAIN_AGAIN, DRAINED, KEEP_LAST, RECEIVER_GONE, REVOKED, TAKEN_BACK};
+use super::flags::{CLOSED, DRAIN_AGAIN, DRAINED, RECEIVER_GONE, REVOKED, TAKEN_BACK};
 use super::state::LaneState;
 use crate::sync::Ordering::Relaxed;
 
@@ -30,6 +30,19 @@ pub(super) enum UnreadMessages {
 
 impl LaneState {
     // ── the sender's side ──────────────────────────────────────────────────────────────────────────────────
+
+    /// Asks the receiver not to take the message before `tail` if it leaves before that has its sequence number.
+    pub(crate) fn keep_last(&self, tail: u64) {
+        // Relaxed: the publication that follows passes it to the drain that finds the message.
+        self.sender.kept.store(tail, Relaxed);
+    }
+
+    /// Revokes [`keep_last`](Self::keep_last). True if the receiver has left, and so may have obeyed it.
+    pub(crate) fn release_last(&self) -> bool {
+        // Relaxed: the barrier of `first_flags` orders it, as it orders a publication.
+        self.sender.kept.store(0, Relaxed);
+        self.first_flags() & RECEIVER_GONE != 0
+    }
 
     /// Decides to which side the last messages belong, after a publication that has found `RECEIVER_GONE`.
     pub(super) fn claim_unread(&self) -> UnreadMessages {
@@ -50,6 +63,11 @@ impl LaneState {
                 Err(now) => seen = now,
             }
         }
+    }
+
+    /// Whether the receiver, which has left, will never take the message before `tail`.
+    pub(crate) fn is_left_behind(&self, tail: u64) -> bool {
+        matches!(self.claim_unread(), UnreadMessages::Returned { from } if from < tail)
     }
 
     /// Returns the position from which on messages are the sender's, if the receiver has left and drained the lane.
@@ -85,15 +103,14 @@ impl LaneState {
     }
 
     /// Returns the position at which the drain must stop. The messages from there on are the sender's:
-    /// - in a closed engine, the messages without a sequence number: a sender that sees `CLOSED` without
-    ///   `RECEIVER_GONE` takes them back;
+    /// - if the engine was closed before, the messages without a sequence number;
     /// - of a revoked sender, those beyond its end;
     /// - the last message, if the sender waits for its sequence number.
     pub(super) fn drain_end(&self) -> u64 {
         let tail = self.published_to_drain();
-        // Relaxed: a `KEEP_LAST` that counts is visible, see `published_to_drain`.
+        // Relaxed: `set_receiver_gone` has read or written the flags that count.
         let flags = self.sender.flags.load(Relaxed);
-        if flags & CLOSED != 0 {
+        if flags & RECEIVER_GONE == 0 {
             return tail.min(self.final_assigned());
         }
         let mut end = tail;
@@ -101,11 +118,12 @@ impl LaneState {
             // Relaxed: it was written before `RECEIVER_GONE` was set, and the barrier has passed since.
             end = end.min(self.end.load(Relaxed));
         }
-        let keeps_last = flags & KEEP_LAST != 0 && end == tail;
-        if keeps_last && tail > 0 && self.seq_of_last(tail).is_none() { tail - 1 } else { end }
+        // Relaxed: see `keep_last` and `release_last`.
+        let keeps_last = end == tail && self.sender.kept.load(Relaxed) == tail;
+        if keeps_last && self.seq_of_last(tail).is_none() { tail - 1 } else { end }
     }
 
-    /// Ends the drain, which has dropped the messages before `head`. False if more have come, which it must drop, too.
+    /// Ends the drain, which has taken the messages before `head`. False if more have come, which it must take, too.
     pub(super) fn finish_drain(&self, head: u64) -> bool {
         // Release: pairs with `head`: a sender that sees the free slots may write to them before it reads the flags.
         self.receiver.head.store(head, ord!("lane.drain.head", Release));
@@ -128,7 +146,6 @@ impl LaneState {
                 Err(now) => seen = now,
             }
         }
-        self.parker.wake();
         true
     }
 }

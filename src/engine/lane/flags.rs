@@ -11,7 +11,6 @@
 //! | `RECEIVER_GONE` | the receiver that leaves | – | takes messages back, or leaves them to it |
 //! | `DRAIN_AGAIN` | the sender, if not `DRAINED` | the receiver | – |
 //! | `DRAINED` | the receiver, unless `DRAIN_AGAIN` | – | owns what is still in the lane |
-//! | `KEEP_LAST` | a sender that waits for a sequence number | the sender | – |
 //! | `SUSPENDED` | a pass that revokes; a caller that closes | the same | waits until the flag is cleared |
 //! | `REVOKED` | a pass that has revoked the sender | – | takes back what is beyond its end, closes |
 //! | `TAKEN_BACK` | the sender; a receiver that leaves after `REVOKED` | – | – |
@@ -46,8 +45,6 @@ pub(crate) const RECEIVER_GONE: u32 = 1 << 1;
 pub(super) const DRAIN_AGAIN: u32 = 1 << 2;
 /// The receiver has left, and touches no slot any more.
 pub(super) const DRAINED: u32 = 1 << 3;
-/// A receiver that leaves must not drop the last message while it has no sequence number.
-pub(super) const KEEP_LAST: u32 = 1 << 4;
 /// No pass runs any more: one has panicked, or the engine is closed.
 pub(crate) const POISONED: u32 = 1 << 5;
 /// The engine or the receiver is being closed: what was published is sent, and nothing more.

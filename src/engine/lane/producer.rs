@@ -11,6 +11,7 @@
 use std::mem::needs_drop;
 use std::ops::Range;
 
+use super::close::ClosingFlag;
 use super::drain::UnreadMessages;
 use super::keys::Keys;
 use super::ring::{Lane, LaneRef};
@@ -30,6 +31,7 @@ pub(crate) struct Producer<T> {
     is_closed: bool,
     /// None unless the lane is that of a broadcaster.
     cursors: Option<Box<CursorCache>>,
+    closing: ClosingFlag,
     lane: LaneRef<T>,
     /// The next position to write. Ahead of the published tail between `push` and `publish`.
     tail: u64,
@@ -39,9 +41,17 @@ pub(crate) struct Producer<T> {
 
 impl<T> Producer<T> {
     /// Makes the write end. The component that has made the lane calls this at most once.
-    pub(crate) fn new(lane: Arc<Lane<T>>) -> Self {
+    pub(crate) fn new(lane: Arc<Lane<T>>, closing: ClosingFlag) -> Self {
         let cursors = lane.subscribers.is_some().then(Box::default);
-        Self { lane: LaneRef::new(lane), tail: 0, limit: 0, returned: 0, is_closed: false, cursors }
+        Self {
+            lane: LaneRef::new(lane),
+            tail: 0,
+            limit: 0,
+            returned: 0,
+            is_closed: false,
+            cursors,
+            closing,
+        }
     }
 
     pub(crate) fn lane(&self) -> &Arc<Lane<T>> {
@@ -77,12 +87,18 @@ impl<T> Producer<T> {
     /// Writes a message, which stays invisible until [`publish`](Self::publish). Returns it if the lane is full.
     #[inline]
     pub(crate) fn push(&mut self, value: T) -> Result<(), T> {
-        if self.has_free_slot() { self.push_if_known_free(value) } else { Err(value) }
+        if self.has_free_slot() { self.push_admitted(value) } else { Err(value) }
     }
 
-    /// [Pushes](Self::push) a message if that takes no look at the receiver's head.
+    /// [Pushes](Self::push) a message if that takes no look at the receiver's head, and the engine is open.
     #[inline(always)]
     pub(crate) fn push_if_known_free(&mut self, value: T) -> Result<(), T> {
+        if self.closing.is_set() { Err(value) } else { self.push_admitted(value) }
+    }
+
+    /// [Pushes](Self::push) a message into a slot that is known to be free. The caller has found the engine open.
+    #[inline(always)]
+    pub(crate) fn push_admitted(&mut self, value: T) -> Result<(), T> {
         let tail = self.tail;
         if tail >= self.limit {
             return Err(value);
@@ -101,7 +117,7 @@ impl<T> Producer<T> {
     #[inline(always)]
     pub(crate) fn fill(&mut self, values: &mut impl Iterator<Item = T>, max: u64) -> bool {
         // The iterator may have ended, so no subscriber has to skip yet.
-        if self.tail >= self.limit && !self.prepare_and_read_head(None) {
+        if !self.may_push() && !self.prepare_and_read_head(None) {
             return false;
         }
         let end = self.limit.min(self.tail.saturating_add(max));
@@ -109,7 +125,7 @@ impl<T> Producer<T> {
         while tail.value < end {
             for slot in self.lane.span(tail.value, end - tail.value) {
                 let Some(value) = values.next() else { return true };
-                // SAFETY: as in `push_if_known_free`: the span ends at the limit or before it.
+                // SAFETY: as in `push_admitted`: the span ends at the limit or before it.
                 slot.with_mut(|slot| unsafe { slot.cast::<T>().write(value) });
                 tail.value += 1;
             }
@@ -126,13 +142,18 @@ impl<T> Producer<T> {
     /// Whether there is a free slot. Reads the receiver's head only if the lane seems full.
     #[inline]
     pub(crate) fn has_free_slot(&mut self) -> bool {
-        self.tail < self.limit || self.find_free_slot()
+        self.may_push() || self.find_free_slot()
+    }
+
+    #[inline(always)]
+    fn may_push(&self) -> bool {
+        self.tail < self.limit && !self.closing.is_set()
     }
 
     /// Reads how far the receiver has come. Returns whether there is a free slot.
     #[cold]
     pub(crate) fn find_free_slot(&mut self) -> bool {
-        if self.limit == 0 || self.cursors.is_some() {
+        if self.limit == 0 || self.cursors.is_some() || self.closing.is_set() {
             return self.prepare_and_read_head(None)
                 || self.skip_older_half() && self.prepare_and_read_head(None);
         }
@@ -160,7 +181,8 @@ impl<T> Producer<T> {
     /// producer comes here, too: its limit is 0.
     #[inline(never)]
     fn prepare_and_read_head(&mut self, old: Option<&mut Vec<T>>) -> bool {
-        if self.is_closed {
+        if self.is_closed || self.closing.is_set() {
+            self.close();
             return false;
         }
         if self.limit == 0 {
@@ -288,8 +310,8 @@ impl<T> Producer<T> {
     /// Takes messages back after a publication that has found `RECEIVER_GONE`. Returns those among the last `count`
     /// that the receiver does not drop, in order.
     ///
-    /// A message before them can still be in the lane: the receiver has left it there for its sequence number, which it
-    /// then got. It counts as sent, and goes to `unread`. The caller drops it where it holds no lock.
+    /// A message before them can still be in the lane: the receiver has left it there for a future that was
+    /// cancelled. It goes to `unread`. The caller drops it where it holds no lock.
     pub(crate) fn take_back(&mut self, count: usize, unread: &mut Vec<T>) -> Vec<T> {
         match self.state().claim_unread() {
             UnreadMessages::LeftToReceiver => Vec::new(),
@@ -367,13 +389,13 @@ impl<T> Producer<T> {
 
     /// Takes back the last message, which will never have a sequence number, after a pass has panicked.
     ///
-    /// The caller has set `KEEP_LAST`, and leaves it set for ever: a receiver that leaves drops all messages but this.
+    /// The caller has [kept](LaneState::keep_last) it, for ever: a receiver that leaves drops all messages but this.
     pub(crate) fn take_back_last(&mut self) -> T {
         self.close();
         self.tail -= 1;
         self.state().publish(self.tail);
         // SAFETY: the message was published (I1), and no run will name it, since no pass runs any more. A drain does
-        // not touch it: it sees KEEP_LAST, or the tail that was just published. So the message belongs to the producer.
+        // not touch it: it sees that it is kept, or the new tail. So the message belongs to the producer.
         unsafe { self.lane.read(self.tail) }
     }
 
@@ -392,6 +414,12 @@ impl<T> Producer<T> {
     /// Whether the producer refuses every message.
     pub(crate) fn is_closed(&self) -> bool {
         self.is_closed
+    }
+
+    /// Whether the producer is closed, or has to close because its lane or its engine accepts nothing more.
+    #[inline]
+    pub(crate) fn is_refused(&self) -> bool {
+        self.is_closed || self.closing.is_set() || self.state().is_closed()
     }
 
     /// Whether a fence has revoked the sender.

@@ -1,5 +1,6 @@
 //! A lane with both of its ends in one value, for benches and fuzzing.
 
+use super::close::ClosingFlag;
 use super::consumer::Consumer;
 use super::producer::Producer;
 use super::ring::Lane;
@@ -17,7 +18,10 @@ impl<T> Ring<T> {
     /// Makes a ring of at least `capacity` slots.
     pub fn new(capacity: usize) -> Self {
         let lane = Lane::new(capacity, Arc::default(), None);
-        Self { producer: Producer::new(lane.clone()), consumer: Consumer::new(lane, None) }
+        Self {
+            producer: Producer::new(lane.clone(), ClosingFlag::default()),
+            consumer: Consumer::new(lane, None),
+        }
     }
 
     /// Appends a value. Returns it if the ring is full.

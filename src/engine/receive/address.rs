@@ -60,13 +60,23 @@ impl Address<()> {
     ///
     /// If only the program drives the engine, one of its next passes makes that call.
     pub(crate) fn close_channels_then(receivers: &[Self], then: impl FnOnce() + Send + 'static) {
-        use crate::engine::board::Sent;
+        use crate::engine::board::{Change, Join, Mark, MarkKind, Sent};
 
         let Some(Self { shard, .. }) = receivers.first() else { return then() };
         let endpoints = receivers.iter().map(|receiver| &receiver.endpoint);
         endpoints.clone().filter(|it| !it.has_groups()).for_each(|it| it.close(shard));
         let lanes = endpoints.flat_map(|endpoint| endpoint.lanes());
-        shard.when_assigned(lanes.map(|incoming| Sent::on(&*incoming.lane)).collect(), then);
+        let sent: Vec<_> = lanes.map(|incoming| Sent::on(&*incoming.lane)).collect();
+        let is_done = || sent.iter().all(Sent::is_assigned);
+        shard.pass_until(is_done);
+        // A follower does not wait for a forwarder that is behind.
+        if is_done() || shard.is_follower() {
+            return then();
+        }
+
+        // A join without members only assigns the numbers, and the gate opens behind it.
+        shard.submit_change(Change::AddMembers { join: Join { memberships: Vec::new(), sent } });
+        shard.submit_mark(&Mark::new(Some(Box::new(|_| then())), MarkKind::Gate(Vec::new())));
     }
 }
 

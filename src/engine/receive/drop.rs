@@ -1,7 +1,7 @@
 //! Dropping a receiver: its senders learn of it, and its unread messages are dropped.
 //!
 //! ```text
-//!   leave the lanes ─▶ heavy barrier ─▶ count the unread messages ─▶ wake blocked senders ─▶ drop the unread messages
+//!   leave the lanes ─▶ heavy barrier ─▶ take and count the unread messages ─▶ wake blocked senders ─▶ drop them
 //! ```
 //!
 //! Before that, a receiver that is a [stage](super::progress) finds out whether it ends early. One that has only the
@@ -9,6 +9,8 @@
 //!
 //! No destructor of a message runs before the senders, the dispatcher and the closing threads have been told, since a
 //! destructor can wait for other threads.
+
+use std::mem::needs_drop;
 
 use super::progress::Dependencies;
 use super::{Endpoint, IncomingLane, Receiver};
@@ -39,14 +41,13 @@ impl<T: Send + 'static> Receiver<T> {
     /// # Ok(()) }
     /// ```
     pub fn into_unread(mut self) -> Vec<T> {
-        let mut unread = Vec::new();
-        self.leave_lanes(false, &mut |value| unread.push(value));
-        unread
+        self.leave_lanes(false)
     }
 
-    /// Ends the receiver. Passes the unread messages of its own lanes to `take`, which does not panic.
-    fn leave_lanes(&mut self, are_discarded: bool, take: &mut dyn FnMut(T)) {
+    /// Ends the receiver. Returns the unread messages of its own lanes, unless they are discarded and need no drop.
+    fn leave_lanes(&mut self, are_discarded: bool) -> Vec<T> {
         self.end_stage();
+        let (mut unread, mut passed_over) = (Vec::new(), Vec::new());
         let forgotten = self.events.runs.forgotten();
         let mut take_unread = |lane: Arc<dyn AnyLane>| {
             let forgotten = forgotten.filter(|(state, _)| *state == Arc::as_ptr(lane.state()));
@@ -57,28 +58,39 @@ impl<T: Send + 'static> Receiver<T> {
             let mut position = 0;
             let drained = drain(&Lane::of(lane), &mut |value| {
                 position += 1;
-                if position > received { take(value) } else { drop_catching(value, &mut None) }
+                if position <= received {
+                    passed_over.push(value);
+                } else if needs_drop::<T>() || !are_discarded {
+                    unread.push(value);
+                }
             });
-            if are_discarded { drained - received } else { 0 }
+            drained.saturating_sub(received)
         };
         let Self { shard, endpoint, events, has_left, .. } = self;
         *has_left = true;
         // A merge drops an input that has closed. That must not wait for the table, which has nothing left to take.
         let is_finished = events.runs.has_finished_all() && endpoint.is_plain();
-        leave(shard, endpoint, events.dependencies.as_deref(), is_finished, &mut take_unread);
+        let dependencies = events.dependencies.as_deref();
+        leave(shard, endpoint, dependencies, is_finished, are_discarded, &mut take_unread);
+        passed_over.into_iter().for_each(|value| drop_catching(value, &mut None));
+        unread
     }
 }
 
-/// Takes a receiver out of the engine. `take_unread` empties one of its own lanes, and returns how many messages that
-/// has discarded.
+/// Takes a receiver out of the engine. `take_unread` empties one of its own lanes, and returns how many messages were
+/// unread.
 fn leave(
     shard: &Shard,
     endpoint: &Endpoint,
     dependencies: Option<&Dependencies>,
     is_finished: bool,
+    are_discarded: bool,
     take_unread: &mut dyn FnMut(Arc<dyn AnyLane>) -> u64,
 ) {
     let handed_out = shard.handed_out_to(|| !is_finished && endpoint.has_unassigned());
+    let has_closed = dependencies.is_some() && endpoint.inbox.takes_no_source();
+
+    // A close waits from here until the messages are counted. So no user code runs in between.
     let (incoming, held) = endpoint.leave(is_finished);
     let depth = |incoming: &IncomingLane| incoming.counts().depth();
     let of_groups = incoming.iter().filter(|incoming| incoming.cursor.is_some());
@@ -99,26 +111,21 @@ fn leave(
         heavy!("receiver.leave.heavy");
     }
 
-    // Before any destructor runs: a thread that closes the engine meanwhile has to count these messages, and must not
-    // wait for them.
-    let expected = discarded + own_lanes().map(depth).sum::<u64>();
-    shard.add_discarding(expected);
+    let unread: u64 = own_lanes().map(|incoming| take_unread(incoming.lane.clone())).sum();
+    shard.add_discarded(discarded + if are_discarded { unread } else { 0 });
     endpoint.set_discards_counted();
+
     for IncomingLane { lane, .. } in &incoming {
         // The sender may be blocked by a full lane. Before any destructor runs, which might wait for the sender. The
         // parker's cell orders this: a broadcaster that registers there later sees the finished cursor.
         lane.state().parker().wake();
     }
     if let Some(dependencies) = dependencies {
-        dependencies.leave(handed_out);
+        dependencies.leave(handed_out, has_closed && discarded + unread == 0);
     }
     shard.submit_change(Change::RemoveReceiver { inbox: endpoint.inbox.clone() });
     shard.notify_drain();
 
-    for IncomingLane { lane, .. } in own_lanes() {
-        discarded += take_unread(lane.clone());
-    }
-    shard.add_discarded(discarded, expected);
     drop(endpoint.take_notices());
     endpoint.inbox.clear_overflow();
     endpoint.leave_groups();
@@ -132,7 +139,7 @@ impl<T: Send + 'static> Drop for Receiver<T> {
             return; // by `into_unread`
         }
         let mut panic = None;
-        self.leave_lanes(true, &mut |value| drop_catching(value, &mut panic));
+        self.leave_lanes(true).into_iter().for_each(|value| drop_catching(value, &mut panic));
         resume_panic(panic);
     }
 }

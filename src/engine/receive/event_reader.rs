@@ -175,7 +175,7 @@ impl<T: Send + 'static> EventReader<T> {
             }
         }
         if let Some(dependencies) = &mut self.dependencies {
-            dependencies.note_loss(&mut self.runs.first_lost);
+            dependencies.note_loss(&mut self.runs.losses.first);
             // Everything before the next message is handled, including messages that were skipped.
             let passed = next.map_or_else(|| self.runs.consumed_up_to(), |next| next - 1);
             dependencies.note_removal(next, passed);
@@ -213,7 +213,7 @@ impl<T: Send + 'static> EventReader<T> {
     pub(super) fn publish_handled(&mut self) {
         if let Some(dependencies) = &mut self.dependencies {
             let consumed = self.runs.consumed_up_to();
-            dependencies.publish_handled(self.last_seq, consumed, &mut self.runs.first_lost);
+            dependencies.publish_handled(self.last_seq, consumed, &mut self.runs.losses.first);
         }
     }
 

@@ -112,7 +112,8 @@ impl<T: Send + 'static> Group<T> {
             after: predecessor,
             members,
         });
-        let mut producer = Producer::new(lane).prefaulted_if(self.state.spec.prefaults);
+        let closing = self.shard().global.closing.clone();
+        let mut producer = Producer::new(lane, closing).prefaulted_if(self.state.spec.prefaults);
         if self.shard().is_closing() || self.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();

@@ -183,8 +183,7 @@ impl<T: Send + 'static> Future for Stamping<'_, T> {
 impl<T: Send + 'static> Drop for Stamping<'_, T> {
     fn drop(&mut self) {
         if self.is_published {
-            // A receiver that leaves may drop the value from now on.
-            self.writer.producer.state().release_last();
+            self.writer.abandon_seq_wait();
         }
     }
 }

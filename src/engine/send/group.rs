@@ -41,7 +41,7 @@ use crate::sync::Arc;
 /// A receiver can be a member of several groups, and have senders of its own.
 ///
 /// - A receiver that [joins](Self::join) gets each broadcast that is sent after that, and none that was sent before.
-/// - A receiver that [leaves](Self::leave) still gets each broadcast that had its sequence number before that.
+/// - A receiver that [leaves](Self::leave) still gets each broadcast that was sent before that.
 /// - A slow member applies backpressure to every broadcaster of the group, when that broadcaster's lane is full.
 ///   It can be [removed](Self::remove). A [skipping member](Self::subscribe_skipping) loses messages instead.
 ///
@@ -74,7 +74,8 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// When a broadcaster needs a slot that only skipping members hold, the member keeps at least the newest half of
     /// that lane. That also holds for a lane that it has left. Of all lanes that have ended, or that it has left, it
-    /// keeps at most one lane's capacity: the newest messages. It loses no other message.
+    /// keeps at most one lane's capacity: the newest messages. It loses no other message, and none by
+    /// [closing](Receiver::close).
     ///
     /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
     /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
@@ -172,16 +173,11 @@ impl<T: Send + 'static> Group<T> {
         self.state.join(&receiver.endpoint)
     }
 
-    /// Ends a membership. The receiver still gets the broadcasts that have their sequence numbers.
+    /// Ends a membership. The receiver still gets each broadcast whose send has returned, and none that is sent later.
     ///
     /// Returns false if the receiver is no member.
     ///
-    /// A `send` returns before its broadcast has a number, so the receiver can miss the last ones that were sent. To
-    /// rule that out, send the last one by `send_stamped`, or let the receiver [close](Receiver::close).
-    ///
-    /// An outbox can send to all members, and to one of them. The receiver still gets everything that an outbox has
-    /// sent to it alone, even without a sequence number. So it can miss a message to all members, and get a later one
-    /// that was for it alone. To rule that out, call [`Outbox::stamped`](crate::Outbox::stamped) first.
+    /// A [skipping member](Self::subscribe_skipping) keeps one capacity of these, and counts the rest as missed.
     pub fn leave(&self, member: &Address<T>) -> bool {
         self.state.leave(&member.endpoint)
     }

@@ -29,7 +29,7 @@ use crate::sync::{
 /// Everything that was pushed must have been published, and the flags of that publication handled.
 #[inline]
 pub(crate) fn detect_close<T>(producer: &mut Producer<T>) -> bool {
-    if !producer.is_closed() && producer.state().is_closed() {
+    if producer.is_refused() {
         producer.close();
     }
     producer.is_closed()

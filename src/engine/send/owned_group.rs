@@ -2,7 +2,6 @@
 //!
 //! Beyond what a plain group does:
 //!
-//! - A member that leaves still gets everything that was sent before, with or without sequence numbers.
 //! - Passes count the broadcasts that find no member.
 //! - An outbox stops being a source of a former member without having to send again.
 
@@ -10,16 +9,10 @@ use super::group::Group;
 use super::members::{Ending, GroupState, MemberOptions, Owner, Selectable};
 use crate::engine::board::{Change, Origin, Sent};
 use crate::engine::clock::Seq;
-use crate::engine::driver::PASSES_MAX;
 use crate::engine::event::{Marker, Source, Ticket};
 use crate::engine::lane::AnyLane;
 use crate::engine::receive::{Address, IncomingLane, Receiver};
 use crate::sync::Arc;
-
-/// Returns the broadcasts that have been sent on these lanes.
-fn sent_on(lanes: impl IntoIterator<Item = Arc<dyn AnyLane>>) -> Vec<Sent> {
-    lanes.into_iter().map(|lane| Sent::on(&*lane)).collect()
-}
 
 impl<T: Send + 'static> Group<T> {
     /// Gives a new group its owner. A call that would end a membership first asks `end_member`, with the receiver's id.
@@ -38,7 +31,7 @@ impl<T: Send + 'static> Group<T> {
 
     /// Runs passes until the broadcasts that were sent before the call have their sequence numbers.
     pub(crate) fn assign_sent(&self) {
-        let sent = sent_on(self.state.lanes());
+        let sent: Vec<_> = self.state.lanes().iter().map(|lane| Sent::on(&**lane)).collect();
         self.shard().pass_until(|| sent.iter().all(Sent::is_assigned));
     }
 
@@ -73,28 +66,18 @@ impl<T: Send + 'static> Group<T> {
         self.state.set_selectable(&member.endpoint, selectable);
     }
 
-    /// Ends a membership, and calls `then`. The receiver still gets what was sent before the call.
+    /// Ends a membership. The receiver still gets what was sent before the call.
     ///
-    /// If only the program drives the engine, both may wait for its passes: see [`dismissed`](Self::dismissed).
-    pub(crate) fn dismiss(&self, member: &Address<T>, then: impl FnOnce(&Self) + Send + 'static) {
-        // The member still has the lane of a broadcaster that was dropped. The group has not.
-        let lanes = member.endpoint.lanes().into_iter().map(|incoming| incoming.lane);
-        let sent = sent_on(lanes.filter(|lane| lane.state().tally.get().is_some()));
-        let (group, member) = (self.clone(), member.clone());
-        self.shard().when_assigned(sent, move || {
-            group.end_membership(&member, false);
-            group.shard().pass_for_try(|| true);
-            then(&group);
-        });
+    /// These broadcasts have their sequence numbers afterwards, unless only the program drives the engine.
+    pub(crate) fn dismiss(&self, member: &Address<T>) {
+        self.end_membership(member, false);
+        self.shard().pass_until(|| member.unassigned_broadcasts() == 0);
     }
 
-    /// Waits until a dismissed receiver is no member, and its last broadcasts have their sequence numbers.
+    /// Waits until the last broadcasts for a dismissed receiver have their sequence numbers, or never get any.
     pub(crate) async fn dismissed(&self, member: &Address<T>) {
-        for _ in 0..2 * PASSES_MAX {
-            let is_due = self.members().contains(member) || member.unassigned_broadcasts() > 0;
-            if !is_due || Marker::new(self.shard().clone()).after_pass().await.is_err() {
-                break;
-            }
+        if member.unassigned_broadcasts() > 0 {
+            Marker::new(self.shard().clone()).after_pass().await.ok();
         }
     }
 
@@ -151,6 +134,7 @@ impl<T: Send + 'static> Address<T> {
     /// A close does not wait for them or report them, and the member's depth and lag in the statistics are 0.
     pub(crate) fn set_internal(&self) {
         self.endpoint.set_internal();
+        self.shard.notify_drain();
     }
 
     /// Finishes a [close](Receiver::close) that the owner has taken over.

@@ -4,7 +4,7 @@
 //! the lane's flags from the same cache line. That is all, unless the lane is full or a flag is set.
 //!
 //! [`Writer::send_stamped`] also waits for the sequence number, and must know what became of the value if the receiver
-//! leaves meanwhile. So it publishes with the flag that asks a leaving receiver to keep the last value in the lane.
+//! leaves meanwhile. So it asks a leaving receiver to keep that value in the lane, and then returns it to the caller.
 
 use std::future::poll_fn;
 use std::time::Duration;
@@ -142,7 +142,7 @@ impl<T: Send + 'static> Writer<T> {
     /// If the receiver leaves before the value has its number, the receiver keeps the value in the lane, and
     /// [`finish_seq_wait`](Self::finish_seq_wait) takes it back.
     pub(crate) fn publish_for_seq(&self) -> u32 {
-        self.producer.state().keep_last();
+        self.producer.state().keep_last(self.producer.tail());
         let flags = join_if_new(&self.shard, &self.producer, self.producer.publish());
         if flags & SUSPENDED != 0 {
             // A pass is deciding whether the value counts as sent. The sender must not go on before that.
@@ -170,15 +170,16 @@ impl<T: Send + 'static> Writer<T> {
         let producer = &mut self.producer;
         let tail = producer.tail();
         let mut unread = Vec::new();
-        let result = match outcome {
-            Some(SeqOutcome::Assigned(seq)) => {
-                if self.shard.is_poisoned() || producer.state().release_last() {
-                    // The leaving receiver may have kept the value in the lane.
-                    producer.take_back(0, &mut unread);
+        let last_seq = || producer.state().seq_for_writer(tail).map(SeqOutcome::Assigned);
+        let result = match outcome.or_else(last_seq) {
+            // The number can come just after a leaving receiver has kept the value. Then the value is not sent.
+            Some(SeqOutcome::Assigned(seq)) => match producer.state().release_last() {
+                true => {
                     producer.close();
+                    producer.take_back(1, &mut unread).pop().map_or(Ok(seq), Err)
                 }
-                Ok(seq)
-            }
+                false => Ok(seq),
+            },
             Some(SeqOutcome::Drained(head)) if head < tail => {
                 producer.close();
                 let last = producer.take_back_from(head, 1, &mut unread).pop();
@@ -193,12 +194,17 @@ impl<T: Send + 'static> Writer<T> {
                     producer.take_back_revoked(end, 1, &mut unread).and_then(|mut last| last.pop());
                 Err(last.expect("`SeqDecided` has claimed the values from the end on"))
             }
-            None => producer.state().seq_for_writer(tail).ok_or_else(|| producer.take_back_last()),
+            None => Err(producer.take_back_last()),
         };
-        if !(self.shard.is_poisoned() || matches!(outcome, Some(SeqOutcome::Assigned(_)))) {
-            self.producer.state().release_last();
-        }
         (result.map(Seq::new).map_err(|value| self.send_error(value)), unread)
+    }
+
+    /// Gives up the wait for the sequence number of the last value, which stays sent.
+    pub(super) fn abandon_seq_wait(&self) {
+        let state = self.producer.state();
+        if state.release_last() && state.is_left_behind(self.producer.tail()) {
+            self.shard.add_discarded(1);
+        }
     }
 
     pub(crate) fn stamped(&self) -> Result<Seq, StampedError> {
@@ -261,7 +267,7 @@ impl<T: Send + 'static> Writer<T> {
 
     /// Whether nothing more can be sent.
     pub(crate) fn is_closed(&self) -> bool {
-        self.producer.is_closed() || self.producer.state().is_closed()
+        self.producer.is_refused()
     }
 
     pub(crate) fn source(&self) -> Source {

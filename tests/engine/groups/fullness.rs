@@ -165,7 +165,7 @@ fn a_member_that_leaves_with_a_backlog_gets_its_end() {
     engine.run_until_idle();
     assert_eq!(engine.clock().now().get(), filled + 1);
     assert_eq!(take(&mut members[2]), numbered(1, 0..=filled));
-    assert_eq!(take(&mut members[0]), numbered(1, 0..filled));
+    assert_eq!(take(&mut members[0]), numbered(1, 0..=filled));
     assert_eq!(members[0].try_recv(), Err(TryRecvError::Closed));
     assert_eq!(members[1].try_recv(), Err(TryRecvError::Closed));
     assert_eq!((members[0].missed(), members[1].missed()), (0, filled));

@@ -34,9 +34,9 @@ fn a_member_gets_what_is_sent_after_it_has_joined() {
     drop(alone);
 }
 
-/// Goal: a leaving member gets what was numbered before, and nothing else. Method: by hand, as above.
+/// Goal: a leaving member gets what was sent before, and nothing else. Method: by hand, as above.
 #[test]
-fn a_leaving_member_gets_what_was_numbered_before() {
+fn a_leaving_member_gets_what_was_sent_before() {
     let engine = by_hand_with(8, 8);
     let group = engine.group();
     let (mut leaver, mut stayer) = (group.subscribe(), group.subscribe());
@@ -50,7 +50,7 @@ fn a_leaving_member_gets_what_was_numbered_before() {
     engine.run_until_idle();
     all.send(4).unwrap();
     engine.run_until_idle();
-    assert_eq!(take(&mut leaver), [(1, 1), (2, 2)]);
+    assert_eq!(take(&mut leaver), [(1, 1), (2, 2), (3, 3)]);
     assert_eq!(leaver.try_recv(), Err(TryRecvError::Closed));
     assert_eq!(leaver.missed(), 0);
     assert_eq!(take(&mut stayer), numbered(1, 1..=4));

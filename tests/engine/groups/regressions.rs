@@ -188,7 +188,7 @@ fn the_rest_of_an_ended_broadcaster_is_for_its_members_only() {
     group.join(&joins.address()).unwrap();
     engine.run_until_idle();
     let got = [&mut joins, &mut leaves, &mut is_removed].map(take);
-    assert_eq!(got, [Vec::new(), vec![(1, 1), (2, 2), (3, 3)], Vec::new()]);
+    assert_eq!(got, [Vec::new(), vec![(1, 1), (2, 2), (3, 3), (4, 4)], Vec::new()]);
     assert_eq!(is_removed.missed(), 3);
     drop((alone, keeps));
 }

@@ -9,7 +9,6 @@ use smol::future::zip;
 use crate::support::executors::{block_on, counter, now_or_never, poll_until_asleep};
 use crate::support::{by_hand, engines, seq, to_the_end};
 
-/// The receiver stops after its last message, and so wakes no closing task.
 #[test]
 fn a_close_lets_the_tasks_of_its_thread_receive() {
     for engine in engines().into_iter().chain([by_hand()]) {

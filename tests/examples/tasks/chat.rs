@@ -156,8 +156,7 @@ impl Client {
     /// Tells the room of an arrival or a departure, unless the server is ending.
     async fn say(&self, news: String) {
         if let Some(room) = &self.room {
-            // With its number, the line also reaches a member that leaves next.
-            room.send_stamped_async(news.into()).await.ok();
+            room.send_async(news.into()).await.ok();
         }
     }
 

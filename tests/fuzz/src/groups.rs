@@ -1,8 +1,8 @@
-//! Groups by hand, against the model of `tests/engine/groups/model.rs`.
+//! Groups by hand, against the model of `tests/engine/groups/model/mod.rs`.
 
 #![no_main]
 
-#[path = "../../engine/groups/model.rs"]
+#[path = "../../engine/groups/model/mod.rs"]
 mod model;
 #[path = "../../engine/groups/parcel.rs"]
 mod parcel;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sync::{CAPACITY_POLLS, CLOSE_POLL_INTERVAL, TRY_POLL_INTERVAL};
+use crate::sync::{CAPACITY_POLLS, TRY_POLL_INTERVAL};
 
 /// The kind of thing that a thread or task waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(crate) enum WaitFor {
     SlotChange,
     /// The end of a lane, or of the last membership in its group. No pass of the waiter can bring that about.
     End,
-    /// The other end of a question, or the mark of its answer. The answering thread requests the passes.
+    /// The other end of a question, the mark of its answer, or the end of a job. The waiter needs no pass of its own.
     Answer,
     /// The outcome of a call in the queue of a shared receiver. The queue also tells the call of the engine's end.
     Outcome,
@@ -51,7 +51,7 @@ pub(crate) enum WaitFor {
     Pass,
     /// Anything that the dispatcher thread has to do.
     Work,
-    /// The moment at which all receivers have read their messages.
+    /// A receiver to read or to handle its messages, for a close.
     Drain,
 }
 
@@ -145,7 +145,6 @@ impl WaitFor {
     pub(super) fn poll_interval(self) -> Option<Duration> {
         match self {
             Self::Pass => TRY_POLL_INTERVAL,
-            Self::Drain => CLOSE_POLL_INTERVAL,
             _ => None,
         }
     }

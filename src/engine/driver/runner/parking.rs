@@ -100,8 +100,7 @@ impl Shard {
             | WaitFor::Outcome
             | WaitFor::Pass
             | WaitFor::OwnSeq
-            | WaitFor::End
-            | WaitFor::Drain => return false,
+            | WaitFor::End => return false,
             WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
             _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
             WaitFor::Seq(_) if condition.is_held_by_receiver(parker) => THE_END,
@@ -111,6 +110,7 @@ impl Shard {
             | WaitFor::DependentSeq(_)
             | WaitFor::DependentMessage
             | WaitFor::Answer
+            | WaitFor::Drain
             | WaitFor::SlotChange => THE_END,
         };
 

@@ -75,7 +75,6 @@ impl Shard {
     ) {
         task_wait.park_at(self, Some(parker));
         parker.register_waker(cx.waker().clone());
-        self.notify_drain();
         // Pairs with the fences of all publishers: the task sees what they have published, or they see the waker. (A
         // publisher that finds the parker's word no longer EMPTY passes a barrier, too, as it takes a
         // read-modify-write.)

@@ -27,6 +27,7 @@ pub(crate) use fences::SenderFences;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
+use super::inbox::Losses;
 use super::ring::{Lane, LaneRef, Slot, borrow_slot, read_slot};
 use super::state::LaneState;
 use super::subscriber::SubscriberCursor;
@@ -144,12 +145,12 @@ impl<T> Consumer<T> {
     }
 
     /// Moves the next granted message out, or clones it, and frees its slot. Calls `next_seq` once the message counts
-    /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to an empty `lost`.
+    /// as read. None also if the subscriber was removed. If `clone` panics, the number goes to `lost`.
     #[inline(always)]
     pub(crate) fn pop(
         &mut self,
         next_seq: impl FnOnce() -> Seq,
-        lost: &mut Option<Seq>,
+        lost: &mut Losses,
     ) -> Option<(Seq, T)> {
         let Some(cursor) = self.cursor.as_deref().filter(|_| self.has_more()) else {
             return self.pop_moved(next_seq);
@@ -270,7 +271,7 @@ impl<T> Consumer<T> {
         &mut self,
         max: u64,
         mut next_seq: impl FnMut() -> Seq,
-        lost: &mut Option<Seq>,
+        lost: &mut Losses,
         mut f: impl FnMut(Seq, T),
     ) -> usize {
         let len = self.begin_chunk(max);
@@ -367,7 +368,7 @@ impl<T> LaneRef<T> {
         cursor: &SubscriberCursor,
         head: &mut u64,
         seq: Seq,
-        lost: &mut Option<Seq>,
+        lost: &mut Losses,
     ) -> (Seq, T) {
         let clone = self.clone.expect("a cursor is of a lane with subscribers");
         // SAFETY: a run has named the message (I2). The cursor says READING at its position, so the producer does not
@@ -389,13 +390,13 @@ struct ReadGuard<'a> {
     lane: &'a LaneState,
     head: u64,
     seq: Seq,
-    lost: &'a mut Option<Seq>,
+    lost: &'a mut Losses,
 }
 
 impl Drop for ReadGuard<'_> {
     #[inline(always)]
     fn drop(&mut self) {
-        self.lost.get_or_insert(self.seq);
+        self.lost.add(self.seq.get()..=self.seq.get());
         self.cursor.advance(self.head);
         self.lane.wake_sender();
     }
@@ -465,7 +466,8 @@ impl<T> Drop for MessageRef<'_, T> {
 /// Passes the messages that a lane still holds to `take`, for a receiver that leaves. Returns how many there were.
 ///
 /// The caller calls this once for a lane, after [`LaneState::set_receiver_gone`] and a heavy barrier. The lane's
-/// consumer, if there ever was one, is gone or will not be used again. `take` does not panic.
+/// consumer, if there ever was one, is gone or will not be used again. `take` runs no user code. The caller has to
+/// wake the sender afterwards.
 pub(crate) fn drain<T>(lane: &Lane<T>, take: &mut dyn FnMut(T)) -> u64 {
     let start = lane.state.head();
     let mut head = start;

@@ -29,7 +29,7 @@ impl<T> Consumer<T> {
     pub(super) fn wake_broadcaster(&mut self) {
         let freed_from = std::mem::replace(&mut self.freed, self.head);
         let full_at = || freed_from + self.lane.capacity as u64;
-        self.state().waits().wake_broadcaster(self.state().parker(), full_at);
+        self.state().wake_broadcaster(full_at);
     }
 
     /// Returns how many messages a single receiver was lent and has forgotten, and that are still in their slots.

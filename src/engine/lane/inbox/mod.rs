@@ -26,7 +26,7 @@
 //!
 //! [`run`] has an entry, [`overflow`] the queue, and [`taken`] the receiver's side of it. [`skipping`] and
 //! [`skippable_lanes`] bound the queue of a skipping member. [`notices`] has the queue of notices, [`sources`] the
-//! count of sources, and [`stats`] what reports say.
+//! count of sources, [`unhandled`] the messages that are unfinished or lost, and [`stats`] what reports say.
 
 mod notices;
 mod overflow;
@@ -36,6 +36,9 @@ mod skipping;
 mod sources;
 mod stats;
 mod taken;
+mod unhandled;
+
+use once_cell::race::OnceBox;
 
 use super::subscriber::SubscriberCursor;
 use crate::engine::wait::Parker;
@@ -47,6 +50,7 @@ use overflow::Overflow;
 pub(crate) use run::{Lost, Peeked, Queued, Run};
 pub use sources::SourceCount;
 pub(crate) use taken::TakenRuns;
+pub(crate) use unhandled::{Losses, Unhandled};
 
 /// The largest number of entries of an inbox.
 pub(crate) const ENTRIES_MAX: usize = 1 << 31;
@@ -101,6 +105,7 @@ pub(crate) struct Inbox {
     /// Where the receiver waits.
     parker: Arc<Parker>,
     overflow: Mutex<Overflow>,
+    unhandled: OnceBox<Unhandled>,
 }
 
 #[derive(Default)]
@@ -146,6 +151,7 @@ impl Inbox {
             overflow_first_seq: Count::default(),
             sources: SourceCount::default(),
             overflow: Mutex::new(Overflow::new(skips)),
+            unhandled: OnceBox::new(),
             skips,
             notices: NoticeQueue::default(),
             closed: AtomicBool::new(false),

@@ -1,6 +1,6 @@
 //! The inbox of a skipping member. Its broadcasters never wait, so their lanes alone do not bound its runs.
 //!
-//! The member loses a broadcast in one of two ways. Both raise a position in its cursor (`lane/subscriber.rs`), below
+//! The member loses a broadcast in one of two ways. Both raise a position in its cursor (`lane/subscriber/mod.rs`), below
 //! which it does not read:
 //!
 //! - A broadcaster needs the slot.
@@ -58,6 +58,10 @@ impl InboxWriter {
             unreachable!("the receiver skips")
         };
         let newest_seq = lanes.note_end(key, end - cursor.start());
+        // A receiver closes only once, so the capacities of its lanes bound what it keeps.
+        if self.inbox.is_refusing() {
+            return;
+        }
 
         let queued =
             queue.range(..index_beyond(queue, newest_seq)).rev().filter_map(

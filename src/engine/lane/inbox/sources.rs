@@ -66,7 +66,7 @@ impl Inbox {
         self.is_refusing.store(true, Relaxed);
     }
 
-    /// Whether the receiver has closed itself. The caller holds a lock under which a source joins.
+    /// Whether the receiver has closed itself. The caller has taken a lock under which a source joins.
     pub(crate) fn is_refusing(&self) -> bool {
         // Relaxed: see `refuse_sources`.
         self.is_refusing.load(Relaxed)

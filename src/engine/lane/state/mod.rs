@@ -23,8 +23,7 @@ pub(super) mod stall;
 use std::sync::OnceLock;
 
 use super::flags::{
-    CLOSING, FENCE_REQUEST, KEEP_LAST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED,
-    RECEIVER_GONE, REVOKED,
+    CLOSING, FENCE_REQUEST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
 };
 use super::keys::Keys;
 use super::tally::Tally;
@@ -88,6 +87,8 @@ pub(super) struct SenderLine {
     tail: AtomicU64,
     /// See [`flags`](super::flags).
     pub(super) flags: AtomicU32,
+    /// The tail behind the message whose sequence number the sender waits for, or 0. Written by the sender.
+    pub(super) kept: AtomicU64,
     /// Of a forwarder's lane: no message with a sequence number up to this one will come. Written by the forwarder.
     advanced_to: AtomicU64,
     /// The receiver's parker, and the lane's key in its doorbell. Set before the first message, or never.
@@ -130,6 +131,7 @@ impl LaneState {
             sender: SenderLine {
                 tail: AtomicU64::new(0),
                 flags: AtomicU32::new(NEEDS_PASS),
+                kept: AtomicU64::new(0),
                 advanced_to: AtomicU64::new(0),
                 bell: OnceLock::new(),
             },
@@ -216,19 +218,6 @@ impl LaneState {
     pub(crate) fn head(&self) -> u64 {
         // Acquire: pairs with `publish_head`: the receiver has finished with the slots that the sender writes next.
         self.receiver.head.load(ord!("lane.head.read", Acquire))
-    }
-
-    /// Asks the receiver not to drop the last message if it leaves before that has its sequence number.
-    pub(crate) fn keep_last(&self) {
-        // Relaxed: the publication that follows passes it to the drain that finds the message.
-        self.sender.flags.fetch_or(KEEP_LAST, Relaxed);
-    }
-
-    /// Revokes [`keep_last`](Self::keep_last). True if the receiver has left before, or no pass runs any more.
-    pub(crate) fn release_last(&self) -> bool {
-        // Relaxed: no other data depends on it. A drain that still sees the flag leaves a message, and `head` shows
-        // that.
-        self.sender.flags.fetch_and(!KEEP_LAST, Relaxed) & (RECEIVER_GONE | POISONED) != 0
     }
 
     /// Returns how many messages have their sequence numbers.
@@ -441,7 +430,7 @@ impl LaneState {
 
     /// Returns how many messages were published. For a receiver that leaves.
     pub(super) fn published_to_drain(&self) -> u64 {
-        // Acquire: the slots up to there are written, and a `KEEP_LAST` that preceded the publication is seen.
+        // Acquire: the slots up to there are written, and a `keep_last` that preceded the publication is seen.
         self.sender.tail.load(ord!("lane.drain.tail", Acquire)) & !ENDED
     }
 

@@ -15,39 +15,68 @@
 //!
 //! A broadcaster waits for its slowest subscribers, so only those wake it. After a wake-up by a faster one it would
 //! park again at once, and ask all of them for fences.
+//!
+//! A close of the engine that waits until the lane is read announces itself in the same word. So the receiver needs
+//! no further check for it.
+
+use once_cell::race::OnceBox;
 
 use super::LaneState;
-use crate::engine::wait::Parker;
-use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use crate::engine::wait::{Parker, SeqWaiters};
+use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Ordering::Relaxed};
 
 /// The fences for this many messages cost about as much as one heavy barrier.
 pub(in crate::engine::lane) const FENCED_MESSAGES: u64 = 256;
 
 /// In `for_slots`: the sender has not parked for many messages.
-const NOT_PARKING: u8 = 0;
+const NOT_PARKING: u32 = 0;
 /// In `for_slots`: the sender may be parked, and has passed a heavy barrier.
-const SELDOM: u8 = 1;
+const SELDOM: u32 = 1;
 /// In `for_slots`: the sender may be parked, and relies on a fence.
-const OFTEN: u8 = 2;
+const OFTEN: u32 = 2;
+/// In `for_slots`: one close waits. The bits from here on count them.
+const ONE_CLOSE: u32 = 4;
 
-/// What the sender of a lane may wait for. Only the sender writes it.
+/// What the sender of a lane may wait for. Only the sender writes it, apart from what concerns a close.
 #[derive(Default)]
 pub(crate) struct SenderWaits {
-    for_slots: AtomicU8,
+    for_slots: AtomicU32,
     /// Whether the sender has ever parked for a sequence number.
     for_seq: AtomicBool,
     /// Whether the sender is a `SharedSender`, which takes a lock for each message.
     for_lock: AtomicBool,
     /// The lane's tail when the sender last parked for free slots, or 0.
     parked_at: AtomicU64,
+    /// Set when a close first waits for the lane.
+    closes: OnceBox<Closes>,
+}
+
+/// The closes of the lane's engine.
+struct Closes {
+    waiters: Arc<SeqWaiters>,
+    /// The lane has subscribers, so its head does not tell when one of them has read everything.
+    is_broadcast: bool,
 }
 
 impl SenderWaits {
     #[inline]
-    fn for_slots(&self) -> u8 {
+    fn announcements(&self) -> u32 {
         // Relaxed: the sender reads its own store, and for the receiver the barriers order it.
         self.for_slots.load(Relaxed)
+    }
+
+    #[inline]
+    fn for_slots(&self) -> u32 {
+        self.announcements() % ONE_CLOSE
+    }
+
+    /// Replaces the sender's announcement `before`, and leaves those of closes.
+    fn change_for_slots(&self, before: u32, now: u32) {
+        if before != now {
+            // Relaxed: see `announcements`. A receiver that misses a withdrawal looks once too often.
+            self.for_slots.fetch_xor(before ^ now, Relaxed);
+        }
     }
 
     #[inline]
@@ -60,9 +89,9 @@ impl SenderWaits {
     /// Takes the announcement back if the sender has not parked for many messages.
     #[inline]
     pub(in crate::engine::lane) fn withdraw_slot_wait(&self, tail: u64) {
-        if self.for_slots() != NOT_PARKING && !self.has_parked_lately(tail) {
-            // Relaxed: a receiver that sees the old value looks once too often.
-            self.for_slots.store(NOT_PARKING, Relaxed);
+        let before = self.for_slots();
+        if before != NOT_PARKING && !self.has_parked_lately(tail) {
+            self.change_for_slots(before, NOT_PARKING);
         }
     }
 
@@ -84,23 +113,10 @@ impl SenderWaits {
         self.for_lock.load(Relaxed)
     }
 
-    /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
-    /// which the earlier head has made the lane full.
-    #[inline(always)]
-    pub(in crate::engine::lane) fn wake_broadcaster(
-        &self,
-        parker: &Arc<Parker>,
-        full_at: impl FnOnce() -> u64,
-    ) {
-        if self.may_sender_wait() {
-            self.wake_parked_sender(parker, full_at());
-        }
-    }
-
     #[inline]
     fn may_sender_wait(&self) -> bool {
         order_head_before_check();
-        self.for_slots() != NOT_PARKING
+        self.announcements() != NOT_PARKING
     }
 
     #[inline]
@@ -110,15 +126,6 @@ impl SenderWaits {
             fence!("lane.head.fence", SeqCst);
         }
         parker.has_waiter()
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn wake_parked_sender(&self, parker: &Arc<Parker>, tail_min: u64) {
-        // Relaxed: it is part of the announcement, so the same barriers order it.
-        if self.is_sender_parked(parker) && self.parked_at.load(Relaxed) >= tail_min {
-            parker.wake();
-        }
     }
 }
 
@@ -131,10 +138,26 @@ impl LaneState {
         if before == NOT_PARKING {
             self.note_wait();
         }
-        // Relaxed, both: see their readers.
-        waits.for_slots.store(if is_frequent { OFTEN } else { SELDOM }, Relaxed);
+        waits.change_for_slots(before, if is_frequent { OFTEN } else { SELDOM });
+        // Relaxed: see its readers.
         waits.parked_at.store(tail, Relaxed);
         before != OFTEN || !is_frequent
+    }
+
+    /// Has the receivers wake `waiters` when they may have read everything. A heavy barrier has to follow.
+    pub(crate) fn announce_close(&self, waiters: &Arc<SeqWaiters>, is_broadcast: bool) {
+        self.waits()
+            .closes
+            .get_or_init(|| Box::new(Closes { waiters: waiters.clone(), is_broadcast }));
+        self.note_wait();
+        // Relaxed: the barrier orders it.
+        self.waits().for_slots.fetch_add(ONE_CLOSE, Relaxed);
+    }
+
+    /// Undoes one call of [`announce_close`](Self::announce_close).
+    pub(crate) fn withdraw_close(&self) {
+        // Relaxed: a receiver that sees the old value looks once too often.
+        self.waits().for_slots.fetch_sub(ONE_CLOSE, Relaxed);
     }
 
     /// Asks to be woken whenever messages of this lane get their numbers. A fence has to follow.
@@ -167,7 +190,32 @@ impl LaneState {
     #[inline]
     pub(crate) fn wake_sender(&self) {
         if self.waits().may_sender_wait() {
-            self.waits().wake_parked_sender(&self.parker, 0);
+            self.wake_waiters(0);
+        }
+    }
+
+    /// Wakes a broadcaster that waits for this subscriber, after its head has moved. `full_at` returns the tail at
+    /// which the earlier head has made the lane full.
+    #[inline(always)]
+    pub(in crate::engine::lane) fn wake_broadcaster(&self, full_at: impl FnOnce() -> u64) {
+        if self.waits().may_sender_wait() {
+            self.wake_waiters(full_at());
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn wake_waiters(&self, tail_min: u64) {
+        let waits = self.waits();
+        // Relaxed: it is part of the announcement, so the same barriers order it.
+        if waits.is_sender_parked(&self.parker) && waits.parked_at.load(Relaxed) >= tail_min {
+            self.parker.wake();
+        }
+        if let Some(Closes { waiters, is_broadcast }) = waits.closes.get()
+            && waiters.has_waiters()
+            && (*is_broadcast || self.depth() == 0)
+        {
+            waiters.wake(0);
         }
     }
 

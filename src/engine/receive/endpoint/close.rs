@@ -5,7 +5,7 @@
 //!
 //! | source | how it ends |
 //! |---|---|
-//! | a group | the receiver leaves it, after the broadcasts that were sent have their numbers |
+//! | a group | the receiver leaves it |
 //! | a sender | a fence |
 //! | an outbox | its lane to this receiver is retired |
 //! | a forwarder | its lane ends after what it has forwarded |
@@ -16,7 +16,7 @@
 use std::sync::Weak;
 
 use super::{AnyGroup, Endpoint};
-use crate::engine::board::{Change, Mark, MarkKind, Origin, Sent};
+use crate::engine::board::{Change, Leave, Mark, MarkKind, Origin, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::sync::Arc;
@@ -90,22 +90,33 @@ impl Endpoint {
         open.iter().for_each(|lane| lane.state().parker().wake());
     }
 
-    fn leave_each_group(self: &Arc<Self>, shard: &Arc<Shard>) {
-        if self.live_groups().is_empty() {
+    fn leave_each_group(self: &Arc<Self>, shard: &Shard) {
+        let mut groups = self.live_groups();
+        groups.retain(|group| group.has_member(self));
+        if groups.is_empty() {
             return;
         }
-        let sent = self.lanes().iter().map(|incoming| Sent::on(&*incoming.lane)).collect();
-        let (endpoint, own_shard) = (self.clone(), shard.clone());
-        shard.when_assigned(sent, move || {
-            let mut groups = endpoint.live_groups();
-            groups.retain(|group| group.has_member(&endpoint));
-            // The receivers behind a stage must not get the broadcasts that it misses.
-            let ends_stage = !groups.is_empty() && endpoint.stop_stage_at(own_shard.clock().now());
-            groups.iter().for_each(|group| _ = group.leave(&endpoint));
-            if ends_stage {
-                endpoint.inbox.parker().wake();
-            }
-        });
+
+        if shard.is_follower() {
+            // The member gets what can be committed now.
+            shard.pass_for_try(|| true);
+        }
+        self.stop_stage_after_sent(shard);
+        groups.iter().for_each(|group| _ = group.leave(self));
+    }
+
+    /// Stops the progress of a stage behind all that was sent to it. The receivers behind it must not get the
+    /// broadcasts that it misses.
+    fn stop_stage_after_sent(&self, shard: &Shard) {
+        let Some(stage) = self.stage() else { return };
+        let lanes = if shard.is_follower() { Vec::new() } else { self.lanes() };
+        let leave = Leave {
+            inbox: self.inbox.clone(),
+            memberships: Vec::new(),
+            sent: lanes.iter().map(|incoming| Sent::on(&*incoming.lane)).collect(),
+            stop_stage: Some(Box::new(move |clock| stage.set_removed_at(clock))),
+        };
+        shard.submit_change(Change::RemoveMembers { leave });
     }
 
     /// Whether the receiver has, or has had, a group that still exists.

@@ -1,105 +1,163 @@
 //! The jobs of a shared receiver: the messages that its workers have taken, and have not finished.
 //!
-//! A close waits for them if the program holds a `Progress` of the receiver. A worker has finished its job when it asks
-//! for the next one, or when its handle is dropped.
+//! They are counted if the program has asked for a `Progress` of the receiver. A job is handled when its worker asks
+//! for the next one, and lost if the worker ends before. A close waits until each job is one or the other.
 //!
 //! A worker is a handle. Threads that share one handle are told apart if they use the blocking calls. A task has
 //! nothing to tell it by: it moves between threads, and its waker can change.
 
+use std::cell::RefCell;
 use std::sync::Weak;
 
-use crate::sync::{Arc, Mutex};
+use smallvec::SmallVec;
+
+use crate::engine::clock::Seq;
+use crate::engine::driver::Shard;
+use crate::engine::lane::Unhandled;
+use crate::engine::receive::progress::ProgressCell;
+use crate::sync::{Arc, Mutex, unique_id};
 
 thread_local! {
-    /// Names the thread for as long as it lives.
-    static THREAD: Arc<()> = Arc::new(());
+    static THREAD: WorkingThread = WorkingThread { id: unique_id(), queues: RefCell::default() };
+}
+
+/// Names a thread, and ends its jobs when it ends.
+struct WorkingThread {
+    id: u64,
+    /// The receivers at which the thread has had a job.
+    queues: RefCell<Vec<Weak<Jobs>>>,
 }
 
 /// See the module's documentation.
-pub(crate) struct Jobs(Mutex<JobList>);
+pub(crate) struct Jobs {
+    list: Mutex<JobList>,
+    progress: Arc<ProgressCell>,
+    shard: Weak<Shard>,
+}
 
 struct JobList {
-    /// The worker of each job that has reached one.
-    workers: Vec<Worker>,
-    /// How many of the receiver's messages are finished, since its first one.
-    finished: u64,
+    /// The jobs that have reached a worker, the oldest first.
+    begun: Vec<Job>,
+    /// How many of the receiver's messages are handled or lost, since its first one.
+    ended: u64,
+}
+
+struct Job {
+    seq: Seq,
+    worker: Worker,
+    /// None unless a blocking call has returned the job.
+    thread: Option<u64>,
 }
 
 /// The caller of a shared receiver.
-pub(in crate::engine::receive) struct Worker {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Worker {
     /// The id of the handle.
-    handle: u64,
+    pub(crate) handle: u64,
     /// Where the handle is. A handle that was moved had no other user.
-    address: usize,
-    thread: Option<Weak<()>>,
-}
-
-impl Worker {
-    pub(in crate::engine::receive) fn new(handle: u64, address: usize) -> Self {
-        Self { handle, address, thread: None }
-    }
-
-    pub(in crate::engine::receive) fn on_this_thread(self) -> Self {
-        Self { thread: THREAD.try_with(Arc::downgrade).ok(), ..self }
-    }
-
-    fn is_on_thread(&self) -> bool {
-        let is_this = |thread| THREAD.try_with(|it| Arc::as_ptr(it) == Weak::as_ptr(thread));
-        self.thread.as_ref().is_some_and(|thread| is_this(thread) == Ok(true))
-    }
-
-    fn has_ended(&self) -> bool {
-        self.thread.as_ref().is_some_and(|thread| thread.strong_count() == 0)
-    }
+    pub(crate) address: usize,
 }
 
 impl Jobs {
-    /// The receiver has had so many messages before it was shared.
-    pub(super) fn new(finished: u64) -> Self {
-        Self(Mutex::new(JobList { workers: Vec::new(), finished }))
+    /// The receiver has had `ended` messages before it was shared.
+    pub(super) fn new(shard: Weak<Shard>, progress: Arc<ProgressCell>, ended: u64) -> Self {
+        Self { list: Mutex::new(JobList { begun: Vec::new(), ended }), progress, shard }
     }
 
-    pub(in crate::engine::receive) fn begin(&self, worker: Worker) {
-        self.0.lock().workers.push(worker);
+    fn unhandled(&self) -> &Unhandled {
+        self.progress.inbox.unhandled_or_new()
+    }
+
+    /// A message has left its lane. To be called before the receiver looks for the next one.
+    pub(crate) fn open(&self, seq: Seq) {
+        self.unhandled().open(seq.get());
+    }
+
+    /// A job has reached its worker. With `is_blocking`, that worker is the calling thread.
+    pub(crate) fn begin(self: &Arc<Self>, seq: Seq, worker: Worker, is_blocking: bool) {
+        let thread = if is_blocking { THREAD.try_with(|it| it.work_for(self)).ok() } else { None };
+        self.list.lock().begun.push(Job { seq, worker, thread });
+    }
+
+    /// The closure of a batch has returned for a job. A close still waits until its worker asks again.
+    pub(crate) fn set_handled(&self, seq: Seq) {
+        self.unhandled().finish(seq.get());
     }
 
     /// A worker asks for its next job, on this thread.
-    pub(in crate::engine::receive) fn finish_last(&self, asker: &Worker) {
-        let list = &mut *self.0.lock();
-        list.finish(|it| {
-            it.handle == asker.handle && it.address != asker.address || it.has_ended()
-        });
+    pub(crate) fn finish_last(&self, asker: Worker) {
+        let mut list = self.list.lock();
+        let find = |thread| list.begun.iter().find(|it| it.worker == asker && it.thread == thread);
+        let last = find(THREAD.try_with(|it| it.id).ok()).or_else(|| find(None)).map(|it| it.seq);
+        let was_moved = |worker: Worker| worker.handle == asker.handle && worker != asker;
+        let finished = list.take(|job| Some(job.seq) == last || was_moved(job.worker));
+        drop(list);
 
-        let of_handle =
-            || list.workers.iter().enumerate().filter(|(_, it)| it.handle == asker.handle);
-        let of_thread = of_handle().find(|(_, it)| it.is_on_thread());
-        if let Some((at, _)) = of_thread.or_else(|| of_handle().find(|(_, it)| it.thread.is_none()))
-        {
-            list.workers.swap_remove(at);
-            list.finished += 1;
-        }
+        finished.iter().for_each(|&seq| self.set_handled(seq));
+        self.count_ended(finished.len());
     }
 
     /// A handle is dropped.
-    pub(in crate::engine::receive) fn finish_all_of(&self, handle: u64) {
-        self.0.lock().finish(|worker| worker.handle == handle);
+    pub(crate) fn abandon_all_of(&self, handle: u64) {
+        self.abandon_if(|job| job.worker.handle == handle);
+    }
+
+    fn abandon_if(&self, is_lost: impl Fn(&Job) -> bool) {
+        let lost = self.list.lock().take(is_lost);
+        lost.iter().for_each(|&seq| self.abandon(seq));
+        self.count_ended(lost.len());
+    }
+
+    /// No worker will handle this message.
+    fn abandon(&self, seq: Seq) {
+        self.unhandled().abandon(seq.get());
+        // The progress may never pass the message. A waiter adds itself under the list's lock before its last look.
+        self.progress.waiters.wake(seq.get());
+    }
+
+    /// Tells a close of jobs that have ended. Their waiters know that already, so the close cannot overtake them.
+    fn count_ended(&self, jobs: usize) {
+        if jobs > 0 {
+            self.list.lock().ended += jobs as u64;
+            if let Some(shard) = self.shard.upgrade() {
+                shard.notify_drain();
+            }
+        }
     }
 
     /// A message has become no job, because its `clone` has panicked.
-    pub(in crate::engine::receive) fn finish_lost(&self) {
-        self.0.lock().finished += 1;
+    pub(super) fn count_lost(&self) {
+        self.list.lock().ended += 1;
     }
 
-    /// Returns how many of the receiver's messages are finished.
-    pub(super) fn finished(&self) -> u64 {
-        let mut list = self.0.lock();
-        list.finish(Worker::has_ended);
-        list.finished
+    /// Returns how many of the receiver's messages are handled or lost.
+    pub(super) fn ended(&self) -> u64 {
+        self.list.lock().ended
     }
 }
 
 impl JobList {
-    fn finish(&mut self, is_finished: impl Fn(&Worker) -> bool) {
-        self.finished += self.workers.extract_if(.., |worker| is_finished(worker)).count() as u64;
+    fn take(&mut self, has_ended: impl Fn(&Job) -> bool) -> SmallVec<[Seq; 2]> {
+        self.begun.extract_if(.., |job| has_ended(job)).map(|job| job.seq).collect()
+    }
+}
+
+impl WorkingThread {
+    /// Notes that the thread has a job of this receiver. Returns the thread's id.
+    fn work_for(&self, jobs: &Arc<Jobs>) -> u64 {
+        let mut queues = self.queues.borrow_mut();
+        if !queues.iter().any(|known| known.as_ptr() == Arc::as_ptr(jobs)) {
+            queues.retain(|known| known.strong_count() > 0);
+            queues.push(Arc::downgrade(jobs));
+        }
+        self.id
+    }
+}
+
+impl Drop for WorkingThread {
+    fn drop(&mut self) {
+        for jobs in self.queues.get_mut().iter().filter_map(Weak::upgrade) {
+            jobs.abandon_if(|job| job.thread == Some(self.id));
+        }
     }
 }

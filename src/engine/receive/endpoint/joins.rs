@@ -6,7 +6,7 @@ use super::table::Update;
 use crate::engine::board::Change;
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
-use crate::engine::lane::{LANES_MAX, Lane, LaneState, Producer};
+use crate::engine::lane::{ClosingFlag, LANES_MAX, Lane, LaneState, Producer};
 use crate::sync::Arc;
 
 impl Endpoint {
@@ -27,7 +27,8 @@ impl Endpoint {
             self.remove_lane(key);
             return Err(AddressError::Closed);
         }
-        Ok(OutgoingLane { producer: Producer::new(lane).prefaulted_if(self.prefaults), key })
+        let producer = Producer::new(lane, shard.global.closing.clone());
+        Ok(OutgoingLane { producer: producer.prefaulted_if(self.prefaults), key })
     }
 
     /// Does now what the first message of a lane with a bell should not have to do.
@@ -135,7 +136,8 @@ pub(crate) struct OutgoingLane<T> {
 impl<T: Send + 'static> OutgoingLane<T> {
     /// A lane without a receiver, closed from the beginning.
     pub(crate) fn closed(capacity: usize) -> Self {
-        let mut producer = Producer::new(Lane::new(capacity, Arc::default(), None));
+        let lane = Lane::new(capacity, Arc::default(), None);
+        let mut producer = Producer::new(lane, ClosingFlag::default());
         producer.close();
         Self { producer, key: u32::MAX }
     }

@@ -11,12 +11,13 @@
 //!
 //! [`table`] has the table, [`incoming`] an entry, [`joins`] how lanes come and go, and [`close`] when the receiver
 //! closes. [`report`] has what the endpoint says about the receiver, and [`jobs`] what the workers of a shared one are
-//! doing. [`watch`] is its list of the lanes without a bell.
+//! doing. [`remainder`] has what a close waits for. [`watch`] is its list of the lanes without a bell.
 
 mod close;
 mod incoming;
 mod jobs;
 mod joins;
+mod remainder;
 mod report;
 mod table;
 mod watch;
@@ -24,6 +25,7 @@ mod watch;
 pub(crate) use incoming::IncomingLane;
 pub(super) use jobs::{Jobs, Worker};
 pub(crate) use joins::OutgoingLane;
+pub(crate) use remainder::Remainder;
 pub(super) use watch::Watch;
 
 use std::sync::{OnceLock, Weak};
@@ -92,7 +94,7 @@ pub(crate) struct Endpoint {
     /// For a shared receiver: how many of the received messages have reached a caller. [`NOT_SHARED`] otherwise.
     passed_on: AtomicU64,
     /// For a shared receiver whose progress the program has asked for.
-    pub(super) jobs: OnceLock<Box<Jobs>>,
+    pub(super) jobs: OnceLock<Arc<Jobs>>,
 }
 
 /// A group, as its members know it.
@@ -178,9 +180,13 @@ impl Endpoint {
     /// A group is about to remove the receiver. If that is a stage, its progress stays at `clock`, and the caller has
     /// to wake it afterwards. Returns whether it is one.
     pub(crate) fn stop_stage_at(&self, clock: u64) -> bool {
+        self.stage().inspect(|cell| cell.set_removed_at(clock)).is_some()
+    }
+
+    /// Returns the receiver's progress, if it is a stage.
+    fn stage(&self) -> Option<Arc<ProgressCell>> {
         let state = self.table.lock();
-        let stage = state.progress.as_ref().filter(|_| state.is_stage);
-        stage.inspect(|cell| cell.set_removed_at(clock)).is_some()
+        state.progress.clone().filter(|_| state.is_stage)
     }
 
     /// Makes the read end of a lane, at its first run.
@@ -250,8 +256,8 @@ impl Endpoint {
         let received = state.received();
         // Relaxed: a count.
         self.passed_on.store(received, Relaxed);
-        if state.is_progress_public {
-            self.jobs.get_or_init(|| Box::new(Jobs::new(received)));
+        if let Some(progress) = state.progress.clone().filter(|_| state.is_progress_public) {
+            self.jobs.get_or_init(|| Arc::new(Jobs::new(self.shard.clone(), progress, received)));
         }
     }
 
@@ -264,7 +270,7 @@ impl Endpoint {
     /// A message of a shared receiver is lost, because its `clone` has panicked.
     pub(super) fn pass_on_panic(&self) {
         self.pass_on();
-        self.jobs.get().inspect(|jobs| jobs.finish_lost());
+        self.jobs.get().inspect(|jobs| jobs.count_lost());
     }
 
     /// How many messages a shared receiver has taken out of its lanes, and has not passed on.

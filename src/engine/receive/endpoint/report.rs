@@ -1,12 +1,11 @@
-//! What a receiver says about itself: for statistics, for a close, and for readers of its progress.
+//! What a receiver says about itself: for statistics, and for readers of its progress.
 
 use std::time::Duration;
 
-use super::{Endpoint, TableState};
+use super::Endpoint;
 use crate::engine::board::{AnyReceiver, LaneReport, ReceiverStats};
 use crate::engine::clock::Seq;
 use crate::engine::lane::{LaneState, TargetLog};
-use crate::engine::receive::progress::ProgressCell;
 use crate::sync::{Arc, Ordering::Relaxed};
 
 impl Endpoint {
@@ -18,46 +17,9 @@ impl Endpoint {
     pub(crate) fn is_internal(&self) -> bool {
         self.table.lock().is_internal
     }
-
-    /// Whether a worker of a shared receiver has not finished its job. None if the receiver counts no jobs: then its
-    /// progress decides.
-    fn has_open_job(&self) -> Option<bool> {
-        // Relaxed: the caller has found that the receiver holds no message, so this count has them all.
-        self.jobs.get().map(|jobs| jobs.finished() < self.passed_on.load(Relaxed))
-    }
-}
-
-impl TableState {
-    /// Returns the receiver's progress if there is a `Progress` of it. Then a message counts only when it is handled.
-    fn watched_progress(&self) -> Option<&Arc<ProgressCell>> {
-        // The endpoint and the receiver own one reference each.
-        self.progress.as_ref().filter(|cell| Arc::strong_count(cell) > 2)
-    }
 }
 
 impl AnyReceiver for Endpoint {
-    fn is_drained(&self) -> bool {
-        let state = self.table.lock();
-        if state.has_left {
-            return state.discards_counted;
-        }
-        if state.is_internal {
-            return true;
-        }
-        let is_done =
-            |cell: &Arc<ProgressCell>| !self.has_open_job().unwrap_or_else(|| !cell.is_caught_up());
-        state.lanes.iter().all(|(_, incoming)| incoming.counts().depth() == 0)
-            && self.held(&state) == 0
-            && state.watched_progress().is_none_or(is_done)
-    }
-
-    fn unfinished_id(&self) -> Option<u64> {
-        let state = self.table.lock();
-        let cell =
-            state.watched_progress().filter(|_| state.is_progress_public && !state.has_left)?;
-        self.has_open_job().unwrap_or_else(|| cell.has_unhandled_message()).then_some(self.id)
-    }
-
     #[cold]
     fn has_unassigned(&self) -> bool {
         self.table.lock().has_unassigned()

@@ -282,7 +282,6 @@ impl<R: Reader> Condition for Found<'_, R> {
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {
         let is_heavy = self.reader.request_wakeups();
-        self.shard.notify_drain();
         self.reader.for_dependencies(|it| it.announce(parker));
         // A wait for events does not ask whether it needs the clock.
         self.is_on_clock.get_or_insert(true);

@@ -15,7 +15,7 @@ use once_cell::race::OnceBox;
 use crate::engine::driver::reach_publishers;
 use crate::engine::lane::Inbox;
 use crate::engine::wait::{ALL_REACHED, Parker, SeqWaiters, WaiterId};
-use crate::sync::atomic::{AtomicU8, AtomicU64};
+use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use crate::sync::{Arc, Count, FENCED_PROGRESS, Ordering::Relaxed};
 
 /// In `fences`: there is no waiter.
@@ -28,11 +28,15 @@ const FENCED: u8 = 2;
 /// What a receiver publishes of its progress. Made by the first call of
 /// [`Receiver::progress`](crate::Receiver::progress).
 pub(crate) struct ProgressCell {
-    pub(super) inbox: Arc<Inbox>,
+    pub(in crate::engine::receive) inbox: Arc<Inbox>,
     own: CachePadded<OwnProgress>,
-    pub(super) waiters: SeqWaiters,
+    pub(in crate::engine::receive) waiters: SeqWaiters,
     /// The progress when the receiver was dropped.
     pub(super) handled_at_drop: AtomicU64,
+    /// The receiver had closed by then, and had handled each of its messages.
+    has_ended_cleanly: AtomicBool,
+    /// How many results of `Receiver::progress` exist, each with its clones.
+    pub(in crate::engine::receive) handles: Count,
     /// The highest progress that was returned to a reader.
     reported: CachePadded<AtomicU64>,
     /// With timestamps, for statistics: the sequence number of the message that the receiver has found and not handled;
@@ -67,6 +71,8 @@ impl ProgressCell {
             }),
             waiters: SeqWaiters::default(),
             handled_at_drop: AtomicU64::new(0),
+            has_ended_cleanly: AtomicBool::new(false),
+            handles: Count::default(),
             reported: CachePadded::new(AtomicU64::new(0)),
             next: AtomicU64::new(0),
         })
@@ -112,7 +118,7 @@ impl ProgressCell {
     }
 
     /// Adds a waiter for `seq`, and sees to it that the receiver passes fences. A fence and a last look have to follow.
-    pub(super) fn add_waiter(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
+    pub(crate) fn add_waiter(&self, parker: &Arc<Parker>, seq: u64) -> WaiterId {
         let id = self.waiters.add(parker, seq);
         // Release: pairs with `end_fences`, which then finds the waiter. So this writes also if nothing changes.
         let before = self.own.fences.fetch_max(REQUESTED, ord!("progress.watch", Release));
@@ -141,14 +147,25 @@ impl ProgressCell {
     }
 
     /// The receiver is dropped: from now on its progress is infinite, unless it has [ended early](Self::end_early). The
-    /// clock was read before the call.
-    pub(crate) fn leave(&self, clock: u64) {
+    /// clock was read before the call. With `has_read_all`, the receiver has closed, and leaves no message unread.
+    pub(crate) fn leave(&self, clock: u64, has_read_all: bool) {
+        if let Some(unhandled) = self.inbox.unhandled() {
+            unhandled.abandon_all();
+        }
         if self.early_end().is_some() {
             return;
         }
         // Relaxed: released by `publish`.
         self.handled_at_drop.store(self.current(clock, self.inbox.last_seq()), Relaxed);
+        // Relaxed: released by `publish`.
+        self.has_ended_cleanly.store(has_read_all && !self.has_unhandled_message(), Relaxed);
         self.publish(u64::MAX);
+    }
+
+    /// Whether the receiver was dropped after it had closed, and had handled each of its messages.
+    pub(super) fn has_ended_cleanly(&self) -> bool {
+        // Relaxed: the caller has acquired the last progress.
+        self.has_ended_cleanly.load(Relaxed)
     }
 
     /// A group is about to remove the receiver, a stage. Its progress never passes `clock`, since it misses the

@@ -149,12 +149,12 @@ impl Dependencies {
     }
 
     /// The receiver is dropped. It holds back no other, unless it is a stage that [ends early](super::stage).
-    pub(crate) fn leave(&self, clock: u64) {
+    pub(crate) fn leave(&self, clock: u64, has_read_all: bool) {
         if let Some(cell) = &self.progress {
             if let Some(shard) = &self.shard {
                 shard.settle_marks();
             }
-            cell.leave(clock);
+            cell.leave(clock, has_read_all);
         }
     }
 

@@ -48,7 +48,7 @@ impl<T: Send + 'static> Receiver<T> {
         let (progress, last_seq) = (self.progress(), self.events.last_seq());
         if let Some(dependencies) = &mut self.events.dependencies {
             if !dependencies.is_stage() {
-                self.events.runs.first_lost = None;
+                self.events.runs.losses.first = None;
             }
             dependencies.declare_stage(last_seq, self.endpoint.name.clone());
             if dependencies.can_end_early() {

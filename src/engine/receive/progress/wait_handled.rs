@@ -1,12 +1,18 @@
-//! The waits for a progress that fail if a receiver has ended too early.
+//! The waits for a progress that fail if a receiver has ended too early, or has lost the awaited message.
+//!
+//! Such a wait has two parts: until the progress has passed the message, and until no worker has it as a job.
+//! `lane/inbox/unhandled.rs` has what the progress cannot tell.
 
+use std::future::poll_fn;
 use std::time::Duration;
 
-use super::Progress;
+use super::{AtLoss, Progress, ReceiverProgress};
 use crate::engine::clock::Seq;
-use crate::engine::driver::Unfinished;
+use crate::engine::driver::{Condition, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::{HandledError, HandledTimeoutError};
-use crate::engine::wait::Deadline;
+use crate::engine::lane::Unhandled;
+use crate::engine::wait::{Deadline, Parker};
+use crate::sync::Arc;
 
 impl Progress {
     /// Waits until the receiver has handled everything up to `seq`, and fails if it was dropped before that.
@@ -14,9 +20,15 @@ impl Progress {
     /// Returns how far it has come. Unlike [`wait_for`](Self::wait_for), this tells a worker that is done from one that
     /// has died. A worker that ends without asking for another message has not handled its last one.
     ///
-    /// The workers of a [`SharedReceiver`](crate::SharedReceiver#progress) have one progress, which passes a message
-    /// when any of them asks for the next. To learn that one of those has died, send a [`Reply`](crate::Reply) with the
-    /// job.
+    /// - At a [`SharedReceiver`](crate::SharedReceiver#progress), the call waits until the job `seq` is finished, and
+    ///   fails if its worker has ended before. Other jobs do not matter.
+    /// - It fails if a member has lost the broadcast `seq`, by its [removal](crate::Group::remove) or by a panic of
+    ///   `clone`. A skipping member may lose any.
+    /// - Of several collected receivers, it leaves out one that was dropped after it had closed and had handled all
+    ///   its messages. At least one has to reach `seq`.
+    ///
+    /// A receiver tells apart 65,536 ranges of lost messages. Beyond that, the call also fails for the numbers between
+    /// the oldest ones.
     ///
     /// ```
     /// use mainspring::error::HandledError;
@@ -35,14 +47,14 @@ impl Progress {
     ///
     /// # Errors
     ///
-    /// [`Ended`](HandledError::Ended) if a receiver was dropped, or a stage has ended, before it came so far, and
+    /// [`Ended`](HandledError::Ended) if a receiver has ended before it came so far, or has lost the message, and
     /// [`Closed`](HandledError::Closed) if the engine was closed before.
     ///
     /// # Deadlocks
     ///
     /// A receiver of the same thread that has unread messages is waited for without end.
     pub fn wait_handled(&self, seq: Seq) -> Result<Seq, HandledError> {
-        self.wait(seq, None).ok();
+        self.wait_with_jobs(seq, None).ok();
         self.handled_up_to(seq)
     }
 
@@ -67,13 +79,15 @@ impl Progress {
     /// # Errors
     ///
     /// [`Timeout`](HandledTimeoutError::Timeout) if the time is up, [`Ended`](HandledTimeoutError::Ended) if a receiver
-    /// has ended before it came so far, and [`Closed`](HandledTimeoutError::Closed) if the engine was closed before.
+    /// has ended before it came so far or has lost the message, and [`Closed`](HandledTimeoutError::Closed) if the
+    /// engine was closed before.
     pub fn wait_handled_timeout(
         &self,
         seq: Seq,
         timeout: Duration,
     ) -> Result<Seq, HandledTimeoutError> {
-        let is_late = self.wait(seq, Deadline::after(timeout)) == Err(Unfinished::Timeout);
+        let is_late =
+            self.wait_with_jobs(seq, Deadline::after(timeout)) == Err(Unfinished::Timeout);
         self.handled_up_to(seq).map_err(|error| match error {
             HandledError::Closed if is_late => HandledTimeoutError::Timeout,
             error => error.into(),
@@ -101,24 +115,112 @@ impl Progress {
     ///
     /// # Errors
     ///
-    /// [`Ended`](HandledError::Ended) if a receiver was dropped, or a stage has ended, before it came so far, and
+    /// [`Ended`](HandledError::Ended) if a receiver has ended before it came so far, or has lost the message, and
     /// [`Closed`](HandledError::Closed) if the engine was closed before.
     pub async fn wait_handled_async(&self, seq: Seq) -> Result<Seq, HandledError> {
-        self.reached(seq).await.ok();
+        if self.wait_async(seq, AtLoss::Fail).await.is_ok() {
+            for (shard, mut job) in self.open_jobs(seq) {
+                let mut task_wait = TaskWait::default();
+                poll_fn(|cx| shard.poll(&mut job, &mut task_wait, cx)).await.ok();
+            }
+        }
         self.handled_up_to(seq)
+    }
+
+    fn wait_with_jobs(&self, seq: Seq, deadline: Option<Deadline>) -> Result<(), Unfinished> {
+        self.wait(seq, AtLoss::Fail, deadline)?;
+        self.open_jobs(seq).try_for_each(|(shard, mut job)| shard.wait_parking(&mut job, deadline))
+    }
+
+    /// Returns a wait for each receiver at which the message `seq` is an unfinished job.
+    fn open_jobs(
+        &self,
+        seq: Seq,
+    ) -> impl Iterator<Item = (&Arc<Shard>, JobEnded<'_>)> + Send + Sync {
+        let seq = seq.get();
+        self.receivers.iter().filter_map(move |receiver| {
+            let unhandled = receiver.cell.inbox.unhandled().filter(|it| it.is_open(seq))?;
+            Some((&receiver.shard, JobEnded { unhandled, seq, parker: None }))
+        })
     }
 
     /// The result of a wait that is over. If a receiver is behind, and has not ended, the engine has.
     fn handled_up_to(&self, seq: Seq) -> Result<Seq, HandledError> {
-        let handled = self.handled();
-        if handled >= seq {
-            return Ok(handled);
+        let worst = self.receivers.iter().map(|receiver| receiver.standing(seq.get())).min();
+        match worst.unwrap_or(Standing::Reached(u64::MAX)) {
+            Standing::Failed(handled) | Standing::EndedCleanly(handled) => {
+                Err(HandledError::Ended { handled: Seq::new(handled) })
+            }
+            Standing::Behind => Err(HandledError::Closed),
+            Standing::Reached(handled) => Ok(Seq::new(handled)),
         }
-        let ended = self
-            .receivers
-            .iter()
-            .filter(|it| it.cell.early_end().is_some() || it.now() == u64::MAX);
-        let lowest = ended.map(|it| Seq::new(it.handled())).min().filter(|&handled| handled < seq);
-        Err(lowest.map_or(HandledError::Closed, |handled| HandledError::Ended { handled }))
+    }
+}
+
+/// Where a receiver stands with the awaited message, and how far it has come. Of several, the lowest one decides.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    Failed(u64),
+    Behind,
+    Reached(u64),
+    /// The receiver has ended before that number, which was none of its messages.
+    EndedCleanly(u64),
+}
+
+impl ReceiverProgress {
+    fn standing(&self, seq: u64) -> Standing {
+        // In the order in which a message goes: the progress passes it, its job ends, and then it may be lost. The end
+        // comes first, since the progress is final then.
+        let has_ended = self.cell.early_end().is_some() || self.now() == u64::MAX;
+        let handled = self.handled();
+        let is_open = self.cell.inbox.unhandled().is_some_and(|it| it.is_open(seq));
+        match self.lost_from(seq) {
+            Some(first) => Standing::Failed(handled.min(first - 1)),
+            None if handled >= seq && !is_open => Standing::Reached(handled),
+            None if !has_ended || handled >= seq => Standing::Behind,
+            None if self.cell.has_ended_cleanly() => Standing::EndedCleanly(handled),
+            None => Standing::Failed(handled),
+        }
+    }
+
+    /// If the receiver has lost this message, returns the first of the adjacent ones that it has lost.
+    pub(super) fn lost_from(&self, seq: u64) -> Option<u64> {
+        self.cell.inbox.unhandled()?.lost_from(seq)
+    }
+}
+
+/// A job is finished or lost. Its worker publishes that under the lock of the notes, and wakes the job's waiters.
+struct JobEnded<'a> {
+    unhandled: &'a Unhandled,
+    seq: u64,
+    /// Set while the job has this waiter. Dropping the condition removes it.
+    parker: Option<Arc<Parker>>,
+}
+
+impl Condition for JobEnded<'_> {
+    fn kind(&self) -> WaitFor {
+        WaitFor::Answer
+    }
+
+    fn look(&mut self) -> bool {
+        !self.unhandled.is_open(self.seq)
+    }
+
+    fn announce(&mut self, parker: &Arc<Parker>) -> bool {
+        self.withdraw();
+        self.unhandled.add_waiter(self.seq, self.parker.insert(parker.clone()));
+        false
+    }
+
+    fn withdraw(&mut self) {
+        if let Some(parker) = self.parker.take() {
+            self.unhandled.remove_waiter(self.seq, &parker);
+        }
+    }
+}
+
+impl Drop for JobEnded<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
     }
 }

@@ -31,8 +31,8 @@ use crate::engine::board::{Board, Global};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Pace, Shard};
 use crate::engine::lane::{
-    Consumer, Inbox, InboxReader, LaneState, MessageRef, Notice, Peeked, PendingNotice, Queued,
-    Run, SenderFences, TakenRuns,
+    Consumer, Inbox, InboxReader, LaneState, Losses, MessageRef, Notice, Peeked, PendingNotice,
+    Queued, Run, SenderFences, TakenRuns,
 };
 use crate::engine::wait::{Parker, RungKeys};
 use crate::sync::{Arc, Local};
@@ -81,8 +81,7 @@ pub(super) struct RunReader<T> {
     vain_reads: usize,
     pub(super) endpoint: Arc<Endpoint>,
     watch: Watch,
-    /// The first message that was lost, by a removal or by a panic of its `clone`. A stage takes it from here.
-    pub(super) first_lost: Option<Seq>,
+    pub(super) losses: Losses,
     /// The highest number that the receiver has read as handed out.
     handed_out: u64,
     /// None unless the receiver is a skipping member.
@@ -108,6 +107,7 @@ impl<T: Send + 'static> RunReader<T> {
         let parker = endpoint.inbox.parker().clone();
         let mut reader = Self {
             taken: TakenRuns::default(),
+            losses: Losses::new(endpoint.inbox.clone()),
             gap: endpoint.inbox.skips().then(Gap::new),
             may_hold_back: endpoint.inbox.skips(),
             // The first message takes a pass, which counts as a step.
@@ -123,7 +123,6 @@ impl<T: Send + 'static> RunReader<T> {
             other_lanes: Vec::new(),
             other_lane_count: 0,
             consumed_up_to: 0,
-            first_lost: None,
             handed_out: 0,
             notice: None,
             polled: KeySet::default(),
@@ -156,7 +155,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[inline(always)]
     pub(super) fn take_from_run(&mut self) -> Option<(Seq, T)> {
         let CurrentLane { lane, seqs, .. } = self.current.as_mut()?;
-        lane.pop(|| Seq::new(seqs.next()), &mut self.first_lost)
+        lane.pop(|| Seq::new(seqs.next()), &mut self.losses)
     }
 
     /// [Takes](Self::take_from_run) the next message, unless it has to be cloned.
@@ -219,7 +218,7 @@ impl<T: Send + 'static> RunReader<T> {
         let Some(CurrentLane { lane, seqs, .. }) = &mut self.current else { return 0 };
         let (lane, mut seqs) = (ChunkGuard(lane), Local::of(seqs));
         let (max, seqs) = (seqs.value.count_up_to(until).min(max as u64), &mut seqs.value);
-        let lost = &mut self.first_lost;
+        let lost = &mut self.losses;
         // The compiler can vectorise the first loop.
         match seqs.is_contiguous() {
             true => lane.0.pop_chunk(max, || Seq::new(seqs.next_adjacent()), lost, f),
@@ -309,7 +308,7 @@ impl<T: Send + 'static> RunReader<T> {
     #[cold]
     fn finish_run(&mut self) {
         let Some(current) = &mut self.current else { return };
-        if let Some(rest) = current.settle(&self.endpoint, &mut self.first_lost) {
+        if let Some(rest) = current.settle(&self.endpoint, &mut self.losses) {
             self.taken.put_back(Queued::Run(rest));
         }
         if current.last {
@@ -381,17 +380,16 @@ impl<T: Send + 'static> RunReader<T> {
 impl<T: Send + 'static> CurrentLane<T> {
     /// Frees the slot of a message that was lent and forgotten, and counts the messages that a removal has taken away.
     /// Returns the rest of the run if a skipping member has lost its next message.
-    fn settle(&mut self, endpoint: &Endpoint, first_lost: &mut Option<Seq>) -> Option<Run> {
+    fn settle(&mut self, endpoint: &Endpoint, losses: &mut Losses) -> Option<Run> {
         self.lane.release_slots();
         let missed = Some(self.lane.take_missed()).filter(|&missed| missed > 0)?;
         let first_seq = self.seqs.peek();
         if self.lane.lost_ahead().is_some() {
             return Some(Run { key: self.key, len: missed as u32, first_seq, ..Run::default() });
         }
-        first_lost.get_or_insert(Seq::new(first_seq));
-        for _ in 0..missed {
-            self.seqs.next();
-        }
+        // The run of a broadcast has adjacent numbers.
+        self.seqs.passed += missed;
+        losses.add(first_seq..=self.seqs.passed);
         endpoint.add_missed(missed);
         None
     }

@@ -143,14 +143,20 @@ impl<T: Send + 'static> SharedReceiver<T> {
         kind: CallKind,
         mut f: impl FnMut(Seq, T),
     ) -> usize {
-        f(first.0, first.1);
+        let mut handle = |seq, value| {
+            f(seq, value);
+            if let Some((jobs, _)) = self.as_worker() {
+                jobs.set_handled(seq);
+            }
+        };
+        handle(first.0, first.1);
         let mut taken = 1;
         while taken < max
             && let Some((seq, value)) = self.queue.take_at_once()
         {
             self.finish_job();
-            self.begin_job(kind);
-            f(seq, value);
+            self.begin_job(seq, kind);
+            handle(seq, value);
             taken += 1;
         }
         taken

@@ -107,7 +107,7 @@ impl<T: Send + 'static> TaskCall<T> {
         }
         let received = ready!(self.poll_message(&receiver.queue, cx));
         self.has_begun = false;
-        Poll::Ready(received.inspect(|_| receiver.begin_job(CallKind::Task)))
+        Poll::Ready(received.inspect(|(seq, _)| receiver.begin_job(*seq, CallKind::Task)))
     }
 
     #[inline(always)]

@@ -70,7 +70,9 @@ use work_queue::{WorkQueue, to_outcome};
 /// # Progress
 ///
 /// The receiver's [progress](Receiver::progress) passes a message when any handle asks for the next, although a worker
-/// may still be busy with it. To know that a job is done, send a [`Reply`](crate::Reply) with it.
+/// may still be busy with it. [`wait_handled`](crate::Progress::wait_handled) also waits for the job itself: until
+/// its worker asks for the next one, or the closure of a batch has returned. It fails if the worker drops its handle
+/// before, or if the thread of a blocking call ends.
 ///
 /// If the program holds that progress, [`Engine::close`](crate::Engine::close) waits until each worker has asked for
 /// its next message, or has dropped its handle. Give each worker a clone of its own. Only threads that use `recv`,
@@ -158,7 +160,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
             self.queue.address.shard.wait(&mut HasOutcome(&call), None).ok();
             to_outcome(call.take_outcome())
         });
-        outcome.inspect(|_| self.begin_job(CallKind::Try))
+        outcome.inspect(|(seq, _)| self.begin_job(*seq, CallKind::Try))
     }
 
     /// Receives the next message and its sequence number; the task waits until there is one.
@@ -240,29 +242,30 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     /// Returns the receiver's jobs and this handle as their worker, if they are counted.
     #[inline]
-    fn as_worker(&self) -> Option<(&Jobs, Worker)> {
-        let worker = Worker::new(self.id?.get(), std::ptr::from_ref(self).addr());
+    fn as_worker(&self) -> Option<(&Arc<Jobs>, Worker)> {
+        let worker = Worker { handle: self.id?.get(), address: std::ptr::from_ref(self).addr() };
         Some((self.queue.address.endpoint.jobs.get()?, worker))
     }
 
     #[inline]
-    fn begin_job(&self, kind: CallKind) {
+    fn begin_job(&self, seq: Seq, kind: CallKind) {
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.begin(if kind == CallKind::Thread { worker.on_this_thread() } else { worker });
+            jobs.begin(seq, worker, kind == CallKind::Thread);
         }
+        // For a close, the message counts as received only now.
+        self.queue.address.shard.notify_drain();
     }
 
     #[inline]
     fn finish_job(&self) {
         if let Some((jobs, worker)) = self.as_worker() {
-            jobs.finish_last(&worker);
-            self.queue.address.shard.notify_drain();
+            jobs.finish_last(worker);
         }
     }
 
     fn receive(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
         self.finish_job();
-        self.wait_for_message(deadline).inspect(|_| self.begin_job(CallKind::Thread))
+        self.wait_for_message(deadline).inspect(|(seq, _)| self.begin_job(*seq, CallKind::Thread))
     }
 
     #[inline(always)]
@@ -303,8 +306,7 @@ impl<T: Send + 'static> Drop for SharedReceiver<T> {
             call.abandon(&self.queue);
         }
         if let Some((id, jobs)) = self.id.zip(self.queue.address.endpoint.jobs.get()) {
-            jobs.finish_all_of(id.get());
-            self.queue.address.shard.notify_drain();
+            jobs.abandon_all_of(id.get());
         }
     }
 }

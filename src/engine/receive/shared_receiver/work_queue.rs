@@ -218,7 +218,6 @@ impl<T: Send + 'static> WorkQueue<T> {
         if may_close {
             self.serve();
         }
-        self.address.shard.notify_drain();
         to_outcome(outcome)
     }
 
@@ -323,7 +322,16 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
         self.is_looking = true;
         let found = self.look(is_try);
         (self.is_looking, self.has_taken) = (false, found.is_ok());
+        self.open_job(&found);
         found
+    }
+
+    /// Notes a message as unfinished, before the next look moves the progress past it.
+    #[inline]
+    fn open_job(&self, found: &Outcome<T>) {
+        if let (Some(jobs), Ok((seq, _))) = (self.queue.address.endpoint.jobs.get(), found) {
+            jobs.open(*seq);
+        }
     }
 
     /// Takes the next message, or parks the receiver with a waker that serves.
@@ -359,12 +367,16 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
             let look = || if tries.is_empty() { self.park() } else { self.look(true) };
             match catch_unwind(AssertUnwindSafe(look)) {
                 Ok(found) => {
+                    self.open_job(&found);
                     if self.deliver(found, &tries) {
                         return;
                     }
                 }
                 // The panic of a message's `clone` goes to the call that the message was for.
-                Err(panic) => finish_first(self.queue.state.lock(), Err(panic)),
+                Err(panic) => {
+                    finish_first(self.queue.state.lock(), Err(panic));
+                    self.queue.address.shard.notify_drain();
+                }
             }
         }
     }
@@ -432,6 +444,9 @@ impl<T: Send + 'static> Drop for Serving<'_, T> {
         state.receiver = Some(receiver);
         let must_serve = mem::take(&mut state.serve_again) && !state.calls.is_empty();
         drop(state);
+        if self.is_looking {
+            self.queue.address.shard.notify_drain();
+        }
         if must_serve {
             self.queue.serve();
         }

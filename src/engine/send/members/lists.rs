@@ -106,11 +106,13 @@ impl MemberLists {
 
     /// Removes members that the topology has refused, since their receivers had closed before they could join.
     pub(super) fn remove_refused(&mut self, refused: Vec<Membership>) {
-        for membership in refused {
-            membership.cursor.finish();
-            let is_it = |member: &Member| Arc::ptr_eq(&member.endpoint.inbox, &membership.inbox);
-            if let Some(position) = self.members.iter().position(is_it) {
-                self.members.swap_remove(position).endpoint.remove_lane(membership.key);
+        for Membership { inbox, .. } in &refused {
+            let is_it = |member: &Member| Arc::ptr_eq(&member.endpoint.inbox, inbox);
+            let Some(position) = self.members.iter().position(is_it) else { continue };
+            let member = self.members.swap_remove(position);
+            for membership in refused.iter().filter(|it| Arc::ptr_eq(&it.inbox, inbox)) {
+                membership.cursor.finish();
+                member.endpoint.remove_lane(membership.key);
             }
         }
     }
@@ -127,7 +129,7 @@ impl Member {
         GroupLane { lane, explicit_seqs }: &GroupLane,
         now: u64,
     ) -> Option<Membership> {
-        let cursor = SubscriberCursor::new(self.removal.clone());
+        let cursor = SubscriberCursor::new(self.removal.clone(), lane.state().published().0);
         cursor.receiver_label.set(&self.endpoint.label);
         let incoming = IncomingLane { lane: lane.clone(), cursor: Some(cursor.clone()) };
         let key = self.endpoint.add_lane(incoming).ok()?;

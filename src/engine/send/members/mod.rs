@@ -8,8 +8,8 @@
 //!
 //! A receiver that joins gets a cursor in each lane. A new lane gets a cursor for each member. Both happen under the
 //! group's lock, and the dispatcher learns of all these cursors by one change. The change also says how far each
-//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). So a broadcast reaches
-//! each receiver that had joined before it was sent, and is still a member when it gets its sequence number.
+//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). A leave says so, too. So a
+//! broadcast reaches each receiver that was a member when it was sent, unless the group removes that receiver.
 //!
 //! The lock is released before a pass is requested or an outbox is woken, since both can run user code.
 //!
@@ -21,7 +21,7 @@ use std::sync::{OnceLock, Weak};
 
 use smallvec::SmallVec;
 
-use crate::engine::board::{Change, Join, Membership, Sent};
+use crate::engine::board::{Change, Join, Leave, Membership, Sent};
 use crate::engine::driver::Shard;
 use crate::engine::error::AddressError;
 use crate::engine::lane::{AnyLane, ExplicitSeqs, LaneState, SubscriberCursor, Subscribers, Tally};
@@ -144,16 +144,22 @@ impl GroupState {
             return Err(AddressError::Closed);
         }
         if lists.position(endpoint).is_none() {
-            self.add_member(lists, endpoint.clone(), None, MemberOptions::default(), |join| {
-                Change::AddMembers { join }
-            });
+            let (options, change) = (MemberOptions::default(), |join| Change::AddMembers { join });
+            if !self.add_member(lists, endpoint.clone(), None, options, change)
+                || endpoint.has_left()
+            {
+                // A broadcaster, or a close, may wait for the cursors that the receiver had for a moment.
+                self.lanes().iter().for_each(|lane| lane.state().parker().wake());
+                self.shard.notify_drain();
+                return Err(AddressError::Closed);
+            }
             endpoint.release_lost_lanes();
             trace::joined(Participant::Member(self.name.as_deref(), &endpoint.label));
         }
         Ok(())
     }
 
-    /// Adds a member, and releases the lock.
+    /// Adds a member, and releases the lock. False if the receiver's last source has ended meanwhile.
     fn add_member(
         &self,
         mut lists: Guard<'_, MemberLists>,
@@ -161,15 +167,18 @@ impl GroupState {
         id: Option<u64>,
         options: MemberOptions,
         make_change: impl FnOnce(Join) -> Change,
-    ) {
+    ) -> bool {
         let memberships = lists.add_member(endpoint, id, options, self.shard.clock().now());
         self.increment_generation();
         let gets_all = options.gets_unnumbered || self.shard.is_follower();
         let sent = if gets_all { Vec::new() } else { lists.unassigned() };
         let make_change = |memberships| make_change(Join { memberships, sent });
+        let members = lists.members.len();
         let listed = self.push_change(&mut lists, memberships, make_change);
+        let has_joined = lists.members.len() == members;
         unlock_and_wake_outboxes(lists);
         self.shard.request_pass_for_changes(listed);
+        has_joined
     }
 
     /// Ends a membership. With `at_once`, the receiver also loses what it has not read yet, even if it left before.
@@ -187,6 +196,8 @@ impl GroupState {
                 memberships.extend(former.memberships);
             }
         }
+        // Their leaves end these, and so have the broadcasts counted that were sent before.
+        let former = memberships.len();
         if let Some(position) = position {
             let member = lists.members.swap_remove(position);
             for membership in &member.memberships {
@@ -211,8 +222,13 @@ impl GroupState {
             return false;
         }
         // Under the lock, so that this change comes before that of the next receiver or lane that joins.
-        let change = Change::RemoveMembers { memberships: memberships.clone() };
-        let listed = self.shard.lock_topology().push(change);
+        let leave = Leave {
+            inbox: endpoint.inbox.clone(),
+            memberships: memberships[former..].to_vec(),
+            sent: if at_once || self.shard.is_follower() { Vec::new() } else { lists.unassigned() },
+            stop_stage: None,
+        };
+        let listed = self.shard.lock_topology().push(Change::RemoveMembers { leave });
         unlock_and_wake_outboxes(lists);
         // A sender may wait for the slots that the member kept, or until it has no member.
         for membership in &memberships {

@@ -359,7 +359,8 @@ impl Outbox {
             lane: state,
             members,
         });
-        let mut producer = Producer::new(lane).prefaulted_if(to.state.spec.prefaults);
+        let closing = self.shard.global.closing.clone();
+        let mut producer = Producer::new(lane, closing).prefaulted_if(to.state.spec.prefaults);
         if self.shard.is_closing() || to.state.is_closed() {
             // The closing engine, or the group's owner, may have missed the lane on the group's list.
             producer.close();

@@ -74,7 +74,7 @@ impl<'a, T: Send + 'static, I: Iterator<Item = T>> SharedBatch<'a, T, I> {
     /// Sends up to so many of the taken values, unless another call waits.
     fn publish(&mut self, wanted: u64) {
         let mut state = self.queue.look_for_slots(self.queue.lock(), wanted);
-        if !state.admits(1) {
+        if !state.admits(1) || state.detect_close() {
             return;
         }
         let count = wanted.min(state.available()) as usize;

@@ -230,7 +230,7 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn publish_all(&mut self, values: impl Iterator<Item = T>) -> u32 {
         let Writer { producer, .. } = self.writer().expect("a lane with free slots is open");
         for value in values {
-            assert!(producer.push_if_known_free(value).is_ok(), "a free slot stays free");
+            assert!(producer.push_admitted(value).is_ok(), "a free slot stays free");
         }
         producer.publish()
     }
@@ -397,7 +397,7 @@ impl<T: Send + 'static> QueueState<T> {
             }
             None => return false,
         };
-        if writer.producer.push_if_known_free(value).is_err() {
+        if writer.producer.push_admitted(value).is_err() {
             unreachable!("a free slot stays free");
         }
 

@@ -210,8 +210,8 @@ impl TopicState {
     }
 
     fn dismiss_member(&self, member: &Address<()>) {
-        let subscriber_count = self.subscriber_count.clone();
-        self.group.dismiss(member, move |group| subscriber_count.recount(group));
+        self.group.dismiss(member);
+        self.count_subscribers();
     }
 
     /// A link has ended, and has reported so many messages.

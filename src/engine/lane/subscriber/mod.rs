@@ -43,13 +43,19 @@
 //! **Reports.** How many messages the subscriber has received follows from its head and its start. At the end, the head
 //! itself has that number. The head does not move for messages that a removed subscriber loses, and a skipping one has
 //! a count of its own. So the number never falls.
+//!
+//! [`list`] has all cursors of one lane.
+
+mod list;
+
+pub(crate) use list::{CursorCache, Subscribers};
 
 use std::mem::offset_of;
 
 use super::state::{LaneCounts, LaneState};
 use crate::engine::trace::LabelCell;
 use crate::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
-use crate::sync::{Arc, Mutex, Ordering::Relaxed, shrink_list};
+use crate::sync::{Arc, Ordering::Relaxed};
 
 /// In `head`: the subscriber is reading messages from this position on.
 const READING: u64 = 1 << 62;
@@ -82,6 +88,8 @@ pub(crate) struct SubscriberCursor {
     skipping: Option<Skipping>,
     /// The position after the subscriber's last message, once that is known. Written by the dispatcher.
     end: AtomicU64,
+    /// The lane's tail when the cursor was made. Reports count from here until the subscriber has its start.
+    made_at: u64,
     /// Written by the thread that removes the subscriber.
     revoked: AtomicBool,
     /// Names the subscriber in traces.
@@ -129,10 +137,11 @@ impl RemovalFlag {
 }
 
 impl SubscriberCursor {
-    pub(crate) fn new(removal: Arc<RemovalFlag>) -> Arc<Self> {
+    pub(crate) fn new(removal: Arc<RemovalFlag>, made_at: u64) -> Arc<Self> {
         let skips = removal.skips;
         Arc::new(Self {
             removal,
+            made_at,
             head: AtomicU64::new(JOINING),
             revoked: AtomicBool::new(false),
             skipping: skips.then(Skipping::default),
@@ -371,16 +380,20 @@ impl SubscriberCursor {
 
     /// Returns the counts of the lane as far as they concern this subscriber, as of some moment during the call.
     pub(crate) fn counts(&self, lane: LaneCounts) -> LaneCounts {
-        // Relaxed: a report. While the start is unknown here, the count is zero, whatever the head.
+        // Relaxed: a report.
         let start = self.start.load(Relaxed);
         // Relaxed: a report.
         let (end, removed) = (self.end.load(Relaxed), self.is_removed());
         // Relaxed: a report.
         let head = match self.head.load(Relaxed) {
-            JOINING => return LaneCounts { sent: 0, assigned: 0, received: 0 },
             head if head & DONE == DONE => {
                 let received = head & !DONE;
                 return LaneCounts { sent: received, assigned: received, received };
+            }
+            head if head == JOINING || start == UNKNOWN => {
+                let sent =
+                    if removed { 0 } else { lane.sent.min(end).saturating_sub(self.made_at) };
+                return LaneCounts { sent, assigned: 0, received: 0 };
             }
             head => head & !READING,
         };
@@ -393,95 +406,6 @@ impl SubscriberCursor {
         let next = if removed { u64::MAX } else { head.max(start).max(self.lost_to()) };
         let own = |position: u64| received + position.min(end).saturating_sub(next);
         LaneCounts { sent: own(lane.sent), assigned: own(lane.assigned), received }
-    }
-}
-
-/// The subscribers of a broadcaster's lane.
-#[derive(Default)]
-pub(crate) struct Subscribers {
-    list: Mutex<Vec<Arc<SubscriberCursor>>>,
-    /// How often a subscriber was added, or finished ones were removed.
-    generation: AtomicU64,
-}
-
-/// The sender's copy of the list of subscribers.
-#[derive(Default)]
-pub(super) struct CursorCache {
-    cursors: Vec<Arc<SubscriberCursor>>,
-    /// The generation of the list when it was copied.
-    generation: u64,
-}
-
-impl CursorCache {
-    /// Allocates the memory for so many subscribers.
-    pub(super) fn reserve(&mut self, subscribers: usize) {
-        self.cursors.reserve(subscribers);
-    }
-
-    /// Returns how many of the slots below `end` the sender can free by skipping, as a position.
-    pub(super) fn skippable_up_to(&self, end: u64) -> u64 {
-        self.cursors.iter().filter_map(|cursor| cursor.pinned_from()).fold(end, u64::min)
-    }
-
-    /// Has each skipping subscriber that still needs the `oldest` message go on at `skip_to`. False if there is none.
-    pub(super) fn skip_behind(&self, oldest: u64, skip_to: u64) -> bool {
-        self.cursors.iter().fold(false, |any, cursor| any | cursor.skip_if_behind(oldest, skip_to))
-    }
-}
-
-impl Subscribers {
-    /// Adds a subscriber. It reads the messages that get sequence numbers after the dispatcher has heard of it.
-    pub(crate) fn add(&self, cursor: &Arc<SubscriberCursor>) {
-        let mut list = self.list.lock();
-        if list.len() == list.capacity() {
-            list.retain(|cursor| cursor.needed_from().is_some());
-        }
-        list.push(cursor.clone());
-        // Relaxed: a sender that must see this has read a head that moved after the dispatcher had heard of the
-        // subscriber, which came after this. See `free_up_to`.
-        self.generation.fetch_add(1, Relaxed);
-    }
-
-    /// Forgets the subscribers that read no more. The sender does so at its next look.
-    pub(crate) fn remove_finished(&self) {
-        let mut list = self.list.lock();
-        list.retain(|cursor| cursor.needed_from().is_some());
-        shrink_list(&mut list, 0);
-        // Relaxed: a sender that misses it keeps some memory for longer.
-        self.generation.fetch_add(1, Relaxed);
-    }
-
-    /// Whether the dispatcher has yet to add one of the subscribers.
-    pub(super) fn is_any_joining(&self) -> bool {
-        self.list.lock().iter().any(|cursor| cursor.is_joining())
-    }
-
-    /// Returns the subscriber that is furthest behind, and its head. Among equals, one that applies backpressure.
-    pub(super) fn slowest(&self) -> Option<(Arc<SubscriberCursor>, u64)> {
-        let list = self.list.lock();
-        let heads = list.iter().filter_map(|cursor| Some((cursor, cursor.position()?)));
-        let (cursor, head) = heads.min_by_key(|&(it, head)| (head, !it.applies_backpressure()))?;
-        Some((cursor.clone(), head))
-    }
-
-    /// Returns the position up to which every subscriber has passed. It does not exceed the messages with a sequence
-    /// number, since a new subscriber begins after those.
-    pub(super) fn free_up_to(&self, lane: &LaneState, cache: &mut CursorCache) -> u64 {
-        loop {
-            let heads = cache.cursors.iter().filter_map(|cursor| cursor.kept_from());
-            let free = heads.fold(lane.assigned(), u64::min);
-            // Read after the heads, which were read with Acquire. Relaxed: the dispatcher adds a new subscriber before
-            // it assigns the sequence numbers that the subscriber may read. So the addition precedes every head and
-            // every count that lies beyond the subscriber's start, and is visible here if one of them is.
-            let now = self.generation.load(Relaxed);
-            if now == cache.generation {
-                return free;
-            }
-            cache.generation = now;
-            let mut list = self.list.lock();
-            list.retain(|cursor| cursor.needed_from().is_some());
-            cache.cursors.clone_from(&list);
-        }
     }
 }
 

@@ -1,20 +1,21 @@
 //! Every schedule of groups keeps the promises: random ones against a model, on one thread with passes by hand.
 //!
 //! A *witness* is a member of every group and reads at once, so the number of each broadcast is known as soon as it is
-//! assigned. That determines everything else. A membership that began when the clock stood at b and ended when it stood
-//! at e has the broadcasts of its group with numbers in b+1 ..= e, without the ones that were sent before it began, and
-//! those that it had not read when it was removed. Every other number up to the clock is that of a message to one
-//! receiver.
+//! assigned. That determines everything else. A membership has the broadcasts of its group that were sent while it
+//! lasted, without those that it had not read when it was removed. Every other number up to the clock is that of a
+//! message to one receiver.
 //!
 //! `MAINSPRING_CASES=20000 cargo test --test engine groups::model` runs more cases. A failure prints its seed, and
 //! `MAINSPRING_SEED` repeats that case alone.
 
+mod receiving;
+
 use std::collections::{BTreeMap, VecDeque};
-use std::mem::forget;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
-use mainspring::{Broadcaster, Engine, Event, Group, Receiver, Sender, TryRecvError, TrySendError};
+use mainspring::{Broadcaster, Engine, Group, Receiver, Sender, TrySendError};
 
 use super::by_hand_with;
 use super::parcel::{Choices, Parcel};
@@ -26,6 +27,8 @@ struct Reader {
     groups: Vec<usize>,
     /// Handles whose broadcasts it gets, and from which value on. An ended handle keeps its members of that moment.
     handles: BTreeMap<usize, u64>,
+    /// The handles that it has left, their values that it is still owed, and whether it was removed since.
+    left: Vec<(usize, Range<u64>, bool)>,
     /// If a group has made the receiver: that group, and the first value that was sent afterwards.
     subscribed: Option<(usize, u64)>,
     /// Broadcasts that have their number and were not received: number, handle.
@@ -132,8 +135,11 @@ impl World {
             let handle = parcel.handle;
             assert!(self.broadcasts.insert(number, (handle, parcel.id)).is_none(), "O1");
             for reader in self.readers.iter_mut().flatten() {
-                if reader.handles.get(&handle).is_some_and(|&first| parcel.id >= first) {
-                    reader.owed.push_back((number, handle));
+                let is_member = reader.handles.get(&handle).is_some_and(|&from| parcel.id >= from);
+                match reader.left.iter().find(|it| it.0 == handle && it.1.contains(&parcel.id)) {
+                    Some((.., true)) => reader.missed += 1,
+                    None if !is_member => {}
+                    _ => reader.owed.push_back((number, handle)),
                 }
                 if let Some((group, first)) = reader.subscribed
                     && group == self.group_of[&handle]
@@ -206,6 +212,7 @@ impl World {
             handles: groups.iter().flat_map(|&group| self.handles_of(group)).collect(),
             subscribed: groups.first().map(|&group| (group, self.above.len() as u64)),
             groups,
+            left: Vec::new(),
             owed: VecDeque::new(),
             alone: BTreeMap::new(),
             told: 0,
@@ -277,11 +284,14 @@ impl World {
 
     /// Also with the group's ended broadcasters.
     fn end_membership(&mut self, at: usize, group: usize, at_once: bool) {
-        let Self { readers, group_of, .. } = self;
+        let Self { readers, group_of, above, .. } = self;
         let reader = readers[at].as_mut().unwrap();
         reader.groups.retain(|&of| of != group);
-        reader.handles.retain(|handle, _| group_of[handle] != group);
+        let ended = reader.handles.extract_if(.., |handle, _| group_of[handle] == group);
+        let left = ended.map(|(handle, first)| (handle, first..above.len() as u64, false));
+        reader.left.extend(left.filter(|_| !at_once));
         if at_once {
+            reader.left.iter_mut().for_each(|it| it.2 |= group_of[&it.0] == group);
             let before = reader.owed.len();
             reader.owed.retain(|(_, handle)| group_of[handle] != group);
             reader.missed += (before - reader.owed.len()) as u64;
@@ -317,83 +327,6 @@ impl World {
             Err(TrySendError::Full(_)) => assert!(there),
             Err(_) => assert!(!there, "closed with a receiver"),
         }
-    }
-
-    /// True if there was a message.
-    fn receive(&mut self, at: usize, way: usize) -> bool {
-        let rx = &mut self.readers[at].as_mut().unwrap().rx;
-        let mut got = Vec::new();
-        let found = match way {
-            0 => rx.try_recv().map(|(seq, parcel)| got.push((seq.get(), parcel.clone()))),
-            1 => rx.try_recv_ref().map(|parcel| got.push((parcel.seq().get(), parcel.clone()))),
-            2 => rx.try_recv_event().map(|event| match event {
-                Event::Message(seq, parcel) => got.push((seq.get(), parcel.clone())),
-                Event::Clock(clock) => self.note_clock(at, clock.get()),
-                event => panic!("what is that: {}", matches!(event, Event::Clock(_))),
-            }),
-            3 => {
-                let each =
-                    |seq: mainspring::Seq, parcel: &Parcel| got.push((seq.get(), parcel.clone()));
-                rx.try_recv_batch_ref(3, each).map(|_| ())
-            }
-            4 => rx
-                .try_recv_batch(2, |seq, parcel| got.push((seq.get(), parcel.clone())))
-                .map(|_| ()),
-            _ => rx.try_recv_ref().map(|parcel| {
-                got.push((parcel.seq().get(), parcel.clone()));
-                if parcel.there.is_some() && self.broadcasts.contains_key(&parcel.seq().get()) {
-                    forget(parcel);
-                }
-            }),
-        };
-        let some = !got.is_empty();
-        for (number, parcel) in got {
-            self.received(at, number, &parcel);
-        }
-        if let Err(error) = found {
-            self.found_nothing(at, error);
-        }
-        some
-    }
-
-    fn received(&mut self, at: usize, number: u64, parcel: &Parcel) {
-        self.learn(number, parcel);
-        let is_broadcast = self.broadcasts.get(&number) == Some(&(parcel.handle, parcel.id));
-        let now = self.now();
-        let reader = self.readers[at].as_mut().unwrap();
-        assert!(number > reader.told && number <= now, "O4: {number} after {}", reader.told);
-        reader.told = number;
-        if is_broadcast {
-            let owed = reader.owed.pop_front().map(|(number, _)| number);
-            assert_eq!(owed, Some(number), "a gap, or not for this member");
-        } else {
-            assert!(!self.broadcasts.contains_key(&number), "O1: {number} is a broadcast's");
-            let first = reader.owed.front().is_none_or(|&(owed, _)| owed > number);
-            assert!(first, "a broadcast before {number} was not received");
-            let lane = reader.alone.get_mut(&parcel.handle).expect("for this receiver");
-            assert_eq!(lane.pop_front(), Some(parcel.id), "first in, first out");
-        }
-    }
-
-    /// O5.
-    fn note_clock(&mut self, at: usize, clock: u64) {
-        let reader = self.readers[at].as_mut().unwrap();
-        assert!(clock > reader.told, "O4: clock {clock} after {}", reader.told);
-        assert!(reader.owed.front().is_none_or(|&(owed, _)| owed > clock), "O5");
-        reader.told = clock;
-    }
-
-    fn found_nothing(&mut self, at: usize, error: TryRecvError) {
-        let reader = self.readers[at].as_mut().unwrap();
-        assert_eq!(reader.owed.front(), None, "owed, and not there");
-        assert_eq!(reader.rx.missed(), reader.missed, "missed");
-        if error == TryRecvError::Closed {
-            let rest: usize = reader.alone.values().map(VecDeque::len).sum();
-            assert_eq!(rest, 0, "closed before everything was received");
-        }
-        // Every later message has a higher number than the clock.
-        let reached = self.readers[at].as_mut().unwrap().rx.caught_up_to().get();
-        assert_eq!(reached, self.now());
     }
 
     /// Holds a message while one member is removed, all handles send, and passes run.
