@@ -44,6 +44,29 @@ jobs:
       - name: Run the long checks that take minutes
         run: .ci/long --verbose features targets package c browser benches perf large-cluster asan user-model
 
+  releases:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [api, compat]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The releases are built from their commits.
+          fetch-depth: 0
+      - name: Install the toolchain
+        run: rustup toolchain install "$RUST" --profile minimal && rustup default "$RUST"
+      - name: Install cargo-semver-checks
+        if: matrix.part == 'api'
+        run: cargo install --locked cargo-semver-checks --version '~0.51'
+      - name: Compare with the releases
+        run: .ci/long --verbose ${{ matrix.part }}
+        env:
+          # Each release has a build folder of its own, and the runner's disk is small.
+          CARGO_PROFILE_DEV_DEBUG: "0"
+
   engine:
     strategy:
       fail-fast: false
