@@ -58,6 +58,8 @@ const UNSAFE: &[&str] = &[
     "tests/fuzz/src/codec.rs",
     "tests/histories/entropy.rs",
     "tests/suspended/breakpoint.rs",
+    "tests/suspended/races/scheduler.rs",
+    "tests/suspended/races/traps.rs",
     "tests/suspended/scene.rs",
     "tests/suspended/stepping.rs",
 ];

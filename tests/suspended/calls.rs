@@ -102,7 +102,7 @@ fn filled(mut tx: Sender<Message>) -> Sender<Message> {
     tx
 }
 
-fn poll_once(future: impl Future) -> bool {
+pub(crate) fn poll_once(future: impl Future) -> bool {
     pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_ready()
 }
 

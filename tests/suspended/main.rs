@@ -4,6 +4,8 @@
 //! instruction, and a number tries so many of each call. `cargo suspended` runs this with an optimised build.
 //!
 //! [`calls`] has the calls, [`scene`] the channel, and [`stepping`] and [`breakpoint`] the suspension. Linux on x86-64.
+//!
+//! [`races`] is a second test, which suspends several calls at once.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", not(loom)))]
 #![expect(unsafe_code, reason = "the trap flag, and the handler of its signal")]
@@ -11,7 +13,10 @@
 
 mod breakpoint;
 mod calls;
+mod races;
 mod scene;
+#[path = "../support/skipped.rs"]
+mod skipped;
 mod stepping;
 
 use calls::{CALLS, Named};

@@ -138,6 +138,7 @@ fn receive(
 }
 
 /// Whether a thread of this process sleeps in the kernel.
-fn is_asleep(thread: i32) -> bool {
-    std::fs::read_to_string(format!("/proc/self/task/{thread}/stat")).unwrap().contains(") S ")
+pub(crate) fn is_asleep(thread: i32) -> bool {
+    std::fs::read_to_string(format!("/proc/self/task/{thread}/stat"))
+        .is_ok_and(|stat| stat.contains(") S "))
 }

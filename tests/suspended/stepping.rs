@@ -12,7 +12,7 @@ use std::thread;
 
 use crate::breakpoint::break_at;
 
-const TRAP_FLAG: i64 = 0x100;
+pub(crate) const TRAP_FLAG: i64 = 0x100;
 
 /// Where a call is suspended.
 #[derive(Clone, Copy, Debug)]
@@ -103,10 +103,22 @@ fn wait_for_test() {
 
 /// Installs the handler of the traps.
 pub(crate) fn install() {
+    // SAFETY: the handler uses only atomics, and sockets that exist before the first trap.
+    unsafe { handle_traps(on_trap) };
+}
+
+/// Sets the process's handler of SIGTRAP.
+///
+/// # Safety
+///
+/// The handler must be able to interrupt any code: it takes no lock, and does not allocate.
+pub(crate) unsafe fn handle_traps(
+    handler: extern "C" fn(i32, *mut libc::siginfo_t, *mut libc::ucontext_t),
+) {
     // SAFETY: all zeros is an action without flags and with an empty mask.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
-    (action.sa_sigaction, action.sa_flags) = (on_trap as *const () as usize, libc::SA_SIGINFO);
-    // SAFETY: the handler uses only atomics, and sockets that exist before the first trap.
+    (action.sa_sigaction, action.sa_flags) = (handler as *const () as usize, libc::SA_SIGINFO);
+    // SAFETY: the action is valid, and the caller answers for the handler.
     let status = unsafe { libc::sigaction(libc::SIGTRAP, &raw const action, std::ptr::null_mut()) };
     assert_eq!(status, 0);
 }
