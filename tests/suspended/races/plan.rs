@@ -171,8 +171,66 @@ impl Plan {
             calls,
             schedule: rng.u64(..),
         };
+        plan.focus(rng);
         plan.remove_endless_waits();
         plan
+    }
+
+    /// Aims half of the rounds at a promise that applies only if several choices meet, which they seldom do by chance.
+    fn focus(&mut self, rng: &mut Rng) {
+        let Self { reader, calls, .. } = self;
+        let age = pick(rng, &[Age::Unused, Age::Used]);
+        let sender = pick(rng, &[Handle::Sender, Handle::SharedSender]);
+        let broadcaster = pick(rng, &[Handle::Broadcaster, Handle::SharedBroadcaster]);
+        match rng.u8(..16) {
+            // A wait for the end shares its handle, and so its waker, with a send.
+            0..3 => {
+                let shared = pick(rng, &[Handle::SharedSender, Handle::SharedBroadcaster]);
+                let action = pick(
+                    rng,
+                    &[Action::Stamp, Action::Stamp, Action::Stamp, Action::Batch, Action::Cancel],
+                );
+                *calls = vec![
+                    Call::Use(shared, age, action),
+                    Call::Use(shared, Age::Unused, Action::WaitForEnd),
+                ];
+                reader.is_member = shared.is_of_group();
+                reader.form = Form::Plain;
+                reader.tries = 4;
+                reader.ending = pick(rng, &[Ending::CloseAndReadAll, Ending::Drop]);
+            }
+            // A message gets its sequence number while its receiver is dropped.
+            3 | 4 => {
+                calls[1] = Call::Use(sender, age, Action::Stamp);
+                reader.form = Form::Plain;
+                reader.ending = pick(rng, &[Ending::IntoUnread, Ending::Drop]);
+            }
+            // A broadcaster waits for a member that is removed, or leaves.
+            5 => {
+                calls[0] = pick(rng, &[Call::Remove, Call::Remove, Call::Leave]);
+                calls[1] = Call::Use(broadcaster, age, Action::Stamp);
+                reader.is_member = true;
+                reader.tracking = Tracking::Own;
+            }
+            // A skipping member has a backlog in several lanes.
+            6 => {
+                calls[0] = Call::Use(broadcaster, Age::Used, Action::WaitForEnd);
+                calls[1] = Call::Use(Handle::Broadcaster, age, Action::TrySend);
+                reader.is_member = true;
+                reader.skips = true;
+                reader.tries = 0;
+                reader.ending = Ending::CloseAndReadAll;
+            }
+            // A group gets its first member during the engine's close.
+            7 => {
+                calls[0] = Call::CloseEngine(pick(rng, &[Close::Patient, Close::WhenQuiet]));
+                calls[1] = Call::Join(age);
+                reader.is_member = false;
+                reader.is_kept_open = true;
+            }
+            _ => {}
+        }
+        reader.skips &= reader.is_member;
     }
 
     fn remove_endless_waits(&mut self) {
@@ -209,7 +267,9 @@ impl Plan {
     fn ends_without(&self, handle: Handle) -> bool {
         let leaves = self.calls.iter().any(|call| matches!(call, Call::Leave | Call::Remove));
         let joins = self.calls.iter().any(|call| matches!(call, Call::Join(_)));
-        self.ends_receiver() || handle.is_of_group() && leaves && !joins
+        // An outbox stays a source of a member that has left, until its next message.
+        let is_broadcaster = matches!(handle, Handle::Broadcaster | Handle::SharedBroadcaster);
+        self.ends_receiver() || is_broadcaster && leaves && !joins
     }
 }
 

@@ -112,7 +112,7 @@ impl Rules<'_> {
 
         // Only the limit for lanes that have ended, or that it has left, can be the cause.
         let drops = |call: &Call| matches!(call, Call::Use(.., Action::Drop | Action::Clone));
-        let ends_lanes = !self.plan.keeps(Handle::Broadcaster) || self.plan.calls.iter().any(drops);
+        let ends_lanes = !self.plan.keeps(Handle::OutboxToAll) || self.plan.calls.iter().any(drops);
         ensure!(
             ends_lanes || !account.leaves.is_empty(),
             "a skipping member has lost messages by a close"

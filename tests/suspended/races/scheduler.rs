@@ -55,8 +55,8 @@ struct Distance {
 impl Distance {
     /// Calls have from a few to hundreds of locked instructions, so the scale is random, too.
     fn random(rng: &mut Rng) -> Self {
-        let locked_max = rng.choice([4, 12, 30, 100]).unwrap();
-        let steps_max = rng.choice([1, 2, 12, 80]).unwrap();
+        let locked_max = rng.choice([4, 10, 25, 60]).unwrap();
+        let steps_max = rng.choice([1, 2, 12, 50]).unwrap();
         Self { locked: rng.u32(..locked_max), steps: rng.u32(..steps_max) }
     }
 }
@@ -74,14 +74,13 @@ pub(super) fn install() {
     // SAFETY: the handler uses only atomics, futexes, and thread-local cells without a destructor.
     unsafe { handle_traps(on_trap) };
     // SAFETY: the process has inherited one core, and the handler only loads and stores its atomics.
-    unsafe { traps::plant() };
+    unsafe { traps::prepare() };
 }
 
 /// Runs the jobs to their ends, or calls `on_hang` with the names of those that hang. Returns the number of pauses.
 pub(super) fn run(jobs: Vec<(String, Job<'_>)>, rng: &mut Rng, on_hang: impl Fn(&[String])) -> u64 {
     let controls = &CONTROLS[..jobs.len()];
     let (names, jobs): (Vec<_>, Vec<_>) = jobs.into_iter().unzip();
-    let in_state = |state| (0..controls.len()).filter(move |&index| controls[index].is(state));
     thread::scope(|scope| {
         for (job, control) in jobs.into_iter().zip(controls) {
             let ahead = [3, 1].map(|odds| (rng.u8(..4) < odds).then(|| Distance::random(rng)));
@@ -89,24 +88,31 @@ pub(super) fn run(jobs: Vec<(String, Job<'_>)>, rng: &mut Rng, on_hang: impl Fn(
             control.state.store(PAUSED, Release);
             scope.spawn(move || control.run(job, ahead));
         }
-
-        let mut last = None;
-        let mut waits = 0;
-        while in_state(ENDED).count() < controls.len() {
-            // A pause shows nothing unless another thread runs meanwhile.
-            let others = Vec::from_iter(in_state(PAUSED).filter(|&index| Some(index) != last));
-            last = rng.choice(others).or_else(|| in_state(PAUSED).next());
-            if let Some(index) = last {
-                controls[index].resume();
-            } else if waits < WAITS_MAX {
-                waits += 1;
-                wait_for_change(Duration::from_millis(1));
-            } else {
-                on_hang(&Vec::from_iter(in_state(RUNNING).map(|index| names[index].clone())));
-            }
-        }
+        traps::with_traps(|| resume_all(&names, rng, on_hang));
     });
     controls.iter().map(|control| u64::from(control.pauses.swap(0, Relaxed))).sum()
+}
+
+/// Resumes one paused thread after another, until all have ended.
+fn resume_all(names: &[String], rng: &mut Rng, on_hang: impl Fn(&[String])) {
+    let controls = &CONTROLS[..names.len()];
+    let in_state = |state| (0..controls.len()).filter(move |&index| controls[index].is(state));
+
+    let mut last = None;
+    let mut waits = 0;
+    while in_state(ENDED).count() < controls.len() {
+        // A pause shows nothing unless another thread runs meanwhile.
+        let others = Vec::from_iter(in_state(PAUSED).filter(|&index| Some(index) != last));
+        last = rng.choice(others).or_else(|| in_state(PAUSED).next());
+        if let Some(index) = last {
+            controls[index].resume();
+        } else if waits < WAITS_MAX {
+            waits += 1;
+            wait_for_change(Duration::from_millis(1));
+        } else {
+            on_hang(&Vec::from_iter(in_state(RUNNING).map(|index| names[index].clone())));
+        }
+    }
 }
 
 /// Pauses the calling job here, so that the other jobs can run.

@@ -1,15 +1,19 @@
-//! Makes each locked instruction of this program trap.
+//! Makes the locked instructions of this program trap.
 //!
 //! On one core, an instruction is atomic without its prefix `lock`. So that byte can become a breakpoint: the thread
 //! traps, and then executes the rest of the instruction. Shared libraries, and so the allocator, stay as they are.
 
 use std::ops::Range;
 use std::process::Command;
+use std::sync::OnceLock;
 
 const LOCK: u8 = 0xf0;
 const BREAKPOINT: u8 = 0xcc;
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
 const PAGE: usize = 4096;
+
+/// The addresses of the prefixes that become breakpoints.
+static PREFIXES: OnceLock<Vec<usize>> = OnceLock::new();
 
 // SAFETY: the linker defines both symbols, and only their addresses are used.
 unsafe extern "C" {
@@ -34,20 +38,29 @@ pub(super) fn bind_to_one_core() {
     assert_eq!(unsafe { libc::sched_setaffinity(0, size_of_val(&cores), &raw const cores) }, 0);
 }
 
-/// Replaces each prefix `lock` by a breakpoint.
+/// Finds the prefixes for [`with_traps`], and makes them writable.
 ///
 /// # Safety
 ///
 /// All threads of the process must be bound to the same core. The handler of SIGTRAP must have no locked instruction.
-pub(super) unsafe fn plant() {
+pub(super) unsafe fn prepare() {
     let mut objdump = Command::new("objdump");
     objdump.args(["--disassemble", "--wide"]).arg(std::env::current_exe().unwrap());
     let listing = objdump.output().unwrap();
     assert!(listing.status.success(), "{}", String::from_utf8_lossy(&listing.stderr));
 
-    // A line has the offset of an instruction, and then its bytes.
+    let mut prefixes = Vec::new();
+    let mut is_drop_glue = false;
     for line in String::from_utf8_lossy(&listing.stdout).lines() {
-        let Some((offset, _)) = line.split_once(":\tf0 ") else { continue };
+        // A line names a function, or has an instruction: its offset, its bytes, and its text.
+        if line.ends_with(">:") {
+            is_drop_glue = line.contains("drop_in_place") || line.contains("drop_slow");
+        }
+        let Some((offset, instruction)) = line.split_once(":\tf0 ") else { continue };
+        // Traps take most of a round's time, and these would mostly be at the counts of an `Arc`.
+        if instruction.contains("lock inc") || is_drop_glue && instruction.contains("lock dec") {
+            continue;
+        }
         let address = program().start + usize::from_str_radix(offset.trim(), 16).unwrap();
         assert!(program().contains(&address), "the program is not position-independent");
 
@@ -55,9 +68,22 @@ pub(super) unsafe fn plant() {
         let rights = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
         // SAFETY: the page belongs to the program, and loses no right.
         assert_eq!(unsafe { libc::mprotect(page, PAGE, rights) }, 0);
-        // SAFETY: the byte is writable now, and the caller makes the prefix needless.
-        assert_eq!(unsafe { (address as *mut u8).replace(BREAKPOINT) }, LOCK);
+        prefixes.push(address);
     }
+    PREFIXES.set(prefixes).unwrap();
+}
+
+/// Has the locked instructions of all threads trap while `race` runs.
+pub(super) fn with_traps(race: impl FnOnce()) {
+    let replace = |old: u8, new: u8| {
+        for &address in PREFIXES.get().expect("they were prepared") {
+            // SAFETY: `prepare` has made the byte writable, and its caller has made the prefix needless.
+            assert_eq!(unsafe { (address as *mut u8).replace(new) }, old);
+        }
+    };
+    replace(LOCK, BREAKPOINT);
+    race();
+    replace(BREAKPOINT, LOCK);
 }
 
 /// Whether a thread may step over an instruction. It must not enter a library, whose locks the scheduler needs too, or
