@@ -87,7 +87,7 @@ fn fail(what: &str) -> ! {
         } else {
             format!("cargo races{features}")
         };
-        eprintln!("seed {seed}: {what}\n  {:?}", Plan::new(seed));
+        eprintln!("\nseed {seed}: {what}\n  {:?}", Plan::new(seed));
         eprintln!("repeat it: MAINSPRING_SEED={seed} MAINSPRING_RACES=60 {command}");
         process::exit(1)
     })

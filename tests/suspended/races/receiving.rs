@@ -90,7 +90,7 @@ fn read(round: &Round<'_>, mut input: Input) {
         (Ending::IntoUnread, Input::Plain(rx)) => {
             let unread = end(round, READER, || rx.into_unread());
             round.record(|history| {
-                history.account(READER).unread.extend(unread.iter().map(|it| it.id))
+                history.account(READER).unread.extend(unread.iter().map(|it| it.id));
             });
         }
         (_, input) => end(round, READER, || drop(input)),

@@ -3,7 +3,7 @@
 use mainspring::Closing;
 
 use super::history::{Account, Attempt, History, READER, Span};
-use super::plan::{Action, Age, Call, Close, Form, Handle, Passes, Plan, Tracking};
+use super::plan::{Action, Age, Call, Close, Ending, Form, Handle, Passes, Plan, Tracking};
 
 /// The error says which rule is broken.
 type Verdict = Result<(), String>;
@@ -208,7 +208,11 @@ impl Rules<'_> {
 
     /// Whether the receiver had surely ended before the send. With manual passes, a close needs a pass for that.
     fn has_ended(&self, account: &Account, attempt: &Attempt) -> bool {
+        // A thread that is handing out the messages of a shared receiver finishes its drop.
+        let reader = &self.plan.reader;
+        let may_linger = reader.form == Form::AbandonedStream && reader.ending == Ending::Drop;
         self.plan.passes != Passes::Manual
+            && !may_linger
             && account.end.is_some_and(|end| end.is_before(attempt.span))
     }
 

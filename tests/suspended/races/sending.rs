@@ -197,7 +197,7 @@ impl Caller<'_> {
         let is_async = self.round.plan.is_async;
         match action {
             Action::Send => {
-                (1..=2).for_each(|nth| self.attempt(nth, |it| source.send(it, is_async)))
+                (1..=2).for_each(|nth| self.attempt(nth, |it| source.send(it, is_async)));
             }
             Action::TrySend => self.attempt(1, |message| source.try_send(message)),
             Action::Stamp => self.send_and_wait(&mut source),
