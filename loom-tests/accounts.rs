@@ -1,21 +1,24 @@
 //! Where something ends, each accepted message is received or reported, and each wait learns what became of it.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use loom::thread;
 use mainspring::parts::pass_each_shard;
-use mainspring::{Engine, HandledError, Receiver};
+use mainspring::{Drive, Engine, HandledError, Receiver, Stamping};
 
 use crate::harness::{models, must_reach, reach};
 use crate::promises::engine;
-use crate::shards::{stamp_by_pass, used_channel};
+use crate::shards::stamp_by_pass;
 use crate::shutdown::{LONG, by_hand};
+use crate::tasks::block_on;
 
 models! {
-    a_stamped_value_is_unread_or_comes_back, 2, 5000;
-    a_stamped_send_hides_no_earlier_value_from_into_unread, 2, 5000;
+    a_stamped_value_is_unread_or_comes_back, 2, 30;
+    a_stamped_send_hides_no_earlier_value_from_into_unread, 2, 30;
     a_close_counts_what_a_leaving_receiver_drops, 2, 2000;
     a_close_counts_the_broadcast_for_a_new_member, 2, 400;
     a_join_beside_the_last_source_fails_or_has_joined, 3, 100;
@@ -36,26 +39,37 @@ fn received(rx: &mut Receiver<u64>) -> Vec<u64> {
     std::iter::from_fn(|| rx.try_recv().ok()).map(|(_, value)| value).collect()
 }
 
+/// Polls a stamped send once, which publishes its value. Returns whether it has succeeded, if that is decided.
+fn poll_once(stamping: &mut Stamping<'_, u64>) -> Poll<bool> {
+    Pin::new(stamping).poll(&mut Context::from_waker(Waker::noop())).map(|sent| sent.is_ok())
+}
+
+/// The pass can assign the number just after the receiver has left the value in its lane.
 fn a_stamped_value_is_unread_or_comes_back() {
-    stamp_beside_into_unread(Vec::new());
+    must_reach(&["unread", "returned"]);
+    let engine = by_hand();
+    let (mut tx, rx) = engine.channel();
+    engine.run_until_idle();
+    let mut stamping = tx.send_stamped_async(1);
+    assert!(poll_once(&mut stamping).is_pending());
+
+    let leaver = thread::spawn(move || rx.into_unread());
+    engine.pass();
+    let is_unread = leaver.join().unwrap() == [1];
+    reach(if is_unread { "unread" } else { "returned" });
+    assert_eq!(block_on(stamping).is_ok(), is_unread);
 }
 
 fn a_stamped_send_hides_no_earlier_value_from_into_unread() {
-    stamp_beside_into_unread(vec![1]);
-}
-
-fn stamp_beside_into_unread(mut sent: Vec<u64>) {
-    must_reach(&["unread", "returned"]);
-    let engine = engine(2, 2);
-    let (mut tx, rx) = used_channel(&engine);
-    mainspring::parts::sweep(&engine);
-    sent.iter().for_each(|&value| tx.send(value).unwrap());
+    let engine = by_hand();
+    let (mut tx, rx) = engine.channel();
+    engine.run_until_idle();
+    tx.send(1).unwrap();
 
     let leaver = thread::spawn(move || rx.into_unread());
-    let is_sent = tx.send_stamped(2).is_ok();
-    reach(if is_sent { "unread" } else { "returned" });
-    sent.extend(is_sent.then_some(2));
-    assert_eq!(leaver.join().unwrap(), sent);
+    let mut stamping = tx.send_stamped_async(2);
+    assert_ne!(poll_once(&mut stamping), Poll::Ready(true));
+    assert_eq!(leaver.join().unwrap(), [1]);
 }
 
 fn a_close_counts_what_a_leaving_receiver_drops() {
@@ -121,15 +135,20 @@ fn a_join_beside_a_receiver_that_closes_and_goes_fails() {
 
 /// Until the refusal, the receiver's cursor keeps each slot of the lane.
 fn a_refused_join_blocks_no_broadcaster() {
-    let engine = engine(1, 1);
+    let engine = Engine::builder().capacity(1).drive(Drive::manual(|| {})).build().unwrap();
     let ((tx, rx), room) = (engine.channel::<u64>(), engine.group());
     let mut speaker = room.broadcaster();
-    speaker.send_stamped(1).unwrap();
-
-    let joiner = thread::spawn(move || (room.join(&rx.address()), room, rx));
+    speaker.send(1).unwrap();
+    engine.run_until_idle();
     drop(tx);
-    speaker.send(2).unwrap();
-    joiner.join().unwrap().0.ok();
+
+    let address = rx.address();
+    let joiner = thread::spawn(move || (room.join(&address).is_ok(), room, address));
+    engine.pass();
+    if rx.is_closed() {
+        speaker.send(2).unwrap();
+    }
+    joiner.join().unwrap();
 }
 
 fn a_leave_beside_a_pass_goes_by_the_sends() {

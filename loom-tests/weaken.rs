@@ -61,15 +61,6 @@ const SURVIVORS: &[(&str, &str)] = &[
         "the light barrier after it is a fence here, and none in the product",
     ),
     (
-        "close.receiver.light=AcqRel",
-        "a receiver has passed the light barrier of its last head, or has locked its endpoint when it leaves",
-    ),
-    ("close.receiver.light=none", "as close.receiver.light=AcqRel"),
-    (
-        "receiver.leave.heavy=AcqRel",
-        "the pass of the leave comes between, whose light barrier is a fence here, and none in the product",
-    ),
-    (
         "pass.cold.heavy=AcqRel",
         "the light barrier at the end of the pass before is a fence here, and none in the product",
     ),
@@ -81,7 +72,6 @@ const SURVIVORS: &[(&str, &str)] = &[
     ("ready.raise.root=Relaxed", "as ready.raise.group"),
     ("ready.take.group=Relaxed", "the other half of ready.raise.group"),
     ("ready.take.root=Relaxed", "the other half of ready.raise.root"),
-    ("receiver.leave.heavy=none", "as receiver.leave.heavy=AcqRel"),
     (
         "lane.closed.publish=Relaxed",
         "the closing thread has passed a heavy barrier just before, which releases as well",

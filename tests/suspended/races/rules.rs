@@ -219,8 +219,11 @@ impl Rules<'_> {
     /// Whether the receiver was surely a member throughout the send.
     fn must_get(&self, account: &Account, attempt: &Attempt) -> bool {
         let send = attempt.span;
-        // A new handle can come after the member has closed with its last source.
-        let has_source = attempt.age != Age::New || self.plan.keeps(Handle::SharedBroadcaster);
+        // A new handle can come after the member has closed with its last source. For a skipping member, an outbox is
+        // new until its first broadcast.
+        let is_late = attempt.age == Age::New
+            || account.skips && attempt.handle == Handle::OutboxToAll && attempt.age != Age::Used;
+        let has_source = !is_late || self.plan.keeps(Handle::SharedBroadcaster);
         let lasts = |join: Span| {
             let mut exits = account.leaves.iter().chain(&account.removals);
             exits.all(|&exit| exit.is_before(join) || send.is_before(exit))

@@ -19,6 +19,9 @@ impl Outbox {
     /// the group. When a member leaves the group, the outbox stops being its source with the next message to the group.
     /// The member still gets what was sent to it alone.
     ///
+    /// A [skipping member](Group::subscribe_skipping) gets only messages to all, so the first of these makes the outbox
+    /// its source.
+    ///
     /// Each member counts as a target, of which an outbox has at most 65,535. If there are too many, this call
     /// succeeds, and the calls that send to the group return [`TooMany`](crate::Reason::TooMany).
     ///
