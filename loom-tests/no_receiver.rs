@@ -1,7 +1,11 @@
 //! A receiver that closes itself or goes, beside senders that send, join, end, hold a permit, or wait for that.
 
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_core::Stream;
 use loom::thread;
 use mainspring::{Seq, TryRecvError};
 
@@ -9,7 +13,7 @@ use crate::harness::{models, must_reach, reach};
 use crate::isolation::while_suspended;
 use crate::promises::engine;
 use crate::shards::used_channel;
-use crate::tasks::block_on;
+use crate::tasks::{ThreadWaker, block_on, poll};
 
 models! {
     a_first_message_is_received_or_refused_by_a_receiver_that_closes, 2, 20;
@@ -21,8 +25,12 @@ models! {
     a_shared_sender_wakes_when_it_is_fenced, 2, 10;
     a_shared_broadcaster_wakes_when_its_last_member_goes, 2, 10;
     a_publisher_wakes_when_its_last_reader_goes, 2, 5;
+    a_publisher_wakes_when_a_close_begins, 2, 5;
+    a_wait_for_the_end_outlasts_a_stamped_call, 1, 10;
+    a_handle_gets_the_message_of_its_abandoned_stream, 2, 10;
     a_permit_is_sent_beside_a_stamped_call, 3, 10;
     a_shared_broadcaster_wakes_for_a_free_slot, 2, 10;
+    a_shared_broadcaster_wakes_beside_a_permit, 2, 10;
 }
 
 fn a_first_message_is_received_or_refused_by_a_receiver_that_closes() {
@@ -122,6 +130,44 @@ fn a_publisher_wakes_when_its_last_reader_goes() {
     dropping.join().unwrap();
 }
 
+/// The unread message keeps the close from finishing.
+fn a_publisher_wakes_when_a_close_begins() {
+    let engine = engine(2, 2);
+    let (mut tx, _rx) = used_channel(&engine);
+    tx.send(1).unwrap();
+    let slot = engine.slot::<u64>();
+    let (publisher, _latest) = (slot.publisher(), slot.latest());
+    let waiting = thread::spawn(move || (publisher.wait_closed(Duration::MAX), publisher));
+    let mut close = Box::pin(engine.close_async(Duration::MAX));
+    assert!(poll(&mut close, &ThreadWaker::new()).is_pending());
+    assert!(waiting.join().unwrap().0);
+}
+
+/// The receiver can number the message before the queue first looks for that number. The queue has to park again.
+fn a_wait_for_the_end_outlasts_a_stamped_call() {
+    let (tx, mut rx) = used_channel(&engine(2, 2));
+    let (tx, waker) = (tx.into_shared(), ThreadWaker::new());
+    let (mut closed, clone) = (Box::pin(tx.closed()), tx.clone());
+    (0..2).for_each(|_| assert!(poll(&mut closed, &waker).is_pending()));
+    while_suspended(move || _ = clone.send_stamped(1).unwrap(), || _ = rx.try_recv());
+
+    assert_eq!(Arc::strong_count(&waker), 2, "the task has not parked");
+    drop(rx);
+    assert_eq!(Arc::strong_count(&waker), 1, "the task was not woken");
+}
+
+/// The sender offers the first message to the stream, before or while the same handle calls `recv`.
+fn a_handle_gets_the_message_of_its_abandoned_stream() {
+    let (mut tx, rx) = used_channel(&engine(2, 2));
+    let mut rx = rx.into_shared();
+    let mut next = poll_fn(|cx| Pin::new(&mut rx).poll_next(cx));
+    assert!(poll(&mut next, &ThreadWaker::new()).is_pending());
+    let sending = thread::spawn(move || (tx.send_batch([1, 2]).is_ok(), tx));
+    assert_eq!(rx.recv().unwrap().1, 1);
+    let _tx = sending.join().unwrap();
+    assert_eq!(rx.try_recv().unwrap().1, 2);
+}
+
 /// The stamped call has to learn the number of its own value, not that of the permit's.
 fn a_permit_is_sent_beside_a_stamped_call() {
     must_reach(&["before", "behind"]);
@@ -144,4 +190,15 @@ fn a_shared_broadcaster_wakes_for_a_free_slot() {
     all.send(2).unwrap();
     let (first, mut member) = reading.join().unwrap();
     assert_eq!([first, member.try_recv()], [Ok((Seq::new(1), 1)), Ok((Seq::new(2), 2))]);
+}
+
+/// The lane is full although it holds only one message.
+fn a_shared_broadcaster_wakes_beside_a_permit() {
+    let group = engine(2, 2).group::<u64>();
+    let (mut member, all) = (group.subscribe(), group.broadcaster().into_shared());
+    let _permit = all.reserve().unwrap();
+    all.send_stamped(1).unwrap();
+    let reading = thread::spawn(move || (member.try_recv(), member));
+    all.send(2).unwrap();
+    assert_eq!(reading.join().unwrap().1.try_recv(), Ok((Seq::new(2), 2)));
 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::error::{Error, Result};
 use super::files::Head;
 use super::stats::Stats;
-use crate::sync::{block_on, block_on_timeout, drop_catching, unique_id};
+use crate::sync::{ThreadBudget, block_on, block_on_timeout, drop_catching, unique_id};
 use crate::{Sender, Seq};
 
 /// A message of the writer's private input.
@@ -91,7 +91,7 @@ impl Shared {
     }
 
     pub(super) fn reached(self: &Arc<Self>, seq: Seq) -> Reached {
-        Reached { shared: self.clone(), seq, key: None }
+        Reached { shared: self.clone(), seq, key: None, budget: ThreadBudget::default() }
     }
 
     /// Blocks until the disk has reached a number, the writer has ended, or the time is up.
@@ -122,13 +122,14 @@ pub(super) struct Reached {
     seq: Seq,
     /// Its key among the waiters, once it has waited.
     key: Option<u64>,
+    budget: ThreadBudget,
 }
 
 impl Future for Reached {
     type Output = Result<Seq>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Seq>> {
-        let Self { shared, seq, key } = self.get_mut();
+        let Self { shared, seq, key, budget } = self.get_mut();
         // Wakers are cloned and dropped outside of the lock, since that runs the executor's code.
         let waker = cx.waker().clone();
         let mut state = shared.state.lock();
@@ -140,12 +141,13 @@ impl Future for Reached {
                     state.waiters.insert((*seq, *key.get_or_insert_with(unique_id)), waker);
                 drop(state);
                 drop(before);
-                return Poll::Pending;
+                return budget.confirm(Poll::Pending, cx);
             }
         };
         // The writer has removed this waiter.
         *key = None;
-        Poll::Ready(result)
+        drop(state);
+        budget.confirm(Poll::Ready(result), cx)
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use mainspring::{Engine, Group, Receiver, Source, parts};
 
 use crate::support::executors::{block_on, counter, now_or_never, poll_until_asleep};
-use crate::support::{engines, repeats, to_the_end};
+use crate::support::{by_hand, engines, repeats, to_the_end};
 
 /// The wait is pending, and `end` wakes its task and ends it.
 #[track_caller]
@@ -62,6 +62,34 @@ fn a_close_that_has_to_wait_ends_the_wait_of_a_clone_at_once() {
     tx.send(1).unwrap();
     let begin_close = || _ = now_or_never(&mut pin!(engine.close_async(Duration::MAX)));
     assert_ends_by(pin!(clone.closed()), begin_close);
+}
+
+#[test]
+fn a_close_that_has_to_wait_ends_each_wait_at_once() {
+    for engine in engines().into_iter().chain([by_hand()]) {
+        let ((mut tx, _rx), group, slot) =
+            (engine.channel::<u64>(), engine.group::<u64>(), engine.slot::<u64>());
+        let _readers = (group.subscribe(), slot.latest());
+        let (shared, publisher) = (tx.clone().into_shared(), slot.publisher());
+        let (mut own, all) = (group.broadcaster(), group.broadcaster().into_shared());
+        tx.send(1).unwrap();
+        let mut waits: [Pin<&mut dyn Future<Output = ()>>; 5] = [
+            pin!(tx.closed()),
+            pin!(shared.closed()),
+            pin!(own.no_members()),
+            pin!(all.no_members()),
+            pin!(publisher.closed()),
+        ];
+        let wakes = waits.each_mut().map(|wait| {
+            let (waker, wakes) = counter();
+            poll_until_asleep(wait, &waker);
+            (wakes.count(), wakes)
+        });
+
+        assert!(now_or_never(&mut pin!(engine.close_async(Duration::MAX))).is_none());
+        assert_eq!(wakes.map(|(before, wakes)| wakes.count() > before), [true; 5]);
+        waits.into_iter().for_each(block_on);
+    }
 }
 
 #[test]

@@ -6,6 +6,8 @@ mod cancel;
 mod ending;
 mod forgotten;
 mod forms;
+#[cfg(feature = "tokio")]
+mod in_tokio;
 mod many;
 mod mixed;
 mod parity;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use mainspring::{Engine, Notice, RecvError, RecvTimeoutError, SharedReceiver, TryRecvError};
 use parking_lot::Mutex;
+use smol::stream::StreamExt;
 
 use crate::support::executors::{
     Hooked, block_on, now_or_never, poll_till_parked, poll_until_asleep,
@@ -316,4 +317,37 @@ fn a_thread_that_serves_for_long_is_relieved() {
         first_thread.join().unwrap();
         assert_eq!(last_server, second_thread, "one thread has served all");
     });
+}
+
+#[test]
+fn each_call_of_a_handle_gets_the_message_of_its_abandoned_next() {
+    let calls: [fn(&SharedReceiver<u64>) -> u64; 4] = [
+        |rx| rx.try_recv().unwrap().1,
+        |rx| rx.recv().unwrap().1,
+        |rx| rx.recv_timeout(Duration::ZERO).unwrap().1,
+        |rx| block_on(rx.recv_async()).unwrap().1,
+    ];
+    for call in calls {
+        let (mut tx, rx) = Engine::new().channel();
+        let mut rx = rx.into_shared();
+        assert_eq!(now_or_never(&mut rx.next()), None);
+        assert_eq!(rx.try_recv(), Err(TryRecvError::Empty));
+        tx.send_batch([1, 2, 3]).unwrap();
+        rx.close();
+        assert_eq!([call(&rx), call(&rx)], [1, 2]);
+        assert_eq!(block_on(rx.next()), Some((seq(3), 3)));
+        assert_eq!(rx.try_recv(), Err(TryRecvError::Closed));
+    }
+}
+
+#[test]
+fn a_batch_that_waits_behind_an_abandoned_next_gets_the_messages_in_order() {
+    let (mut tx, rx) = Engine::new().channel::<u64>();
+    let (mut rx, mut jobs) = (rx.into_shared(), Vec::new());
+    assert_eq!(now_or_never(&mut rx.next()), None);
+    let mut batch = Box::pin(rx.recv_batch_async(10, |_, job| jobs.push(job)));
+    assert_eq!(now_or_never(&mut batch), None);
+    tx.send_batch([1, 2, 3]).unwrap();
+    assert_eq!(block_on(batch), Ok(3));
+    assert_eq!(jobs, [1, 2, 3]);
 }

@@ -167,6 +167,23 @@ fn a_task_whose_waits_are_always_over_yields() {
 }
 
 #[test]
+fn no_wait_hangs_in_an_executor_that_is_nested_in_tokio() {
+    let node = Nodes::new().start("alone", &[]);
+    let topic = node.topic::<u32>("news").unwrap();
+    let service = node.service::<u32, u32>("squares").unwrap();
+    assert!(done(node.leave(LONG)));
+    let waits = async {
+        for _ in 0..300 {
+            topic.flush().await;
+            assert!(service.ask(1).await.is_err());
+        }
+    };
+    let limit = async { panic!("still waiting at {:?}", smol::Timer::after(LONG).await) };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(async { smol::block_on(smol::future::or(waits, limit)) });
+}
+
+#[test]
 fn events_that_the_program_has_not_asked_for_are_no_backlog_and_delay_no_close() {
     let (here, there) = pair();
     let engine = here.engine();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use mainspring::object::*;
+use tokio::task::coop::{consume_budget, has_budget_remaining};
 
 use super::budget::assert_yields;
 use super::support::*;
@@ -42,4 +43,20 @@ fn a_thread_without_time_to_wait_gets_what_is_there() {
     for _ in 0..1000 {
         exchange.read(OBJECT, Duration::ZERO).unwrap();
     }
+}
+
+#[tokio::test]
+async fn contracts_sinks_and_blocking_calls_ignore_the_budget_of_tokio() {
+    let all = || {
+        one_poll_of_a_contract_or_a_sink_is_enough();
+        a_thread_without_time_to_wait_gets_what_is_there();
+        let exchange = Exchange::new();
+        (0..1000).for_each(|_| exchange.settled().wait());
+    };
+    all();
+    assert!(has_budget_remaining());
+    while has_budget_remaining() {
+        consume_budget().await;
+    }
+    all();
 }

@@ -215,16 +215,16 @@ impl<R> Reply<R> {
     where
         R: Send,
     {
+        let mut budget = ThreadBudget::default();
         poll_fn(move |cx| {
             if self.is_closed() {
-                return Poll::Ready(());
+                return budget.confirm(Poll::Ready(()), cx);
             }
             let Self { oneshot, end_wait, .. } = self;
             // Fails if the engine is closed.
-            oneshot
-                .shard
-                .poll(&mut Abandoned(oneshot), end_wait.get_or_insert_default(), cx)
-                .map(drop)
+            let waited =
+                oneshot.shard.poll(&mut Abandoned(oneshot), end_wait.get_or_insert_default(), cx);
+            budget.confirm(waited.map(drop), cx)
         })
     }
 }
@@ -396,8 +396,7 @@ impl<R> Future for Answer<R> {
                 oneshot.take_after(ready!(outcome))
             }
         };
-        // A future that is ready can be polled again, as a new one.
-        answer.budget = ThreadBudget::default();
+        answer.budget.spend();
         Poll::Ready(answer.finish(outcome))
     }
 }

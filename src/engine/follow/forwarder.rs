@@ -7,7 +7,7 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use crate::engine::board::Change;
@@ -223,8 +223,7 @@ impl<T: Send + 'static> Forwarder<T> {
     ) -> impl Future<Output = Result<(), ForwardError<T>>> + Send + '_ {
         let (mut wait, mut budget) = (TaskWait::default(), ThreadBudget::default());
         let mut value = Some(value);
-        poll_fn(move |cx| {
-            ready!(budget.poll_proceed(cx));
+        let mut poll = move |cx: &Context<'_>| {
             loop {
                 let refused =
                     self.try_push(seq, value.take().expect("polled after it was ready"))?;
@@ -241,6 +240,10 @@ impl<T: Send + 'static> Forwarder<T> {
                     }
                 }
             }
+        };
+        poll_fn(move |cx| {
+            ready!(budget.poll_proceed(cx));
+            budget.record(poll(cx))
         })
     }
 

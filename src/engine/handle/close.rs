@@ -240,6 +240,8 @@ fn stop_senders(shard: &Shard) {
     }
     // A shard that is added after this finds the flag, through the lock of the list.
     shard.shards().iter().for_each(|shard| stop_senders_of(shard));
+    // A publisher can wait until it is closed. One that registers later finds the flag, through the lock of the list.
+    shard.global.clock_waiters.wake(u64::MAX);
 }
 
 fn stop_senders_of(shard: &Shard) {

@@ -161,11 +161,15 @@ impl<T> Producer<T> {
     }
 
     /// [Reads](Self::find_free_slot) how far the receivers have come, for a caller that holds a lock. The messages that
-    /// all subscribers have passed go to `old`, since their destructors are user code.
-    pub(crate) fn find_free_slot_locked(&mut self, old: &mut Vec<T>) {
+    /// all subscribers have passed go to `old`, since their destructors are user code. A lane whose free slots are all
+    /// `reserved` counts as full.
+    pub(crate) fn find_free_slot_locked(&mut self, reserved: u64, old: &mut Vec<T>) {
         if self.cursors.is_none() {
             self.find_free_slot();
-        } else if !self.prepare_and_read_head(Some(old)) && self.skip_older_half() {
+            return;
+        }
+        self.prepare_and_read_head(Some(old));
+        if self.free_slots() <= reserved && self.skip_older_half() {
             self.prepare_and_read_head(Some(old));
         }
     }
@@ -203,7 +207,8 @@ impl<T> Producer<T> {
         else {
             return false;
         };
-        let (oldest, middle) = (self.tail - self.capacity(), self.tail - self.capacity() / 2);
+        // The tail is below the limit if permits have the last slots.
+        let (oldest, middle) = (self.known_head(), self.tail.min(self.limit - self.capacity() / 2));
         let skip_to = cursors.skippable_up_to(middle);
         skip_to > oldest
             && self.state().assigned() >= middle

@@ -21,8 +21,8 @@ use crate::engine::error::RecvError;
 impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message and its sequence number; the task waits until there is one.
     ///
-    /// A task that always finds a message gives way to others of its executor after 128: the future then asks to be
-    /// polled again, although there is a message. So to look without waiting, use [`try_recv`](Self::try_recv).
+    /// A task that always finds a message gives way to others of its executor after 128 at most: the future then asks
+    /// to be polled again, although there is a message. So to look without waiting, use [`try_recv`](Self::try_recv).
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -213,9 +213,11 @@ impl<T: Send + 'static> Receiver<T> {
         ready!(waiter.budget.poll_proceed(cx));
         while !events.begin_lending() {
             let found = waiter.poll_ensure_message(events, cx);
-            ready!(waiter.budget.record(found))?;
+            if found != Poll::Ready(Ok(())) {
+                return waiter.budget.record(found);
+            }
         }
-        Poll::Ready(Ok(()))
+        waiter.budget.record(Poll::Ready(Ok(())))
     }
 }
 
@@ -249,7 +251,7 @@ impl<T: Send + 'static> Stream for Receiver<T> {
     /// Passes over [notices](crate::Notice), and [counts](Receiver::passed_notices) them: [`events`](Receiver::events)
     /// has them.
     ///
-    /// A task that always finds a message gives way to others of its executor after 128. A message counts as handled
+    /// A task that always finds a message yields to its executor after 128 at most. A message counts as handled
     /// when the next is asked for. So with combinators that work on several messages at a time, the receiver's
     /// [`progress`](Receiver::progress) tells only that the work on a message has begun.
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<(Seq, T)>> {

@@ -83,6 +83,7 @@ impl<T: Send + 'static, I: Iterator<Item = T>> Future for SendingBatch<'_, T, I>
             *sent += more;
             if has_ended || !returned.is_empty() {
                 let rest = sending.values.take().expect("it was here above");
+                sending.writer.budget.spend();
                 return Poll::Ready(match returned.is_empty() {
                     true => Ok(sending.sent),
                     false => Err(sending.error(returned, rest)),
@@ -92,6 +93,7 @@ impl<T: Send + 'static, I: Iterator<Item = T>> Future for SendingBatch<'_, T, I>
             *next = values.next();
             if next.is_none() {
                 sending.values = None;
+                sending.writer.budget.spend();
                 return Poll::Ready(Ok(sending.sent));
             }
         }

@@ -15,7 +15,7 @@ use super::writer::Writer;
 use crate::engine::driver::{Condition, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::lane::LaneState;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, ThreadBudget};
+use crate::sync::{Arc, cooperative};
 
 impl<T: Send + 'static> Sender<T> {
     /// Waits as a task until the sender is [closed](Self#closing).
@@ -151,10 +151,9 @@ impl<'a> NoReceiver<'a> {
     }
 
     pub(super) async fn wait_async(mut self) {
-        let (mut budget, mut task_wait) = (ThreadBudget::default(), TaskWait::default());
-        poll_fn(|cx| budget.poll_proceed(cx)).await;
+        let mut task_wait = TaskWait::default();
         // Fails if the engine is closed, and so is the lane then.
-        poll_fn(|cx| self.shard.poll(&mut self, &mut task_wait, cx)).await.ok();
+        cooperative(poll_fn(|cx| self.shard.poll(&mut self, &mut task_wait, cx))).await.ok();
     }
 }
 

@@ -213,7 +213,9 @@ impl<T: Send + 'static> Writer<T> {
 
     pub(super) async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
         poll_fn(|cx| self.budget.poll_proceed(cx)).await;
-        self.last_seq().wait_async().await
+        let stamped = self.last_seq().wait_async().await;
+        self.budget.spend();
+        stamped
     }
 
     fn last_seq(&self) -> LastSeq<'_> {

@@ -2,7 +2,11 @@
 
 use std::fmt;
 use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
+
+use futures_core::stream::{FusedStream, Stream};
 
 use super::changed::Changed;
 use super::version::Snapshot;
@@ -11,7 +15,7 @@ use crate::engine::clock::Seq;
 use crate::engine::driver::TaskWait;
 use crate::engine::error::{WaitError, WaitTimeoutError};
 use crate::engine::wait::Deadline;
-use crate::sync::{Arc, Ordering::Relaxed, ThreadBudget};
+use crate::sync::{Arc, Ordering::Relaxed, ThreadBudget, cooperative};
 
 /// Reads the newest state of a [`Slot`](crate::Slot).
 ///
@@ -82,6 +86,22 @@ impl<T: Send + Sync + 'static> Latest<T> {
         self.current.as_ref().map_or(Seq::ZERO, Snapshot::seq)
     }
 
+    /// Returns whether there is a state that this handle has not read. The state does not count as read.
+    ///
+    /// ```
+    /// let slot = mainspring::Engine::new().slot();
+    /// let mut latest = slot.latest();
+    /// slot.publisher().publish("first")?;
+    /// assert!(latest.has_changed());
+    /// latest.read();
+    /// assert!(!latest.has_changed());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn has_changed(&self) -> bool {
+        let is_current = self.current.as_ref().is_some_and(|it| self.slot.versions.is_head(it));
+        !is_current && self.get().is_some_and(|newest| newest.seq() > self.seen())
+    }
+
     /// Returns whether no further state can come. The final state can still be read. True is final.
     ///
     /// That is so if no publisher and no [`Slot`](crate::Slot) is left, or if the engine is closed.
@@ -132,10 +152,9 @@ impl<T: Send + Sync + 'static> Latest<T> {
     ///
     /// If the engine was closed before the clock reached `seq`.
     pub async fn at_least_async(&mut self, seq: Seq) -> Result<Option<&Snapshot<T>>, WaitError> {
-        let (mut budget, mut task_wait) = (ThreadBudget::default(), TaskWait::default());
-        poll_fn(|cx| budget.poll_proceed(cx)).await;
+        let mut task_wait = TaskWait::default();
         let reached = poll_fn(|cx| self.slot.shard.poll_for_clock(seq, &mut task_wait, cx));
-        reached.await.map_err(|_| WaitError)?;
+        cooperative(reached).await.map_err(|_| WaitError)?;
         Ok(self.read())
     }
 
@@ -196,14 +215,98 @@ impl<T: Send + Sync + 'static> Latest<T> {
     pub async fn changed(&mut self) -> Result<&Snapshot<T>, WaitError> {
         let mut budget = ThreadBudget::default();
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        match self.check() {
-            Some(found) => found?,
+        let found = match self.check() {
+            Some(found) => found,
             None => {
                 let slot = self.slot.clone();
-                slot.wait_for(&slot.handles.changed, || self.check()).await?;
+                slot.wait_for(&slot.handles.changed, || self.check()).await
             }
+        };
+        budget.spend();
+        found?;
+        self.current.as_ref().ok_or(WaitError)
+    }
+
+    /// Waits until the newest state meets a condition, and returns that state.
+    ///
+    /// The state that this handle has read already counts, too. States that were replaced meanwhile are not tested.
+    ///
+    /// ```
+    /// let slot = mainspring::Engine::new().slot();
+    /// let (mut publisher, mut latest) = (slot.publisher(), slot.latest());
+    /// std::thread::spawn(move || (1..=100).try_for_each(|percent| publisher.publish(percent).map(drop)));
+    /// assert!(**latest.wait_for(|percent| *percent >= 50)? >= 50);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread until then. In a task, use [`wait_for_async`](Self::wait_for_async).
+    ///
+    /// # Errors
+    ///
+    /// If [no further state can come](Self::is_closed), and the final state does not meet the condition.
+    pub fn wait_for(
+        &mut self,
+        mut condition: impl FnMut(&T) -> bool,
+    ) -> Result<&Snapshot<T>, WaitError> {
+        if !self.read().is_some_and(|state| condition(state)) {
+            while !condition(self.wait_changed()?) {}
         }
         self.current.as_ref().ok_or(WaitError)
+    }
+
+    /// Waits, as a task, until the newest state meets a condition, and returns that state.
+    ///
+    /// The state that this handle has read already counts, too. States that were replaced meanwhile are not tested.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future ends the wait. The states that have failed the condition count as read.
+    ///
+    /// # Errors
+    ///
+    /// If [no further state can come](Self::is_closed), and the final state does not meet the condition.
+    pub async fn wait_for_async(
+        &mut self,
+        mut condition: impl FnMut(&T) -> bool,
+    ) -> Result<&Snapshot<T>, WaitError> {
+        let mut budget = ThreadBudget::default();
+        poll_fn(|cx| budget.poll_proceed(cx)).await;
+        if self.read().is_some_and(|state| condition(state)) {
+            budget.spend();
+        } else {
+            while !condition(self.changed().await?) {}
+        }
+        self.current.as_ref().ok_or(WaitError)
+    }
+
+    /// Turns the handle into a `Stream` that yields the newest state whenever there is one that it has not read.
+    ///
+    /// The stream ends after the final state, when [no further state can come](Self::is_closed).
+    ///
+    /// ```
+    /// # smol::block_on(async {
+    /// use smol::stream::StreamExt;
+    /// let slot = mainspring::Engine::new().slot();
+    /// let mut states = slot.latest().into_stream();
+    /// slot.publisher().publish("final")?;
+    /// drop(slot);
+    /// assert_eq!(states.next().await.as_deref(), Some(&"final"));
+    /// assert!(states.next().await.is_none());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: a `next` that is dropped before it is ready has read nothing.
+    pub fn into_stream(self) -> impl FusedStream<Item = Snapshot<T>> + Send + Sync + Unpin {
+        let wait = |mut latest: Self| async move {
+            let state = latest.changed().await.ok()?.clone();
+            Some((state, latest))
+        };
+        States { next: Box::pin(Some(wait(self))), wait }
     }
 
     fn wait(&mut self, deadline: Option<Deadline>) -> Result<&Snapshot<T>, WaitTimeoutError> {
@@ -268,5 +371,30 @@ impl<T: Send + Sync + 'static> Drop for Latest<T> {
 impl<T: Send + Sync + 'static> fmt::Debug for Latest<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Latest").field("seen", &self.seen()).finish_non_exhaustive()
+    }
+}
+
+/// The stream of [`Latest::into_stream`].
+struct States<L, F> {
+    /// The wait for the next state, which returns the handle with that state. None after the end.
+    next: Pin<Box<Option<F>>>,
+    wait: fn(L) -> F,
+}
+
+impl<S, L, F: Future<Output = Option<(S, L)>>> Stream for States<L, F> {
+    type Item = S;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<S>> {
+        let Self { next, wait } = self.get_mut();
+        let Some(waiting) = next.as_mut().as_pin_mut() else { return Poll::Ready(None) };
+        let (state, latest) = ready!(waiting.poll(cx)).unzip();
+        next.set(latest.map(wait));
+        Poll::Ready(state)
+    }
+}
+
+impl<S, L, F: Future<Output = Option<(S, L)>>> FusedStream for States<L, F> {
+    fn is_terminated(&self) -> bool {
+        self.next.is_none()
     }
 }

@@ -14,7 +14,7 @@ use crate::engine::driver::{Deferred, Unfinished};
 use crate::engine::error::{PublishError, PublishReason};
 use crate::engine::event::Ticket;
 use crate::engine::wait::{Deadline, Notify};
-use crate::sync::{Arc, drop_catching};
+use crate::sync::{Arc, cooperative, drop_catching};
 
 /// Publishes states into a [`Slot`](crate::Slot), one after the other.
 ///
@@ -204,7 +204,7 @@ impl<T: Send + Sync + 'static> Publisher<T> {
     pub async fn closed(&self) {
         let check = || self.is_closed().then_some(Ok(()));
         // Fails if the engine is closed.
-        self.slot.wait_for(&self.slot.handles.changed, check).await.ok();
+        cooperative(self.slot.wait_for(&self.slot.handles.changed, check)).await.ok();
     }
 
     /// Waits until the publisher [is closed](Self::is_closed), but no longer than `timeout`. Returns whether it is.

@@ -131,8 +131,10 @@ impl<'a> Wait<'a> {
         }
     }
 
-    pub(super) fn run<F: Future + ?Sized>(self, mut future: Pin<&mut F>) -> Outcome<F::Output> {
+    pub(super) fn run<F: Future + ?Sized>(self, future: Pin<&mut F>) -> Outcome<F::Output> {
         self.check()?;
+        // A task of tokio may have called the C code.
+        let mut future = tokio::task::unconstrained(future);
         let deadline = self.timeout.and_then(|time| now().checked_add(time));
         let waiter = self.waiter.cloned().unwrap_or_default();
         let signal =
@@ -140,7 +142,9 @@ impl<'a> Wait<'a> {
         let waker = Waker::from(signal.clone());
         let mut late_polls = 0;
         loop {
-            if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            if let Poll::Ready(output) =
+                Pin::new(&mut future).poll(&mut Context::from_waker(&waker))
+            {
                 return Ok(output);
             }
 

@@ -268,7 +268,7 @@ impl<T: Message> Publisher<T> {
 
 /// Waits for a subscriber, or for the end of the node or of the engine.
 ///
-/// A blocking call inside a task would never renew tokio's cooperative budget, and a `Waiting` does not use that.
+/// A nested executor never renews tokio's cooperative budget. That would stop a bare `select!`, but no `Waiting`.
 fn arrival(topic: &Arc<TopicState>) -> Waiting<()> {
     let (topic, clock) = (topic.clone(), topic.core.engine.clock());
     Waiting::new(async move {

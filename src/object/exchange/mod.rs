@@ -29,6 +29,7 @@ use super::table::{ExchangeSnapshot, Table, Target};
 use crate::node::Node;
 #[cfg(any(feature = "net", feature = "websocket"))]
 use crate::sync::Waiting;
+use crate::sync::cooperative;
 use crate::{AddressError, Cut, Engine};
 
 /// Hands out contracts, elects an exposer for each observed object, and carries its states to the observers.
@@ -256,7 +257,7 @@ impl Exchange {
         &self,
         object: impl TryInto<ObjectDescriptor, Error: Into<DescriptorError>>,
     ) -> Result<ObjectState, ReadError> {
-        read::live(self.object_observe_contract(object), &mut None).await
+        cooperative(read::live(self.object_observe_contract(object), &mut None)).await
     }
 
     /// Returns the newest state of an object that this process observes. Takes no lock.

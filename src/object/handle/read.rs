@@ -9,16 +9,13 @@ use futures_core::Stream;
 use super::contract::{ContractBuilder, ObjectObserveContract};
 use crate::object::error::ReadError;
 use crate::object::state::ObjectState;
-use crate::sync::{ThreadBudget, block_on_timeout};
+use crate::sync::block_on_timeout;
 
 /// Waits for a live state. Meanwhile `stale` has the last other one.
 pub(in crate::object) async fn live(
     contract: ContractBuilder<ObjectObserveContract>,
     stale: &mut Option<ObjectState>,
 ) -> Result<ObjectState, ReadError> {
-    let mut budget = ThreadBudget::default();
-    poll_fn(|cx| budget.poll_proceed(cx)).await;
-
     let mut contract = contract.try_build().map_err(ReadError::Contract)?;
     let stream = poll_fn(|cx| Pin::new(&mut contract).poll_next(cx)).await;
     let ended = || contract.denial().map_or(ReadError::Closed, ReadError::Denied);

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Wake, Waker};
 
-use crate::sync::{Arc, Mutex};
+use crate::sync::{Arc, Mutex, unconstrained};
 
 struct InPlace<F>(Mutex<Polling<F>>);
 
@@ -16,7 +16,7 @@ struct Polling<F> {
 
 /// Polls the future now, and later on each thread that wakes it. So the future must be short, and must not block.
 pub(crate) fn run_in_place(future: impl Future<Output = ()> + Send + 'static) {
-    let polling = Polling { future: Some(Box::pin(future)), is_woken: false };
+    let polling = Polling { future: Some(Box::pin(unconstrained(future))), is_woken: false };
     Arc::new(InPlace(Mutex::new(polling))).wake();
 }
 

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use super::tokio_budget::unconstrained;
 use crate::sync::timer::now;
 
 /// A future that yields by a cooperative budget asks for another poll, although its result may be there. It gets so
@@ -49,7 +50,8 @@ pub(crate) fn block_on_timeout<F: Future>(timeout: Duration, future: F) -> Optio
 fn run<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
     let waiter = Arc::new(Waiter { thread: thread::current(), is_woken: AtomicBool::new(false) });
     let waker = Waker::from(waiter.clone());
-    let mut future = pin!(future);
+    // A blocking call inside a task would never renew tokio's budget.
+    let mut future = pin!(unconstrained(future));
     let mut late_polls = 0..LATE_POLLS;
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {

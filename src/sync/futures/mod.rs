@@ -1,16 +1,24 @@
 //! What the futures of all layers share.
 //!
 //! In reading order:
+//! - `with_tokio.rs`, `without_tokio.rs`: tokio's budget; the same names, of which a build has one set
 //! - [`budget`]: makes a busy task yield to its executor
 //! - [`block`]: waits for a future on a thread, in real time in every build
 //! - `waiting`: the public result of a node or an exchange, for a thread or a task
 
 mod block;
 mod budget;
+#[cfg(any(feature = "tokio", feature = "net", feature = "websocket"))]
+#[path = "with_tokio.rs"]
+mod tokio_budget;
+#[cfg(not(any(feature = "tokio", feature = "net", feature = "websocket")))]
+#[path = "without_tokio.rs"]
+mod tokio_budget;
 #[cfg(any(feature = "net", feature = "websocket"))]
 mod waiting;
 
 pub(crate) use block::{Awaitable, block_on, block_on_timeout};
-pub(crate) use budget::{Budget, ThreadBudget};
+pub(crate) use budget::{Budget, ThreadBudget, cooperative};
+pub(crate) use tokio_budget::unconstrained;
 #[cfg(any(feature = "net", feature = "websocket"))]
 pub use waiting::Waiting;

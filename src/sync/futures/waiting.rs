@@ -22,7 +22,7 @@ pub struct Waiting<R> {
 impl<R> Waiting<R> {
     pub(crate) fn new(future: impl Future<Output = R> + Send + 'static) -> Self {
         // tokio's channels are pending once a task has used up its cooperative budget, even if they are ready. A
-        // blocking wait inside that task would never renew the budget. So only `poll` has a budget, the engine's.
+        // nested executor in that task would never renew the budget. So only `poll` has a budget, the engine's.
         Self { result: Awaitable::new(unconstrained(future)), budget: ThreadBudget::default() }
     }
 
@@ -52,7 +52,8 @@ impl<R> Future for Waiting<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<R> {
         ready!(self.budget.poll_proceed(cx));
-        self.result.poll(cx)
+        let result = self.result.poll(cx);
+        self.budget.record(result)
     }
 }
 

@@ -163,3 +163,36 @@ fn the_destructor_of_an_old_message_can_send() {
         assert!(block_on(sending).is_ok() && reading.join().unwrap());
     });
 }
+
+#[test]
+fn a_member_wakes_a_call_that_waits_beside_a_permit() {
+    let (group, all) = room::<u64>(&Engine::new(), 2);
+    let (mut member, permit) = (group.subscribe(), all.reserve().unwrap());
+    all.send(0).unwrap();
+    for value in 1..5 {
+        assert!(all.free_slots() == 0 && all.try_reserve().unwrap_err().is_full());
+        let (mut reserving, (waker, wakes)) = (Box::pin(all.reserve_async()), counter());
+        poll_until_asleep(&mut reserving, &waker);
+        let before = wakes.count();
+        assert_eq!(member.try_recv().unwrap().1, value - 1);
+        assert!(wakes.count() > before);
+        block_on(reserving).unwrap().send(value).unwrap();
+    }
+    drop(permit);
+    assert_eq!(all.free_slots(), 1);
+}
+
+#[test]
+fn a_skipping_member_blocks_no_call_beside_permits() {
+    for (engine, held) in engines().into_iter().zip(1..4) {
+        to_the_end(move || {
+            let (group, all) = room::<u64>(&engine, 4);
+            let mut member = group.subscribe_skipping();
+            let permits: Vec<_> = (0..held).map(|_| all.reserve().unwrap()).collect();
+            (0..20).for_each(|value| all.send(value).unwrap());
+            permits.into_iter().for_each(|permit| permit.send(20).unwrap());
+            drop(all);
+            assert_eq!(member.messages().count() as u64 + member.missed(), 20 + held);
+        });
+    }
+}

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use mainspring::{Engine, WaitError, WaitTimeoutError, parts};
+use smol::stream::StreamExt;
 
 use crate::support::executors::{block_on, counter, poll_once, poll_until_asleep};
 use crate::support::{by_hand, engines, repeats, seq, to_the_end, until_kicked_since};
@@ -162,4 +163,37 @@ fn at_least_shows_what_has_that_number() {
     let state = latest.at_least(1.into(), Duration::from_secs(60)).unwrap();
     assert_eq!(state.map(|state| **state), Some(1));
     passing.join().unwrap();
+}
+
+#[test]
+fn a_wait_for_a_condition_tests_the_current_state_and_the_later_ones() {
+    let slot = Engine::new().slot::<u64>();
+    let (mut publisher, mut latest) = (slot.publisher(), slot.latest());
+    assert!(!latest.has_changed());
+    let mut wait = Box::pin(latest.wait_for_async(|state| *state == 2));
+    for state in [1, 2] {
+        poll_until_asleep(&mut wait, &counter().0);
+        publisher.publish(state).unwrap();
+    }
+    assert_eq!(**block_on(wait).unwrap(), 2);
+    assert!(!latest.has_changed() && slot.latest().has_changed());
+
+    drop((slot, publisher));
+    assert_eq!(**latest.wait_for(|state| *state == 2).unwrap(), 2);
+    assert!(latest.wait_for(|state| *state == 3).is_err());
+    assert!(block_on(latest.wait_for_async(|state| *state == 3)).is_err());
+}
+
+#[test]
+fn a_stream_yields_the_newest_state_and_ends_with_the_slot() {
+    let slot = Engine::new().slot::<u64>();
+    let (mut publisher, mut states) = (slot.publisher(), slot.latest().into_stream());
+    let (waker, wakes) = counter();
+    poll_until_asleep(&mut states.next(), &waker);
+    let before = wakes.count();
+    (1..=2).for_each(|state| _ = publisher.publish(state).unwrap());
+    assert!(wakes.count() > before);
+
+    drop((slot, publisher));
+    assert_eq!([(); 3].map(|()| block_on(states.next()).map(|it| *it)), [Some(2), None, None]);
 }

@@ -46,7 +46,7 @@ pub(crate) struct SenderWaits {
     for_seq: AtomicBool,
     /// Whether the sender is a `SharedSender`, which takes a lock for each message.
     for_lock: AtomicBool,
-    /// The lane's tail when the sender last parked for free slots, or 0.
+    /// The lane's tail when the sender last parked for free slots, or 0. The permits of a broadcaster count, too.
     parked_at: AtomicU64,
     /// Set when a close first waits for the lane.
     closes: OnceBox<Closes>,

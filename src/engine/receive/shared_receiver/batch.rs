@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use super::SharedReceiver;
 use super::state::CallKind;
+use super::work_queue::to_outcome;
 use crate::engine::clock::Seq;
 use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
+use crate::sync::cooperative;
 
 impl<T: Send + 'static> SharedReceiver<T> {
     /// Waits for a message, then passes it and the messages behind it, up to `max`, to `f`. Returns how many.
@@ -130,7 +132,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         f: impl FnMut(Seq, T),
     ) -> Result<usize, RecvError> {
         if max == 0 {
-            return Ok(0);
+            return cooperative(async { Ok(0) }).await;
         }
         Ok(self.take_batch(self.recv_async().await?, max, CallKind::Task, f))
     }
@@ -152,7 +154,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         handle(first.0, first.1);
         let mut taken = 1;
         while taken < max
-            && let Some((seq, value)) = self.queue.take_at_once()
+            && let Some((seq, value)) = self.take_at_once()
         {
             self.finish_job();
             self.begin_job(seq, kind);
@@ -160,5 +162,19 @@ impl<T: Send + 'static> SharedReceiver<T> {
             taken += 1;
         }
         taken
+    }
+
+    /// Takes a message if that needs no wait: first the one that this handle's stream was offered.
+    #[inline(always)]
+    fn take_at_once(&self) -> Option<(Seq, T)> {
+        if let Some(stream) = self.stream_call() {
+            if !stream.has_outcome() {
+                return None;
+            }
+            if let Some(call) = self.queue.overtake(stream, CallKind::Try) {
+                return to_outcome(call.take_outcome()).ok();
+            }
+        }
+        self.queue.take_at_once()
     }
 }

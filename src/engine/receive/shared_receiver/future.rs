@@ -35,7 +35,7 @@ pub(super) struct TaskCall<T> {
     /// The task was polled, and so has asked for a message.
     has_begun: bool,
     /// After the first poll, if there was no message or the task has yielded.
-    queued: Option<Arc<RecvCall<T>>>,
+    pub(super) queued: Option<Arc<RecvCall<T>>>,
     task_wait: TaskWait,
     budget: ThreadBudget,
 }
@@ -64,9 +64,10 @@ impl<T: Send + 'static> Stream for SharedReceiver<T> {
 
     /// The next message for this handle; `None` when the receiver has closed.
     ///
-    /// A pending stream keeps its place among the calls, also if the future of `next()` is dropped. If it is not polled
-    /// again, it delays one message [as a forgotten future does](SharedReceiving#cancel-safety). So in a `select!`
-    /// whose other branches take long, use [`recv_async`](Self::recv_async).
+    /// A pending stream keeps its place among the calls, also if the future of `next()` is dropped. The next call of
+    /// this handle, in any form, gets the message for that place. Until then the message is delayed,
+    /// [as by a forgotten future](SharedReceiving#cancel-safety). So in a `select!` whose other branches take long, use
+    /// [`recv_async`](Self::recv_async).
     ///
     /// ```
     /// # smol::block_on(async {
@@ -80,10 +81,9 @@ impl<T: Send + 'static> Stream for SharedReceiver<T> {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<(Seq, T)>> {
         let receiver = self.get_mut();
         let mut call = receiver.stream.take().unwrap_or_else(|| Box::new(TaskCall::new()));
+        // Another call of this handle may have begun a job since the last poll.
+        call.has_begun = false;
         let received = call.poll(receiver, cx);
-        if received.is_ready() {
-            call.budget = ThreadBudget::default();
-        }
         receiver.stream = Some(call);
         received.map(Result::ok)
     }
@@ -105,7 +105,8 @@ impl<T: Send + 'static> TaskCall<T> {
         if !std::mem::replace(&mut self.has_begun, true) {
             receiver.finish_job();
         }
-        let received = ready!(self.poll_message(&receiver.queue, cx));
+        let received = ready!(self.poll_message(receiver, cx));
+        self.budget.spend();
         self.has_begun = false;
         Poll::Ready(received.inspect(|(seq, _)| receiver.begin_job(*seq, CallKind::Task)))
     }
@@ -113,19 +114,21 @@ impl<T: Send + 'static> TaskCall<T> {
     #[inline(always)]
     fn poll_message(
         &mut self,
-        queue: &Arc<WorkQueue<T>>,
+        receiver: &SharedReceiver<T>,
         cx: &Context<'_>,
     ) -> Poll<Result<(Seq, T), RecvError>> {
         let Self { queued: call, task_wait, budget, .. } = self;
+        let queue = &receiver.queue;
         if budget.poll_proceed(cx).is_pending() {
             // The call takes its place before the task yields. Otherwise later calls would pass it.
-            *call = Some(queue.enqueue(CallKind::Task));
+            let ahead = receiver.overtake_stream(CallKind::Task);
+            *call = Some(ahead.unwrap_or_else(|| queue.enqueue(CallKind::Task)));
             return Poll::Pending;
         }
         loop {
             let waiting = match call {
                 Some(waiting) => waiting,
-                None => match queue.receive(CallKind::Task) {
+                None => match receiver.call(CallKind::Task) {
                     Ok(outcome) => return Poll::Ready(outcome.map_err(|_| RecvError::Closed)),
                     Err(waiting) => call.insert(waiting),
                 },

@@ -21,7 +21,7 @@ use crate::engine::error::{RecvError, RecvTimeoutError, TryRecvError};
 use crate::engine::wait::Deadline;
 use crate::sync::{Arc, unique_id};
 use future::TaskCall;
-use state::{CallKind, HasOutcome, Outcome};
+use state::{CallKind, HasOutcome, Outcome, RecvCall};
 use work_queue::{WorkQueue, to_outcome};
 
 /// Receives for several threads or tasks, by `&self`: each message goes to one of them.
@@ -156,7 +156,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
     /// [`Empty`](TryRecvError::Empty) if there is no message now, [`Closed`](TryRecvError::Closed) if none will come.
     pub fn try_recv(&self) -> Result<(Seq, T), TryRecvError> {
         self.finish_job();
-        let outcome = self.queue.receive(CallKind::Try).unwrap_or_else(|call| {
+        let outcome = self.call(CallKind::Try).unwrap_or_else(|call| {
             self.queue.address.shard.wait(&mut HasOutcome(&call), None).ok();
             to_outcome(call.take_outcome())
         });
@@ -263,6 +263,27 @@ impl<T: Send + 'static> SharedReceiver<T> {
         }
     }
 
+    /// Returns the call that a pending `next` of this handle has left in the queue.
+    #[inline(always)]
+    fn stream_call(&self) -> Option<&Arc<RecvCall<T>>> {
+        self.stream.as_ref()?.queued.as_ref()
+    }
+
+    /// Makes a call that comes before that of this handle's stream, which cannot be polled meanwhile.
+    #[inline(always)]
+    fn overtake_stream(&self, kind: CallKind) -> Option<Arc<RecvCall<T>>> {
+        self.queue.overtake(self.stream_call()?, kind)
+    }
+
+    /// Returns the outcome of a new call, or the call if it may have to wait.
+    #[inline(always)]
+    fn call(&self, kind: CallKind) -> Result<Outcome<T>, Arc<RecvCall<T>>> {
+        match self.overtake_stream(kind) {
+            Some(call) => Err(call),
+            None => self.queue.receive(kind),
+        }
+    }
+
     fn receive(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
         self.finish_job();
         self.wait_for_message(deadline).inspect(|(seq, _)| self.begin_job(*seq, CallKind::Thread))
@@ -270,7 +291,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
 
     #[inline(always)]
     fn wait_for_message(&self, deadline: Option<Deadline>) -> Result<(Seq, T), RecvTimeoutError> {
-        let call = match self.queue.receive(CallKind::Thread) {
+        let call = match self.call(CallKind::Thread) {
             Ok(outcome) => return to_result(outcome),
             Err(call) => call,
         };

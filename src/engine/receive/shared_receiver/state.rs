@@ -163,6 +163,11 @@ impl<T: Send + 'static> QueueState<T> {
         ended
     }
 
+    /// Returns where a call waits among the calls.
+    pub(super) fn index_of(&self, call: &Arc<RecvCall<T>>) -> Option<usize> {
+        self.calls.iter().position(|waiting| Arc::ptr_eq(&waiting.call, call))
+    }
+
     pub(super) fn has_offers(&self) -> bool {
         !self.offers.is_empty()
     }
@@ -182,11 +187,24 @@ impl<T: Send + 'static> QueueState<T> {
     pub(super) fn take_back_timed_offers(&mut self) -> bool {
         let open = self.offers.len();
         while let Some(Offer { call, .. }) = self.offers.pop_front_if(|offer| offer.is_timed) {
-            // In one step: a future that found no outcome in between would park again, and never be woken.
-            if let Some(Ok(Ok(message))) = call.replace_outcome(Ok(Err(TryRecvError::Empty))) {
-                self.give_back(message);
-            }
+            self.take_back_message(&call);
         }
         self.offers.len() < open
+    }
+
+    /// Takes back the offer to a call. False if it has none.
+    pub(super) fn take_back_offer(&mut self, call: &Arc<RecvCall<T>>) -> bool {
+        let has_offer = self.close_offer(call);
+        if has_offer {
+            self.take_back_message(call);
+        }
+        has_offer
+    }
+
+    fn take_back_message(&mut self, call: &RecvCall<T>) {
+        // In one step: a future that found no outcome in between would park again, and never be woken.
+        if let Some(Ok(Ok(message))) = call.replace_outcome(Ok(Err(TryRecvError::Empty))) {
+            self.give_back(message);
+        }
     }
 }

@@ -21,6 +21,7 @@
 //! `clone` panics, the call that the message was for panics, whichever thread serves.
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
@@ -36,7 +37,7 @@ use crate::engine::error::TryRecvError;
 use crate::engine::receive::forms::{Next, Reader};
 use crate::engine::receive::reader::Look;
 use crate::engine::receive::{Address, Receiver};
-use crate::sync::{self, Arc, Guard, Mutex, OFFER_TIME, drop_catching};
+use crate::sync::{self, Arc, Guard, Mutex, OFFER_TIME, drop_catching, unconstrained};
 
 /// How many times a thread serves before another may take over.
 const SERVINGS_MAX: u32 = 64;
@@ -130,6 +131,36 @@ impl<T: Send + 'static> WorkQueue<T> {
         self.push_call(self.state.lock(), kind)
     }
 
+    /// Makes a call that comes before the call of its own handle's stream: it gets that call's offer, or waits in front
+    /// of it. None if the stream's call neither waits nor has an offer.
+    #[cold]
+    pub(super) fn overtake(
+        self: &Arc<Self>,
+        stream: &Arc<RecvCall<T>>,
+        kind: CallKind,
+    ) -> Option<Arc<RecvCall<T>>> {
+        let mut state = self.state.lock();
+        let index =
+            if state.take_back_offer(stream) { None } else { Some(state.index_of(stream)?) };
+        let call = RecvCall::new();
+        let waiting = WaitingCall { call: call.clone(), kind };
+        match index {
+            // A waker must not wait for the thread that serves: see `receive`.
+            Some(_) if kind == CallKind::Try && SERVED.get() > 0 => return None,
+            Some(index) => state.calls.insert(index, waiting),
+            None => {
+                let oldest = state.returned.pop_front().expect("the offer was just returned");
+                state.hand_out(&waiting, Ok(oldest));
+            }
+        }
+        drop(state);
+
+        // Other calls, and a close, may have waited to learn whether the offer comes back.
+        self.serve();
+        self.address.shard.notify_drain();
+        Some(call)
+    }
+
     fn push_call(
         self: &Arc<Self>,
         mut state: Guard<'_, QueueState<T>>,
@@ -201,7 +232,7 @@ impl<T: Send + 'static> WorkQueue<T> {
     /// Ends a call that gives up. False if it has an outcome already.
     pub(super) fn cancel(&self, call: &Arc<RecvCall<T>>) -> bool {
         let mut state = self.state.lock();
-        let index = state.calls.iter().position(|waiting| Arc::ptr_eq(&waiting.call, call));
+        let index = state.index_of(call);
         index.and_then(|index| state.calls.remove(index)).is_some()
     }
 
@@ -337,7 +368,8 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     /// Takes the next message, or parks the receiver with a waker that serves.
     fn park(&mut self) -> Outcome<T> {
         let waker = Waker::from(self.queue.clone());
-        match Pin::new(self.receiver()).poll_next(&mut Context::from_waker(&waker)) {
+        let mut next = unconstrained(poll_fn(|cx| Pin::new(self.receiver()).poll_next(cx)));
+        match Pin::new(&mut next).poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(found) => found.ok_or(TryRecvError::Closed),
             Poll::Pending => Err(TryRecvError::Empty),
         }

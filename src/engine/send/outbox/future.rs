@@ -111,7 +111,11 @@ impl Outbox {
     {
         match self.target_for_all(group) {
             Ok(target) => self.send_async(target, value).await,
-            Err(reason) => Err(SendError { value, reason }),
+            Err(reason) => {
+                poll_fn(|cx| self.budget.poll_proceed(cx)).await;
+                self.budget.spend();
+                Err(SendError { value, reason })
+            }
         }
     }
 
@@ -143,7 +147,9 @@ impl Outbox {
     /// engine was closed before the messages had their numbers.
     pub async fn stamped_async(&mut self) -> Result<Seq, StampedError> {
         poll_fn(|cx| self.budget.poll_proceed(cx)).await;
-        LastSeq::new(&self.shard, self.log.state(), self.log_tail).wait_async().await
+        let stamped = LastSeq::new(&self.shard, self.log.state(), self.log_tail).wait_async().await;
+        self.budget.spend();
+        stamped
     }
 
     fn send_in_task<'a, T: Send + 'static>(

@@ -9,7 +9,7 @@ use super::future::SharedSending;
 use super::handle::SharedLane;
 use super::queue::SharedQueue;
 use crate::engine::error::{SendBatchError, SendError};
-use crate::sync::Arc;
+use crate::sync::{Arc, cooperative};
 
 /// A batch takes so many values from its iterator at once, unless the lane holds fewer.
 const TAKEN_MAX: u64 = 256;
@@ -46,6 +46,9 @@ impl<T: Send + 'static> SharedQueue<T> {
         let mut batch = SharedBatch::new(self, values);
         while let Some(value) = batch.send_available() {
             batch = batch.count(SharedSending::new(self, value, false).await)?;
+        }
+        if batch.sent == 0 {
+            cooperative(async {}).await;
         }
         Ok(batch.sent)
     }

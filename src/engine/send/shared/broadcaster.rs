@@ -6,6 +6,8 @@ use std::time::Duration;
 use super::future::{SharedSending, SharedStamping};
 use super::handle::SharedLane;
 use super::owner::LaneOwner;
+use super::permit::SharedPermit;
+use super::slots::Slots;
 use crate::engine::clock::Seq;
 use crate::engine::error::{SendBatchError, SendError, SendTimeoutError, TrySendError};
 use crate::engine::event::Source;
@@ -142,8 +144,9 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     ///
     /// # Cancel safety
     ///
-    /// A future that is dropped before it is ready may have sent the value. Otherwise it drops the value.
-    /// [`SharedSending::into_inner`] tells, and returns a value that was not sent.
+    /// A future that is dropped while it waits in the queue may have sent the value. Otherwise it drops the value.
+    /// [`SharedSending::into_inner`] tells, and returns a value that was not sent. In a `select!`, use
+    /// [`reserve_async`](Self::reserve_async).
     ///
     /// # Errors
     ///
@@ -234,6 +237,59 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
         self.lane.queue.send_batch_async(values.into_iter())
     }
 
+    /// Reserves a free slot for a value that is not there yet; waits while the lane is full.
+    ///
+    /// The value goes to the receivers that are members when it is sent.
+    ///
+    /// ```
+    /// let room = mainspring::Engine::new().group();
+    /// let (mut member, all) = (room.subscribe(), room.broadcaster().into_shared());
+    /// all.reserve()?.send("hello")?;
+    /// assert_eq!(member.recv()?.1, "hello");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Blocking
+    ///
+    /// Blocks the thread while the lane is full or earlier calls wait. In a task, use
+    /// [`reserve_async`](Self::reserve_async).
+    ///
+    /// # Errors
+    ///
+    /// If the broadcaster is [closed](Self#closing).
+    pub fn reserve(&self) -> Result<SharedPermit<'_, T>, SendError<()>> {
+        Slots::reserve(&self.lane.queue, 1).map(SharedPermit)
+    }
+
+    /// Reserves a free slot for a value that is not there yet, if the lane has one now.
+    ///
+    /// # Blocking
+    ///
+    /// Does not wait for a member. If the lane is full, the call runs a pass, or waits for the end of one.
+    ///
+    /// # Errors
+    ///
+    /// [`Full`](TrySendError::Full) if the lane is full or an earlier call waits, or another variant if the broadcaster
+    /// is [closed](Self#closing).
+    pub fn try_reserve(&self) -> Result<SharedPermit<'_, T>, TrySendError<()>> {
+        Slots::try_reserve(&self.lane.queue, 1).map(SharedPermit)
+    }
+
+    /// Reserves a free slot for a value that is not there yet; the task waits while the lane is full.
+    ///
+    /// This is the way to send from a branch of `select!`: if another branch is taken, nothing was sent or lost.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: dropping the future ends the wait, and gives up its place among the calls.
+    ///
+    /// # Errors
+    ///
+    /// If the broadcaster is [closed](Self#closing).
+    pub async fn reserve_async(&self) -> Result<SharedPermit<'_, T>, SendError<()>> {
+        Slots::reserve_async(&self.lane.queue, 1).await.map(SharedPermit)
+    }
+
     /// Waits as a task until the group has no member, or the broadcaster is [closed](Self#closing).
     ///
     /// A member can join at any time, also just after the wait has ended.
@@ -306,6 +362,13 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
     /// Returns whether all members have received everything that was sent on this lane.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Returns how many slots hold no unread message and belong to no permit, at some moment during the call.
+    ///
+    /// The unread messages of a [skipping](Group::subscribe_skipping) member count, although they block no send.
+    pub fn free_slots(&self) -> usize {
+        self.lane.free_slots(|writer| writer.producer.max_lag())
     }
 
     /// Returns how many messages the lane holds.

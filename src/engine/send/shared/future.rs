@@ -21,6 +21,10 @@ use crate::sync::{Arc, ThreadBudget};
 /// A future that is dropped before it is ready has sent the value if the value had reached the lane.
 /// Otherwise it drops the value. [`into_inner`](Self::into_inner) tells which, and returns a value that was not sent.
 ///
+/// A poll that finds a free slot never sends the value and then says `Pending`. If the task has to yield, the value
+/// keeps its place, and is sent by the next poll. Only a later call on the same lane, or the drop of the last handle,
+/// sends it before that.
+///
 /// If the future is forgotten ([`std::mem::forget`]) after a poll, the value is sent in its turn.
 #[must_use = "futures do nothing unless they are polled"]
 pub struct SharedSending<'a, T: Send + 'static> {
@@ -28,10 +32,10 @@ pub struct SharedSending<'a, T: Send + 'static> {
     /// Until the first poll.
     value: Option<T>,
     needs_seq: bool,
-    /// After the first poll, if the value had to be queued.
+    /// After the first poll, if the value was queued or deferred.
     queued: Option<(Place, TaskWait)>,
-    /// The first poll has sent the value, and has yielded.
-    is_sent: bool,
+    /// The first poll has deferred the value, and has yielded.
+    is_deferred: bool,
     budget: ThreadBudget,
 }
 
@@ -42,7 +46,7 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
             value: Some(value),
             needs_seq,
             queued: None,
-            is_sent: false,
+            is_deferred: false,
             budget: ThreadBudget::default(),
         }
     }
@@ -55,27 +59,54 @@ impl<'a, T: Send + 'static> SharedSending<'a, T> {
 
     #[inline(always)]
     fn poll_outcome(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
-        // The value takes its place before the task yields. Otherwise later calls would pass it.
-        let yields = self.budget.poll_proceed(cx).is_pending();
+        if self.budget.poll_proceed(cx).is_pending() {
+            ready!(self.take_place());
+        }
         if let Some(value) = self.value.take() {
             match self.queue.submit(value, self.needs_seq) {
-                Submitted::Sent if yields => self.is_sent = true,
-                Submitted::Sent => return Poll::Ready(Ok(None)),
-                // The next poll is refused, too.
-                Submitted::Refused(error) if yields => self.value = Some(error.value),
-                Submitted::Refused(error) => return Poll::Ready(Err(error)),
+                Submitted::Sent => return self.budget.record(Poll::Ready(Ok(None))),
+                Submitted::Refused(error) => return self.budget.record(Poll::Ready(Err(error))),
                 Submitted::Queued(place) => self.queued = Some((place, TaskWait::default())),
             }
         }
-        if yields {
-            return Poll::Pending;
+        let outcome = self.poll_queued(cx);
+        self.budget.record(outcome)
+    }
+
+    /// Has the value take its place before the task yields. Otherwise later calls would pass it. Ready if the call
+    /// has to wait for a slot, and so needs no other yield.
+    #[cold]
+    fn take_place(&mut self) -> Poll<()> {
+        let value = self.value.take().expect("polled after it was ready");
+        let submitted = match self.needs_seq {
+            true => Ok(self.queue.submit(value, true)),
+            false => self.queue.defer(value),
+        };
+        match submitted {
+            Ok(Submitted::Queued(place)) => {
+                self.queued = Some((place, TaskWait::default()));
+                self.is_deferred = !self.needs_seq;
+            }
+            // The next poll is refused, too.
+            Ok(Submitted::Refused(error)) => self.value = Some(error.value),
+            Ok(Submitted::Sent) => unreachable!("a call that needs the number is queued"),
+            Err(value) => {
+                self.value = Some(value);
+                return Poll::Ready(());
+            }
         }
-        if std::mem::take(&mut self.is_sent) { Poll::Ready(Ok(None)) } else { self.poll_queued(cx) }
+        Poll::Pending
     }
 
     #[inline(never)]
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Outcome<T>> {
         let (place, task_wait) = self.queued.as_mut().expect("polled after it was ready");
+        if std::mem::take(&mut self.is_deferred)
+            && let Some(sent) = self.queue.resume(place)
+        {
+            self.queued = None;
+            return Poll::Ready(sent.map(|()| None));
+        }
         // Fails if the engine is closed.
         ready!(self.queue.poll(place, task_wait, cx)).ok();
         let outcome = self.queue.final_outcome(place);

@@ -96,6 +96,13 @@ impl<T: Send + 'static, To> SharedLane<T, To> {
         self.queue.final_outcome(place)
     }
 
+    /// Returns how many slots belong to no permit, and to none of the messages that `len` counts.
+    pub(super) fn free_slots(&self, len: impl FnOnce(&Writer<T>) -> u64) -> usize {
+        let state = self.queue.lock();
+        let len = state.owner.as_ref().map_or(0, |owner| len(owner.writer()));
+        self.queue.capacity.saturating_sub(len + state.reserved) as usize
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.queue.with_writer(Writer::is_closed)
     }

@@ -229,12 +229,13 @@ impl<T: Send + 'static> SharedSender<T> {
     }
 }
 
-/// A free slot of a [`SharedSender`]'s lane, reserved for one value.
+/// A free slot of a shared lane, reserved for one value.
 ///
-/// [`SharedSender::reserve`] returns it. Dropping the permit gives the slot back. The value takes its place among the
-/// lane's messages when it is sent, not when the slot is reserved.
+/// [`SharedSender::reserve`] and [`SharedBroadcaster::reserve`](crate::SharedBroadcaster::reserve) return it. Dropping
+/// the permit gives the slot back. The value takes its place among the lane's messages when it is sent, not when the
+/// slot is reserved.
 #[must_use = "the slot is free again when the permit is dropped"]
-pub struct SharedPermit<'a, T: Send + 'static>(Slots<'a, T>);
+pub struct SharedPermit<'a, T: Send + 'static>(pub(super) Slots<'a, T>);
 
 impl<T: Send + 'static> SharedPermit<'_, T> {
     /// Sends a value.

@@ -165,7 +165,7 @@ impl<T: Send + 'static> SharedSender<T> {
     ///
     /// # Cancel safety
     ///
-    /// A future that is dropped before it is ready may have sent the value. Otherwise it drops the value.
+    /// A future that is dropped while it waits in the queue may have sent the value. Otherwise it drops the value.
     /// [`SharedSending::into_inner`] tells, and returns a value that was not sent. In a `select!`, use
     /// [`reserve_async`](Self::reserve_async).
     ///
@@ -329,6 +329,20 @@ impl<T: Send + 'static> SharedSender<T> {
     /// Returns whether the receiver has received everything that was sent on this lane.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Returns how many slots hold no unread message and belong to no permit, at some moment during the call.
+    ///
+    /// ```
+    /// let (tx, _rx) = mainspring::Engine::new().options().capacity(4).channel()?;
+    /// let orders = tx.into_shared();
+    /// orders.send("buy")?;
+    /// let _permit = orders.reserve()?;
+    /// assert_eq!(orders.free_slots(), 2);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn free_slots(&self) -> usize {
+        self.lane.free_slots(|writer| writer.producer.state().depth())
     }
 
     /// Returns how many messages the lane holds.

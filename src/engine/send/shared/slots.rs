@@ -44,10 +44,14 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
         // The call takes its place before the task yields. Otherwise later calls would pass it.
         let (asked, mut budget) = (Self::ask(queue, count), ThreadBudget::default());
         poll_fn(|cx| budget.poll_proceed(cx)).await;
-        let (slots, mut task_wait) = (asked?, TaskWait::default());
-        let Some(place) = &slots.place else { return Ok(slots) };
+        let Ok(Self { place: Some(place), .. }) = &asked else {
+            budget.spend();
+            return asked;
+        };
+        let mut task_wait = TaskWait::default();
         let waited = poll_fn(|cx| queue.poll(place, &mut task_wait, cx)).await;
-        slots.finish_wait(waited)
+        budget.spend();
+        asked?.finish_wait(waited)
     }
 
     pub(super) fn try_reserve(
@@ -133,6 +137,9 @@ impl<'a, T: Send + 'static> Slots<'a, T> {
 /// it assigned first: a permit must not wait for the user's next pass, or for the thread that flushes.
 fn lock_without_awaited_seq<T: Send + 'static>(queue: &Arc<SharedQueue<T>>) -> Locked<'_, T> {
     let (mut state, mut attempt) = (queue.lock(), 0_u32);
+    if state.has_deferred() {
+        state = queue.send_deferred(state);
+    }
     while state.awaits_any_seq() && !state.detect_close() {
         state.waiting_permits += 1;
         let mut effects = Effects::new();

@@ -24,7 +24,9 @@ pub(super) struct QueueState<T: Send + 'static> {
     queued: VecDeque<(Call, Request<T>)>,
     /// The call whose value is the last in the lane, and has no sequence number yet.
     awaits_seq: Option<Call>,
-    /// The place of the last call that was queued.
+    /// The value of the call at `last_place`, whose task has yielded. It has one of the `reserved` slots.
+    deferred: Option<T>,
+    /// The place of the last call that was queued or deferred.
     last_place: u64,
     /// By place, the outcomes that calls have yet to take. A call that was sent and needs no number has no entry.
     outcomes: BTreeMap<u64, Outcome<T>>,
@@ -98,6 +100,7 @@ impl<T: Send + 'static> QueueState<T> {
             owner: Some(owner),
             queued: VecDeque::new(),
             awaits_seq: None,
+            deferred: None,
             last_place: 0,
             outcomes: BTreeMap::new(),
             old: Vec::new(),
@@ -171,7 +174,8 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// The calls up to this place have left the queue.
     pub(super) fn served(&self) -> u64 {
-        self.queued.front().map_or(self.last_place, |(call, _)| call.place - 1)
+        let last = self.last_place - u64::from(self.has_deferred());
+        self.queued.front().map_or(last, |(call, _)| call.place - 1)
     }
 
     /// Whether the first call in the queue has found the lane full.
@@ -197,7 +201,7 @@ impl<T: Send + 'static> QueueState<T> {
     fn has_slots(&mut self, slots: u64) -> bool {
         self.available() >= slots || {
             if let Some(owner) = &mut self.owner {
-                owner.writer_mut().producer.find_free_slot_locked(&mut self.old);
+                owner.writer_mut().producer.find_free_slot_locked(self.reserved, &mut self.old);
             }
             self.available() >= slots
         }
@@ -258,6 +262,35 @@ impl<T: Send + 'static> QueueState<T> {
         self.last_place
     }
 
+    /// Reserves a slot for a value, and keeps the value out of the lane. Returns the place of its call.
+    pub(super) fn defer(&mut self, value: T) -> u64 {
+        self.deferred = Some(value);
+        self.reserved += 1;
+        self.last_place += 1;
+        self.last_place
+    }
+
+    #[inline]
+    pub(super) fn has_deferred(&self) -> bool {
+        self.deferred.is_some()
+    }
+
+    /// Takes the deferred value, and frees its slot, if it belongs to this call.
+    pub(super) fn take_deferred(&mut self, place: u64) -> Option<T> {
+        let value = self.deferred.take_if(|_| place == self.last_place)?;
+        self.reserved -= 1;
+        Some(value)
+    }
+
+    /// Adds the call of the deferred value to the queue. False if there is none.
+    pub(super) fn enqueue_deferred(&mut self) -> bool {
+        let Some(value) = self.take_deferred(self.last_place) else { return false };
+        // The call keeps its place.
+        self.last_place -= 1;
+        self.enqueue(Request::Send(value), false);
+        true
+    }
+
     /// Has the first flush that finds no receiver wake this waker. Returns its id.
     pub(super) fn add_watcher(&mut self, waker: Waker) -> u64 {
         self.last_watcher += 1;
@@ -293,7 +326,7 @@ impl<T: Send + 'static> QueueState<T> {
 
     /// [Removes](Self::remove) a call, and returns its value.
     pub(super) fn dequeue(&mut self, place: u64) -> Option<T> {
-        self.remove(place)?.into_value()
+        self.take_deferred(place).or_else(|| self.remove(place)?.into_value())
     }
 
     /// Takes the outcome of a call that has one.

@@ -135,8 +135,7 @@ impl<A: Message> Ask<A> {
     ///
     /// If there is no answer. The error says whether the request [may have run](AskError::may_have_run).
     pub fn wait(self) -> Result<A, AskError> {
-        // A blocking wait inside a task would never renew the task's cooperative budget.
-        block_on(unconstrained(self))
+        block_on(self)
     }
 }
 
@@ -146,18 +145,22 @@ impl<A: Message> Future for Ask<A> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let ask = self.get_mut();
         ready!(ask.budget.poll_proceed(cx));
-        let mut polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
+        // The budget was checked above. tokio's own check would hang a nested executor.
+        let poll_outcome =
+            |cx: &mut Context<'_>| Pin::new(&mut unconstrained(&mut *ask.outcome.lock())).poll(cx);
+        let mut polled = poll_outcome(cx);
         if polled.is_pending()
             && let Some(limit) = &mut ask.limit
             && limit.is_up(cx.waker())
         {
             limit.expiry.end_request();
             // If the timer is still ending the request, it wakes the task afterwards.
-            polled = Pin::new(&mut *ask.outcome.lock()).poll(cx);
+            polled = poll_outcome(cx);
         }
 
         // Without an outcome, the ask has expired, or a panic has dropped the job. The request may have run.
         let outcome = ready!(polled).unwrap_or(Err(AskError::Timeout { may_have_run: true }));
+        ask.budget.spend();
         (ask.open, ask.limit) = (None, None);
         Poll::Ready(outcome.and_then(read_answer))
     }

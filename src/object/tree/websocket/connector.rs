@@ -25,7 +25,7 @@ use crate::object::table::ExchangeSnapshot;
 use crate::object::tree::client_link::{ClientLink, PAUSE_LONGEST};
 use crate::object::tree::handshake::{Hello, NAME_MAX};
 use crate::object::tree::reason::CloseReason;
-use crate::sync::Waiting;
+use crate::sync::{Waiting, cooperative, unconstrained};
 
 /// Makes an exchange the client of a [listener](super::WebsocketListener), and connects again after each break.
 ///
@@ -194,7 +194,8 @@ impl WebsocketConnector {
         let mut status = self.upstream.status.subscribe();
         status.mark_changed();
         Box::pin(stream::unfold(status, async |mut status| {
-            status.changed().await.ok()?;
+            // tokio's own check of its budget would hang a nested executor.
+            cooperative(unconstrained(status.changed())).await.ok()?;
             let newest = status.borrow_and_update().clone();
             Some((newest, status))
         }))

@@ -1,7 +1,9 @@
 //! The queue in front of a shared lane: how a call enters it, how it is flushed, and how a call learns its outcome.
 //!
-//! A waker that finds the queue locked leaves the flush to the holder: see [`locked`].
+//! A waker that finds the queue locked leaves the flush to the holder: see [`locked`]. [`deferred`] has the send of a
+//! task that has to yield.
 
+mod deferred;
 mod locked;
 
 pub(super) use locked::Locked;
@@ -129,7 +131,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Reads how far the receivers have come, unless the lane is known to have so many slots for a new call.
     ///
-    /// The lock is released while the old messages of a broadcaster are dropped.
+    /// The lock is released while a deferred value is sent, and while the old messages of a broadcaster are dropped.
     #[inline(always)]
     pub(super) fn look_for_slots<'a>(
         self: &'a Arc<Self>,
@@ -137,6 +139,9 @@ impl<T: Send + 'static> SharedQueue<T> {
         slots: u64,
     ) -> Locked<'a, T> {
         loop {
+            if state.has_deferred() {
+                state = self.send_deferred(state);
+            }
             state.look_for_slots(slots);
             if state.old.is_empty() {
                 return state;
@@ -245,8 +250,9 @@ impl<T: Send + 'static> SharedQueue<T> {
             return false;
         }
 
-        // A sweep that has claimed the number meanwhile wakes no queue, so another look follows the request.
-        let goes_on = requests_pass || parked_for.is_none() && !state.is_idle();
+        // A sweep that has claimed the number meanwhile wakes no queue, so another look follows the request. A
+        // queue that has not parked goes on for its calls, and for its watchers.
+        let goes_on = requests_pass || parked_for.is_none() && state.waits_for().is_some();
         self.run_effects(state, effects);
         if requests_pass {
             *has_requested_pass = true;
@@ -273,6 +279,10 @@ impl<T: Send + 'static> SharedQueue<T> {
                 WaitFor::OwnSeq => {
                     self.lane.announce_seq_wait();
                     false
+                }
+                // Only a member that makes the lane full wakes a broadcaster. Permits count for that.
+                WaitFor::FreeSlots { is_plain: false, .. } => {
+                    self.lane.announce_slot_wait(self.lane.published().0 + state.reserved)
                 }
                 _ => self.lane.announce_slot_wait(self.lane.published().0),
             };
@@ -381,7 +391,7 @@ impl<T: Send + 'static> SharedQueue<T> {
 
     /// Ends the lane, after the last handle was dropped. Only forgotten calls have left values in the queue.
     pub(super) fn close(self: &Arc<Self>) {
-        let mut state = self.lock();
+        let mut state = self.send_deferred(self.lock());
         let (owner, (values, outcomes, calls)) = (state.owner.take(), state.forget_calls());
         drop(state);
         Shard::remove_waker(self.lane.parker());

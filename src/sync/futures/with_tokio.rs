@@ -1,0 +1,48 @@
+//! The cooperative budget that tokio keeps for the current task.
+
+use std::task::{Context, Poll, Waker};
+
+use tokio::task::coop::{self, RestoreOnPending};
+
+pub(super) const EXISTS: bool = true;
+
+/// Whether the caller is a task of tokio that has to yield.
+#[inline(always)]
+pub(super) fn is_spent() -> bool {
+    !coop::has_budget_remaining()
+}
+
+/// Uses up a unit, if there is one.
+#[inline(always)]
+pub(super) fn spend() {
+    if let Some(unit) = borrow_unit() {
+        unit.made_progress();
+    }
+}
+
+/// Whether tokio limits the caller. It does not in another executor, in `spawn_blocking` or in `unconstrained`.
+///
+/// tokio has no call that tells. So this tries to use the budget up, which tokio counts in a byte, and restores it.
+#[cold]
+pub(super) fn is_in_force() -> bool {
+    let _restore = borrow_unit();
+    (0..u8::MAX).any(|_| borrow_unit().map(|unit| unit.made_progress()).is_none())
+}
+
+/// Takes a unit. Dropping the result restores the budget to what it was before.
+#[inline(always)]
+fn borrow_unit() -> Option<RestoreOnPending> {
+    // Without a unit, tokio would put the waker on a list.
+    if is_spent() {
+        return None;
+    }
+    match coop::poll_proceed(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(unit) => Some(unit),
+        Poll::Pending => None,
+    }
+}
+
+/// Has a future ignore tokio's budget. For polls that are not the task's own: those of a blocking call or a waker.
+pub(crate) fn unconstrained<F: Future>(future: F) -> coop::Unconstrained<F> {
+    coop::unconstrained(future)
+}

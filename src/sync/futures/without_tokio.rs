@@ -1,0 +1,20 @@
+//! The names of `with_tokio.rs`, for a build in which no task has tokio's budget.
+
+pub(super) const EXISTS: bool = false;
+
+#[inline(always)]
+pub(super) fn is_spent() -> bool {
+    false
+}
+
+#[inline(always)]
+pub(super) fn spend() {}
+
+#[inline(always)]
+pub(super) fn is_in_force() -> bool {
+    false
+}
+
+pub(crate) fn unconstrained<F: Future>(future: F) -> F {
+    future
+}
