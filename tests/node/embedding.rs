@@ -179,7 +179,7 @@ fn no_wait_hangs_in_an_executor_that_is_nested_in_tokio() {
         }
     };
     let limit = async { panic!("still waiting at {:?}", smol::Timer::after(LONG).await) };
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async { smol::block_on(smol::future::or(waits, limit)) });
 }
 
