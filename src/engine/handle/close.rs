@@ -43,7 +43,7 @@ use crate::engine::receive::{Endpoint, Remainder};
 use crate::engine::stats::Stats;
 use crate::engine::trace;
 use crate::engine::wait::{Deadline, Parker};
-use crate::sync::{Arc, Sleep, ThreadBudget, back_off};
+use crate::sync::{Arc, Sleep, back_off, cooperative};
 
 /// A task yields when it has looked at so many shards and receivers.
 const LOOKS_PER_STEP: usize = 256;
@@ -111,8 +111,6 @@ impl<'a> Close<'a> {
     pub(super) async fn wait_async(mut self) -> Closing {
         let mut limit = Sleep::after(self.deadline.map_or(Duration::MAX, Deadline::time_left));
         loop {
-            let mut budget = ThreadBudget::default();
-            poll_fn(|cx| budget.poll_proceed(cx)).await;
             match self.step() {
                 Step::Yield => yield_task().await,
                 Step::Wait(mut remainder) => {
@@ -122,7 +120,7 @@ impl<'a> Close<'a> {
                             Poll::Ready(_) => Poll::Ready(()),
                             Poll::Pending => Pin::new(&mut limit).poll(cx),
                         });
-                    done_or_late.await;
+                    cooperative(done_or_late).await;
                 }
                 Step::Return(closing) => return closing,
             }

@@ -155,9 +155,8 @@ impl<T: Send + 'static> WorkQueue<T> {
         }
         drop(state);
 
-        // Other calls, and a close, may have waited to learn whether the offer comes back.
+        // Other calls may have waited to learn whether the offer comes back.
         self.serve();
-        self.address.shard.notify_drain();
         Some(call)
     }
 
