@@ -16,7 +16,7 @@ pub(super) fn is_spent() -> bool {
 #[inline(always)]
 pub(super) fn spend() {
     if let Some(unit) = borrow_unit() {
-        unit.made_progress();
+        keep(unit);
     }
 }
 
@@ -26,7 +26,7 @@ pub(super) fn spend() {
 #[cold]
 pub(super) fn is_in_force() -> bool {
     let _restore = borrow_unit();
-    (0..u8::MAX).any(|_| borrow_unit().map(|unit| unit.made_progress()).is_none())
+    (0..u8::MAX).any(|_| borrow_unit().map(keep).is_none())
 }
 
 /// Takes a unit. Dropping the result restores the budget to what it was before.
@@ -40,6 +40,13 @@ fn borrow_unit() -> Option<RestoreOnPending> {
         Poll::Ready(unit) => Some(unit),
         Poll::Pending => None,
     }
+}
+
+#[inline(always)]
+fn keep(unit: RestoreOnPending) {
+    unit.made_progress();
+    // Its destructor has nothing left to do, and is not inlined.
+    std::mem::forget(unit);
 }
 
 /// Has a future ignore tokio's budget. For polls that are not the task's own: those of a blocking call or a waker.
