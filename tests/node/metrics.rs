@@ -118,7 +118,8 @@ fn a_pool_shows_its_workers_and_the_number_and_age_of_its_waiting_jobs() {
     worker.recv_timeout(LONG).unwrap();
 
     let of_here = || done(there.cluster_stats()).into_iter().find(|it| it.id == *here.id());
-    until(|| of_here().is_some_and(|it| of_pool(&it.to_open_metrics())[..2] == [1.0, 28.0]));
+    // The second job of the worker counts, too, once the worker has said that it waits.
+    until(|| of_here().is_some_and(|it| of_pool(&it.to_open_metrics())[..2] == [1.0, 29.0]));
     let (age_min, text) = (sent.elapsed().as_secs_f64(), here.open_metrics());
     assert!((age_min..began.elapsed().as_secs_f64()).contains(&of_pool(&text)[2]), "{text}");
     assert_eq!(samples(&text)[HELD], 2.0);

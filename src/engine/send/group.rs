@@ -74,8 +74,8 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// When a broadcaster needs a slot that only skipping members hold, the member keeps at least the newest half of
     /// that lane. That also holds for a lane that it has left. Of all lanes that have ended, or that it has left, it
-    /// keeps at most one lane's capacity: the newest messages. It loses no other message, and none by
-    /// [closing](Receiver::close).
+    /// keeps at most one lane's capacity: the newest messages. That limit ends when it
+    /// [closes](Receiver::close). It loses no other message.
     ///
     /// It goes on in order. [`recv_event`](Receiver::recv_event) returns each gap at its place, as a notice with a
     /// [`Skipped`](crate::Skipped). Calls that return only messages pass over it, and [`missed`](Receiver::missed)
@@ -177,7 +177,7 @@ impl<T: Send + 'static> Group<T> {
     ///
     /// Returns false if the receiver is no member.
     ///
-    /// A [skipping member](Self::subscribe_skipping) keeps one capacity of these, and counts the rest as missed.
+    /// A [skipping member](Self::subscribe_skipping) keeps at most one capacity, and counts the rest as missed.
     pub fn leave(&self, member: &Address<T>) -> bool {
         self.state.leave(&member.endpoint)
     }

@@ -25,9 +25,9 @@ fn a_leave_goes_by_the_sends_of_each_kind_of_source() {
         group.broadcaster().send(99).unwrap();
 
         if closes {
-            member.close()
+            member.close();
         } else {
-            assert!(group.leave(&member.address()))
+            assert!(group.leave(&member.address()));
         }
         feed.send(100).unwrap();
         out.send_all(target, 101).unwrap();
@@ -92,7 +92,8 @@ fn a_stage_that_closes_lets_pass_what_each_of_its_groups_had_sent() {
         desk.behind(&[stage.stage()]).unwrap();
         let mut feeds = [(); 2].map(|()| {
             let group = engine.group();
-            group.join(&stage.address()).and(group.join(&desk.address())).unwrap();
+            group.join(&stage.address()).unwrap();
+            group.join(&desk.address()).unwrap();
             group.broadcaster()
         });
         feeds.iter_mut().for_each(|feed| (0..3).for_each(|_| feed.send(1).unwrap()));

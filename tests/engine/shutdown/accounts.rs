@@ -19,7 +19,9 @@ fn a_close_that_waits_refuses_the_next_send_of_each_handle() {
         let (to_one, to_all) =
             (out.add(&member.address()).unwrap(), out.add_group(&group).unwrap());
         senders.iter_mut().for_each(|tx| tx.send(0).unwrap());
-        used.send(0).and(out.send(to_one, 0)).and(out.send_all(to_all, 0)).unwrap();
+        used.send(0).unwrap();
+        out.send(to_one, 0).unwrap();
+        out.send_all(to_all, 0).unwrap();
         let [mut plain, mut batch, mut task, mut reserving, shared, shared_batch] = senders;
         let (shared, shared_batch) = (shared.into_shared(), shared_batch.into_shared());
         let permit = reserving.reserve().unwrap();

@@ -85,6 +85,7 @@ fn a_job_is_lost_with_a_thread_that_has_only_borrowed_the_handle() {
 fn a_job_of_a_batch_is_handled_when_its_closure_has_returned() {
     let (progress, [worker, failing]) = queue(&Engine::new(), 2);
     worker.recv_batch(1, |_, _| ()).unwrap();
+    assert_eq!(outcome(&progress, 1), Ok(()));
     drop(worker);
     catch_unwind(AssertUnwindSafe(|| failing.recv_batch(1, |_, _| panic!("in a job"))))
         .unwrap_err();

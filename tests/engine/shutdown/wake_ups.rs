@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use mainspring::{Engine, Receiver};
+use mainspring::{Closing, Engine, Receiver};
 
 use crate::support::executors::{block_on, counter, only_own, poll_once};
 use crate::support::{by_hand, to_the_end};
@@ -14,7 +14,12 @@ use crate::support::{by_hand, to_the_end};
 /// Has a close fall asleep, and checks that `event` itself wakes it. The engine has no thread that could.
 #[track_caller]
 fn assert_wakes<R>(engine: &Engine, event: impl FnOnce() -> R) {
-    let (mut closing, (waker, wakes)) = (pin!(engine.close_async(Duration::MAX)), counter());
+    assert_wakes_close(engine.close_async(Duration::MAX), event);
+}
+
+#[track_caller]
+fn assert_wakes_close<R>(closing: impl Future<Output = Closing>, event: impl FnOnce() -> R) {
+    let (mut closing, (waker, wakes)) = (pin!(closing), counter());
     let mut polls = 0;
     while polls <= wakes.count() {
         assert!(poll_once(&mut closing, &waker).is_pending() && polls < 10, "it must fall asleep");
@@ -75,6 +80,11 @@ fn a_progress_wakes_a_close_when_it_moves_or_is_dropped() {
         rx.messages().nth(1).unwrap();
         assert_wakes(engine, || drop(progress));
     });
+    for_each_receiver(|engine, mut rx| {
+        let _progress = rx.stage();
+        rx.messages().nth(1).unwrap();
+        assert_wakes(engine, || rx.into_shared());
+    });
 }
 
 #[test]
@@ -100,6 +110,18 @@ fn a_removal_wakes_a_close() {
         let (member, mut feed) = (group.subscribe(), group.broadcaster());
         feed.send(1).unwrap();
         assert_wakes(&engine, || group.remove(&member.address()));
+    }
+}
+
+#[test]
+fn a_broadcast_that_overwrites_the_rest_of_a_former_member_wakes_a_close() {
+    for engine in [Engine::new(), by_hand()] {
+        let group = engine.options().capacity(2).group().unwrap();
+        let (member, mut feed) = (group.subscribe_skipping(), group.broadcaster());
+        feed.send(1).unwrap();
+        group.leave(&member.address());
+        feed.send(2).unwrap();
+        assert_wakes_close(engine.close_when_quiet_async(Duration::MAX), || feed.send(3));
     }
 }
 

@@ -82,8 +82,8 @@ pub(crate) trait Condition {
         false
     }
 
-    /// Whether a receiver that is behind others has to be woken by any claim, and by the end of any pass. Called before
-    /// each park.
+    /// Whether a close, or a receiver that is behind others, has to be woken by any claim, and by the end of any pass.
+    /// Called before each park.
     fn needs_clock(&mut self) -> bool {
         false
     }

@@ -102,6 +102,7 @@ impl Shard {
             | WaitFor::OwnSeq
             | WaitFor::End => return false,
             WaitFor::Event | WaitFor::DependentEvent | WaitFor::Work => ANY_MOVE,
+            WaitFor::Drain if condition.needs_clock() => ANY_MOVE,
             _ if kind.is_dependent() && condition.needs_clock() => ANY_MOVE,
             WaitFor::Seq(_) if condition.is_held_by_receiver(parker) => THE_END,
             WaitFor::Seq(seq) | WaitFor::DependentSeq(seq) if seq > self.keep_handed_out() => seq,

@@ -21,6 +21,8 @@ pub(crate) struct Unhandled(Mutex<Notes>);
 
 #[derive(Default)]
 struct Notes {
+    /// The number of the last message that has become a job.
+    last_job: u64,
     /// The unfinished jobs, each with the threads and tasks that wait for it.
     open: BTreeMap<u64, Vec<Arc<Parker>>>,
     /// The first and the last number of each range of lost messages.
@@ -30,7 +32,14 @@ struct Notes {
 impl Unhandled {
     /// A shared receiver has taken this message out of its lane.
     pub(crate) fn open(&self, seq: u64) {
-        self.0.lock().open.insert(seq, Vec::new());
+        let mut notes = self.0.lock();
+        notes.last_job = seq;
+        notes.open.insert(seq, Vec::new());
+    }
+
+    /// Whether a shared receiver has taken each of its messages up to this number out of its lane.
+    pub(crate) fn has_taken(&self, seq: u64) -> bool {
+        self.0.lock().last_job >= seq
     }
 
     /// A job is handled, unless it has ended before. Wakes its waiters.

@@ -71,6 +71,8 @@ impl Jobs {
     /// A message has left its lane. To be called before the receiver looks for the next one.
     pub(crate) fn open(&self, seq: Seq) {
         self.unhandled().open(seq.get());
+        // Its waiters go on to the job itself. Each has added itself under the list's lock before its last look.
+        self.progress.waiters.wake(seq.get());
     }
 
     /// A job has reached its worker. With `is_blocking`, that worker is the calling thread.
@@ -104,15 +106,8 @@ impl Jobs {
 
     fn abandon_if(&self, is_lost: impl Fn(&Job) -> bool) {
         let lost = self.list.lock().take(is_lost);
-        lost.iter().for_each(|&seq| self.abandon(seq));
+        lost.iter().for_each(|seq| self.unhandled().abandon(seq.get()));
         self.count_ended(lost.len());
-    }
-
-    /// No worker will handle this message.
-    fn abandon(&self, seq: Seq) {
-        self.unhandled().abandon(seq.get());
-        // The progress may never pass the message. A waiter adds itself under the list's lock before its last look.
-        self.progress.waiters.wake(seq.get());
     }
 
     /// Tells a close of jobs that have ended. Their waiters know that already, so the close cannot overtake them.

@@ -6,8 +6,9 @@
 //! |---|---|
 //! | a lane is read | the receiver, where that would wake a blocked sender (`lane/state/stall.rs`) |
 //! | | a pass that applies a change or a fence: a lane can lose messages by these |
+//! | | for a skipping member, the clock: later broadcasts can overwrite all that it has left |
 //! | a shared receiver has passed its messages on | the call that gets one |
-//! | the messages are handled | the progress, the end of a job, or the drop of a `Progress` |
+//! | the messages are handled | the progress, the end of a job, `into_shared`, or the drop of a `Progress` |
 //! | any of these | the drop of the receiver; the end of the engine; a request for a manual pass |
 
 use std::any::Any;
@@ -129,6 +130,10 @@ impl Condition for Remainder {
             None => self.endpoint.is_done_with_received(&state),
         };
         is_done || self.shard.is_poisoned()
+    }
+
+    fn needs_clock(&mut self) -> bool {
+        self.lane.is_some() && self.endpoint.inbox.skips()
     }
 
     fn announce(&mut self, parker: &Arc<Parker>) -> bool {

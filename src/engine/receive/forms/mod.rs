@@ -205,7 +205,6 @@ struct Found<'a, R> {
     find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
     kind: WaitFor,
     caller: Caller,
-    shard: &'a Shard,
     parker: &'a Arc<Parker>,
     /// What the last look has found. The end, if the engine has ended before that.
     next: Next,
@@ -221,7 +220,6 @@ impl<'a, R> Found<'a, R> {
         find: &'a mut dyn FnMut(&mut R) -> Option<Next>,
         kind: WaitFor,
         caller: Caller,
-        shard: &'a Shard,
         parker: &'a Arc<Parker>,
     ) -> Self {
         Self {
@@ -229,7 +227,6 @@ impl<'a, R> Found<'a, R> {
             find,
             kind,
             caller,
-            shard,
             parker,
             next: Next::Closed,
             first_look: None,

@@ -200,7 +200,7 @@ impl Waiter {
         let Self { shard: Some(shard), parker, task_wait, .. } = self else {
             return Poll::Ready(Next::Closed);
         };
-        let mut found = Found::new(reader, find, kind, Caller::Task, shard, parker);
+        let mut found = Found::new(reader, find, kind, Caller::Task, parker);
         found.first_look = first_look;
         shard.poll(&mut found, task_wait, cx).map(|_| found.next)
     }

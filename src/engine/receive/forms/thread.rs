@@ -201,7 +201,7 @@ impl Waiter {
         find: &mut dyn FnMut(&mut R) -> Option<Next>,
     ) -> Result<Next, RecvTimeoutError> {
         let Self { shard: Some(shard), parker, .. } = self else { return Ok(Next::Closed) };
-        let mut found = Found::new(reader, find, kind, Caller::Thread, shard, parker);
+        let mut found = Found::new(reader, find, kind, Caller::Thread, parker);
         match shard.wait(&mut found, deadline) {
             Ok(()) | Err(Unfinished::Poisoned) => Ok(found.next),
             Err(Unfinished::Timeout) => Err(RecvTimeoutError::Timeout),

@@ -1,12 +1,12 @@
 //! The waits for a progress that fail if a receiver has ended too early, or has lost the awaited message.
 //!
-//! Such a wait has two parts: until the progress has passed the message, and until no worker has it as a job.
+//! Such a wait has two parts: until the receiver has passed or taken the message, and until no worker has it as a job.
 //! `lane/inbox/unhandled.rs` has what the progress cannot tell.
 
 use std::future::poll_fn;
 use std::time::Duration;
 
-use super::{AtLoss, Progress, ReceiverProgress};
+use super::{Progress, ReceiverProgress, Until};
 use crate::engine::clock::Seq;
 use crate::engine::driver::{Condition, Shard, TaskWait, Unfinished, WaitFor};
 use crate::engine::error::{HandledError, HandledTimeoutError};
@@ -21,9 +21,10 @@ impl Progress {
     /// has died. A worker that ends without asking for another message has not handled its last one.
     ///
     /// - At a [`SharedReceiver`](crate::SharedReceiver#progress), the call waits until the job `seq` is finished, and
-    ///   fails if its worker has ended before. Other jobs do not matter.
+    ///   fails if its worker has ended before. Other jobs can be unfinished or lost, also earlier ones. Each worker
+    ///   needs a clone of its own.
     /// - It fails if a member has lost the broadcast `seq`, by its [removal](crate::Group::remove) or by a panic of
-    ///   `clone`. A skipping member may lose any.
+    ///   `clone`. The member finds that out when it reads on, or is dropped. A skipping member may lose any.
     /// - Of several collected receivers, it leaves out one that was dropped after it had closed and had handled all
     ///   its messages. At least one has to reach `seq`.
     ///
@@ -118,7 +119,7 @@ impl Progress {
     /// [`Ended`](HandledError::Ended) if a receiver has ended before it came so far, or has lost the message, and
     /// [`Closed`](HandledError::Closed) if the engine was closed before.
     pub async fn wait_handled_async(&self, seq: Seq) -> Result<Seq, HandledError> {
-        if self.wait_async(seq, AtLoss::Fail).await.is_ok() {
+        if self.wait_async(seq, Until::PassedOrTaken).await.is_ok() {
             for (shard, mut job) in self.open_jobs(seq) {
                 let mut task_wait = TaskWait::default();
                 poll_fn(|cx| shard.poll(&mut job, &mut task_wait, cx)).await.ok();
@@ -128,7 +129,7 @@ impl Progress {
     }
 
     fn wait_with_jobs(&self, seq: Seq, deadline: Option<Deadline>) -> Result<(), Unfinished> {
-        self.wait(seq, AtLoss::Fail, deadline)?;
+        self.wait(seq, Until::PassedOrTaken, deadline)?;
         self.open_jobs(seq).try_for_each(|(shard, mut job)| shard.wait_parking(&mut job, deadline))
     }
 
@@ -172,9 +173,10 @@ impl ReceiverProgress {
         // In the order in which a message goes: the progress passes it, its job ends, and then it may be lost. The end
         // comes first, since the progress is final then.
         let has_ended = self.cell.early_end().is_some() || self.now() == u64::MAX;
-        let handled = self.handled();
-        let is_open = self.cell.inbox.unhandled().is_some_and(|it| it.is_open(seq));
-        match self.lost_from(seq) {
+        let handled = self.handled().max(if self.has_taken(seq) { seq } else { 0 });
+        let unhandled = self.cell.inbox.unhandled();
+        let is_open = unhandled.is_some_and(|it| it.is_open(seq));
+        match unhandled.and_then(|it| it.lost_from(seq)) {
             Some(first) => Standing::Failed(handled.min(first - 1)),
             None if handled >= seq && !is_open => Standing::Reached(handled),
             None if !has_ended || handled >= seq => Standing::Behind,
@@ -183,9 +185,9 @@ impl ReceiverProgress {
         }
     }
 
-    /// If the receiver has lost this message, returns the first of the adjacent ones that it has lost.
-    pub(super) fn lost_from(&self, seq: u64) -> Option<u64> {
-        self.cell.inbox.unhandled()?.lost_from(seq)
+    /// Whether the receiver is shared, and has taken each of its messages up to `seq`.
+    pub(super) fn has_taken(&self, seq: u64) -> bool {
+        self.cell.inbox.unhandled().is_some_and(|it| it.has_taken(seq))
     }
 }
 

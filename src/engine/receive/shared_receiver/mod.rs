@@ -76,7 +76,8 @@ use work_queue::{WorkQueue, to_outcome};
 ///
 /// If the program holds that progress, [`Engine::close`](crate::Engine::close) waits until each worker has asked for
 /// its next message, or has dropped its handle. Give each worker a clone of its own. Only threads that use `recv`,
-/// `recv_timeout` or `messages` are told apart when they share one handle.
+/// `recv_timeout` or `messages` are told apart when they share one handle. Each of these finishes only its own job.
+/// Among tasks on one handle, the next call of one counts as the end of another one's job.
 pub struct SharedReceiver<T: Send + 'static> {
     queue: Arc<WorkQueue<T>>,
     /// Drops the receiver with the last handle. Wakers can keep the queue itself for longer.
@@ -247,7 +248,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         Some((self.queue.address.endpoint.jobs.get()?, worker))
     }
 
-    #[inline]
+    #[inline(always)]
     fn begin_job(&self, seq: Seq, kind: CallKind) {
         if let Some((jobs, worker)) = self.as_worker() {
             jobs.begin(seq, worker, kind == CallKind::Thread);
@@ -256,7 +257,7 @@ impl<T: Send + 'static> SharedReceiver<T> {
         self.queue.address.shard.notify_drain();
     }
 
-    #[inline]
+    #[inline(always)]
     fn finish_job(&self) {
         if let Some((jobs, worker)) = self.as_worker() {
             jobs.finish_last(worker);

@@ -68,6 +68,8 @@ impl<T: Send + 'static> WorkQueue<T> {
         receiver.waiter.restart();
         receiver.events.runs.release_slots();
         receiver.endpoint.share();
+        // For a close, only the jobs count from now on.
+        receiver.shard.notify_drain();
         Arc::new(Self { address: receiver.address(), state: Mutex::new(QueueState::new(receiver)) })
     }
 
@@ -296,6 +298,7 @@ impl<T: Send + 'static> Wake for OfferTimer<T> {
 
 impl<T: Send + 'static> Receiver<T> {
     /// Receives the next message if there is one, without waiting for the pass of another thread.
+    #[inline(always)]
     fn try_recv_at_once(&mut self) -> Result<(Seq, T), TryRecvError> {
         loop {
             let Self { shard, events, .. } = self;
@@ -336,6 +339,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
 
     /// Takes the next message, if there is one. Passes over notices. Only a `try_` call waits for another thread's
     /// pass.
+    #[inline(always)]
     fn look(&mut self, is_try: bool) -> Outcome<T> {
         loop {
             let receiver = self.receiver();
@@ -357,7 +361,7 @@ impl<'a, T: Send + 'static> Serving<'a, T> {
     }
 
     /// Notes a message as unfinished, before the next look moves the progress past it.
-    #[inline]
+    #[inline(always)]
     fn open_job(&self, found: &Outcome<T>) {
         if let (Some(jobs), Ok((seq, _))) = (self.queue.address.endpoint.jobs.get(), found) {
             jobs.open(*seq);

@@ -239,7 +239,7 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
 
     /// Reserves a free slot for a value that is not there yet; waits while the lane is full.
     ///
-    /// The value goes to the receivers that are members when it is sent.
+    /// The value goes to the receivers that are members when it is sent. A skipping member gives up its slot now.
     ///
     /// ```
     /// let room = mainspring::Engine::new().group();
@@ -366,7 +366,8 @@ impl<T: Send + 'static> SharedBroadcaster<T> {
 
     /// Returns how many slots hold no unread message and belong to no permit, at some moment during the call.
     ///
-    /// The unread messages of a [skipping](Group::subscribe_skipping) member count, although they block no send.
+    /// The unread messages of a [skipping](Group::subscribe_skipping) member occupy slots, so a send can succeed
+    /// while this returns 0.
     pub fn free_slots(&self) -> usize {
         self.lane.free_slots(|writer| writer.producer.max_lag())
     }
