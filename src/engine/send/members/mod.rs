@@ -145,9 +145,7 @@ impl GroupState {
         }
         if lists.position(endpoint).is_none() {
             let (options, change) = (MemberOptions::default(), |join| Change::AddMembers { join });
-            if !self.add_member(lists, endpoint.clone(), None, options, change)
-                || endpoint.has_left()
-            {
+            if !self.add_member(lists, endpoint.clone(), None, options, change) {
                 // A broadcaster, or a close, may wait for the cursors that the receiver had for a moment.
                 self.lanes().iter().for_each(|lane| lane.state().parker().wake());
                 self.shard.notify_drain();
@@ -159,7 +157,7 @@ impl GroupState {
         Ok(())
     }
 
-    /// Adds a member, and releases the lock. False if the receiver's last source has ended meanwhile.
+    /// Adds a member, and releases the lock. False if the receiver has closed or was dropped meanwhile.
     fn add_member(
         &self,
         mut lists: Guard<'_, MemberLists>,
@@ -173,9 +171,10 @@ impl GroupState {
         let gets_all = options.gets_unnumbered || self.shard.is_follower();
         let sent = if gets_all { Vec::new() } else { lists.unassigned() };
         let make_change = |memberships| make_change(Join { memberships, sent });
+        let was_dropped = memberships.len() < lists.lanes.len();
         let members = lists.members.len();
         let listed = self.push_change(&mut lists, memberships, make_change);
-        let has_joined = lists.members.len() == members;
+        let has_joined = !was_dropped && lists.members.len() == members;
         unlock_and_wake_outboxes(lists);
         self.shard.request_pass_for_changes(listed);
         has_joined
