@@ -26,8 +26,8 @@ pub(crate) enum Change {
     AddBroadcaster { lane: Arc<LaneState>, after: Option<Arc<LaneState>>, members: Vec<Membership> },
     /// A receiver joins a group.
     AddMembers { join: Join },
-    /// A member leaves a group, or is removed.
-    RemoveMembers { leave: Leave },
+    /// A member leaves a group, or is removed. Boxed, since each shard keeps the memory for a few changes.
+    RemoveMembers { leave: Box<Leave> },
     /// A forwarder joins.
     AddForwarder { explicit_seqs: Arc<ExplicitSeqs>, inbox: Arc<Inbox>, key: u32 },
     /// A forwarder to a group joins, with its members.

@@ -190,7 +190,7 @@ impl Dispatcher {
                 self.add_members(&members);
             }
             Change::AddMembers { join } => self.add_join(join, None),
-            Change::RemoveMembers { leave } => self.add_leave(leave),
+            Change::RemoveMembers { leave } => self.add_leave(*leave),
             Change::AddForwarder { explicit_seqs, inbox, key } => {
                 match self.destinations.connect(&inbox, key) {
                     Some(route) => self.add_forwarder(explicit_seqs, Recipients::One(route)),

@@ -1,8 +1,8 @@
-//! Groups by hand, against the model of `tests/engine/groups/model/mod.rs`.
+//! Groups by hand, against the model of `tests/engine/groups/model.rs`.
 
 #![no_main]
 
-#[path = "../../engine/groups/model/mod.rs"]
+#[path = "../../engine/groups/model.rs"]
 mod model;
 #[path = "../../engine/groups/parcel.rs"]
 mod parcel;

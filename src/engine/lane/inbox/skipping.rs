@@ -1,7 +1,7 @@
 //! The inbox of a skipping member. Its broadcasters never wait, so their lanes alone do not bound its runs.
 //!
-//! The member loses a broadcast in one of two ways. Both raise a position in its cursor (`lane/subscriber/mod.rs`), below
-//! which it does not read:
+//! The member loses a broadcast in one of two ways. Both raise a position in its cursor (`lane/subscriber/mod.rs`),
+//! below which it does not read:
 //!
 //! - A broadcaster needs the slot.
 //! - The lane has ended, or the member has left it, and the member has a whole capacity of newer messages in such

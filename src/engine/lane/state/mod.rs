@@ -22,6 +22,8 @@ pub(super) mod stall;
 
 use std::sync::OnceLock;
 
+use once_cell::race::OnceBox;
+
 use super::flags::{
     CLOSING, FENCE_REQUEST, NEEDS_FENCE, NEEDS_PASS, NEEDS_RING, POISONED, RECEIVER_GONE, REVOKED,
 };
@@ -32,7 +34,7 @@ use crate::engine::wait::Parker;
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use crate::sync::{Arc, Count, Ordering::Relaxed, count_read, prefetch};
 use reserved::LaneReservations;
-use stall::SenderWaits;
+use stall::{Closes, SenderWaits};
 
 /// In `tail`: the sender will publish nothing more. One word has both, so both are read together.
 const ENDED: u64 = 1 << 63;
@@ -107,6 +109,8 @@ pub(super) struct ReceiverLine {
     last_seq: AtomicU64,
     /// Whether the sender has ever announced a wait. Until then, a single message needs no look at `sender_waits`.
     has_sender_waited: AtomicBool,
+    /// Set when a close first waits for the lane.
+    closes: OnceBox<Closes>,
 }
 
 /// How many messages a lane has had since it began. For an outbox's log, `received` counts the entries that are free.

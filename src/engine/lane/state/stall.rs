@@ -19,8 +19,6 @@
 //! A close of the engine that waits until the lane is read announces itself in the same word. So the receiver needs
 //! no further check for it.
 
-use once_cell::race::OnceBox;
-
 use super::LaneState;
 use crate::engine::wait::{Parker, SeqWaiters};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
@@ -48,12 +46,10 @@ pub(crate) struct SenderWaits {
     for_lock: AtomicBool,
     /// The lane's tail when the sender last parked for free slots, or 0. The permits of a broadcaster count, too.
     parked_at: AtomicU64,
-    /// Set when a close first waits for the lane.
-    closes: OnceBox<Closes>,
 }
 
 /// The closes of the lane's engine.
-struct Closes {
+pub(super) struct Closes {
     waiters: Arc<SeqWaiters>,
     /// The lane has subscribers, so its head does not tell when one of them has read everything.
     is_broadcast: bool,
@@ -146,7 +142,7 @@ impl LaneState {
 
     /// Has the receivers wake `waiters` when they may have read everything. A heavy barrier has to follow.
     pub(crate) fn announce_close(&self, waiters: &Arc<SeqWaiters>, is_broadcast: bool) {
-        self.waits()
+        self.receiver
             .closes
             .get_or_init(|| Box::new(Closes { waiters: waiters.clone(), is_broadcast }));
         self.note_wait();
@@ -211,7 +207,7 @@ impl LaneState {
         if waits.is_sender_parked(&self.parker) && waits.parked_at.load(Relaxed) >= tail_min {
             self.parker.wake();
         }
-        if let Some(Closes { waiters, is_broadcast }) = waits.closes.get()
+        if let Some(Closes { waiters, is_broadcast }) = self.receiver.closes.get()
             && waiters.has_waiters()
             && (*is_broadcast || self.depth() == 0)
         {

@@ -116,7 +116,7 @@ impl Endpoint {
             sent: lanes.iter().map(|incoming| Sent::on(&*incoming.lane)).collect(),
             stop_stage: Some(Box::new(move |clock| stage.set_removed_at(clock))),
         };
-        shard.submit_change(Change::RemoveMembers { leave });
+        shard.submit_change(Change::RemoveMembers { leave: Box::new(leave) });
     }
 
     /// Whether the receiver has, or has had, a group that still exists.

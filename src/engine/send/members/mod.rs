@@ -8,8 +8,8 @@
 //!
 //! A receiver that joins gets a cursor in each lane. A new lane gets a cursor for each member. Both happen under the
 //! group's lock, and the dispatcher learns of all these cursors by one change. The change also says how far each
-//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). A leave says so, too. So a
-//! broadcast reaches each receiver that was a member when it was sent, unless the group removes that receiver.
+//! lane had come, and the new member begins only after those messages (`dispatcher/joins.rs`). A leave says so, too. So
+//! a broadcast reaches each receiver that was a member when it was sent, unless the group removes that receiver.
 //!
 //! The lock is released before a pass is requested or an outbox is woken, since both can run user code.
 //!
@@ -227,7 +227,8 @@ impl GroupState {
             sent: if at_once || self.shard.is_follower() { Vec::new() } else { lists.unassigned() },
             stop_stage: None,
         };
-        let listed = self.shard.lock_topology().push(Change::RemoveMembers { leave });
+        let listed =
+            self.shard.lock_topology().push(Change::RemoveMembers { leave: Box::new(leave) });
         unlock_and_wake_outboxes(lists);
         // A sender may wait for the slots that the member kept, or until it has no member.
         for membership in &memberships {

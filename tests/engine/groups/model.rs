@@ -8,6 +8,8 @@
 //! `MAINSPRING_CASES=20000 cargo test --test engine groups::model` runs more cases. A failure prints its seed, and
 //! `MAINSPRING_SEED` repeats that case alone.
 
+// The fuzzer includes this file by its path, and would look beside it.
+#[path = "model/receiving.rs"]
 mod receiving;
 
 use std::collections::{BTreeMap, VecDeque};
