@@ -65,7 +65,11 @@ fn the_end_of_the_other_side_or_of_the_engine_ends_a_wait() {
                 drop((silent, deaf));
             }
             assert_eq!(receiver.join().unwrap(), Err(RecvError::Closed));
-            assert_eq!(sender.join().unwrap().unwrap_err().value, 2);
+            match sender.join().unwrap() {
+                Err(refused) => assert_eq!(refused.value, 2),
+                // The send has met the slot that the leaving receiver has freed. Then that receiver takes the value.
+                Ok(()) => assert_eq!((closes_engine, engine.stats().discarded), (false, 2)),
+            }
         });
     }
 }
