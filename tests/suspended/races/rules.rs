@@ -219,10 +219,12 @@ impl Rules<'_> {
     /// Whether the receiver was surely a member throughout the send.
     fn must_get(&self, account: &Account, attempt: &Attempt) -> bool {
         let send = attempt.span;
-        // A new handle can come after the member has closed with its last source. For a skipping member, an outbox is
-        // new until its first broadcast.
+        // A new handle can come after the member has closed with its last source. Before its first broadcast, an outbox
+        // is a source only of the members that it has found at `add_group`, and of no skipping one.
+        let was_found =
+            std::ptr::eq(account, self.reader) && self.plan.reader.is_member && !account.skips;
         let is_late = attempt.age == Age::New
-            || account.skips && attempt.handle == Handle::OutboxToAll && attempt.age != Age::Used;
+            || attempt.handle == Handle::OutboxToAll && attempt.age == Age::Unused && !was_found;
         let has_source = !is_late || self.plan.keeps(Handle::SharedBroadcaster);
         let lasts = |join: Span| {
             let mut exits = account.leaves.iter().chain(&account.removals);
