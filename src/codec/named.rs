@@ -15,8 +15,8 @@ pub(crate) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 /// Turns the messages of a topic or a journal into bytes, and back. [Codecs](crate::codecs) has an example.
 ///
 /// In a topic, an error or a panic makes one message undelivered, and the next ones pass. A [journal](crate::journal)
-/// ends, and its readers cannot get past a record that fails to decode. A codec for a recursive type must limit the
-/// depth itself.
+/// records a topic's refused message as a gap, and ends if the message came from another input. Its readers cannot get
+/// past a record that fails to decode. A codec for a recursive type must limit the depth itself.
 pub trait Codec<T>: Send + Sync + 'static {
     /// Returns the name that two nodes compare, and that a journal stores. It has 1 to 255 bytes.
     fn name(&self) -> &str;
@@ -40,11 +40,18 @@ pub trait Codec<T>: Send + Sync + 'static {
     fn prepared_for_many(&self) -> Option<Box<dyn Codec<T>>> {
         None
     }
+
+    /// Returns a description of `T` for a journal to store, if the bytes of a message have neither names nor types.
+    #[doc(hidden)]
+    fn layout(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The codec named `postcard`, for the [format](https://postcard.jamesmunns.com/wire-format) of that name.
 ///
-/// It refuses a message that postcard would change, such as one with a skipped field.
+/// It refuses a message that postcard would change, such as one with a field that `skip_serializing_if` omits. A field
+/// with `#[serde(skip)]` is not refused: it comes back as its default.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Postcard;
 
@@ -91,6 +98,11 @@ impl<T: Message> Codec<T> for Postcard {
     fn prepared_for_many(&self) -> Option<Box<dyn Codec<T>>> {
         Some(Box::new(ShapedPostcard(compact::trace::<T>())))
     }
+
+    #[cfg(all(feature = "journal", unix))]
+    fn layout(&self) -> Option<String> {
+        compact::layout::<T>()
+    }
 }
 
 /// [`Postcard`] with the shape of one type. It refuses the same messages, and compares most of them by their bytes.
@@ -128,6 +140,11 @@ impl<T: Message> Codec<T> for ShapedPostcard {
 
     fn decode(&self, bytes: &[u8]) -> Result<T, AnyError> {
         Postcard.decode(bytes)
+    }
+
+    #[cfg(all(feature = "journal", unix))]
+    fn layout(&self) -> Option<String> {
+        compact::layout::<T>()
     }
 }
 

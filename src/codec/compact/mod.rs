@@ -2,12 +2,29 @@
 //!
 //! Postcard has neither names nor types. So `shape` records what a type's `Deserialize` asks for, as `trace` finds it.
 //! `write` compares each call of a message's `Serialize` with that shape. `read` limits depth and lengths.
+//!
+//! A journal stores the `layout` of its type, which `describe` makes from a trace. `conflict` compares it with the
+//! layout of a later reader. `tests` has pairs of such types.
 
+#[cfg(all(feature = "journal", unix))]
+mod conflict;
+#[cfg(all(feature = "journal", unix))]
+mod describe;
+#[cfg(all(feature = "journal", unix))]
+mod layout;
 mod read;
 mod shape;
+#[cfg(all(test, feature = "journal", unix))]
+mod tests;
 mod trace;
 mod write;
 
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use conflict::layout_conflict;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use describe::layout;
+#[cfg(all(feature = "journal", unix))]
+pub(crate) use layout::needs_names;
 pub(crate) use read::{read, read_into};
 pub(crate) use shape::Shape;
 pub(crate) use trace::trace;

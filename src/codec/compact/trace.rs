@@ -6,7 +6,7 @@
 //! Further runs *probe* each name of a field or variant. Two names that select the same one reveal an alias.
 
 use std::any::TypeId;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, Visitor};
@@ -30,7 +30,7 @@ pub(crate) fn trace<T: DeserializeOwned + 'static>() -> Shape {
 }
 
 /// Runs the type's `Deserialize` once.
-type Run = fn(&mut Tracer);
+pub(super) type Run = fn(&mut Tracer);
 
 fn shape_of(run: Run) -> Shape {
     let mut tracer = Tracer::default();
@@ -48,7 +48,7 @@ fn shape_of(run: Run) -> Shape {
     shape
 }
 
-fn ignore_panic(work: impl FnOnce()) {
+pub(super) fn ignore_panic(work: impl FnOnce()) {
     let result = catching::<(), Error>(|| {
         work();
         Ok(())
@@ -57,12 +57,12 @@ fn ignore_panic(work: impl FnOnce()) {
 }
 
 /// A run that ends at a struct or an enum, and gives it one name.
-struct Probe {
+pub(super) struct Probe {
     container: usize,
     name: &'static str,
     is_reached: bool,
     /// Stands for the field or variant that the name has selected.
-    selected: Option<u64>,
+    pub(super) selected: Option<u64>,
 }
 
 impl Probe {
@@ -89,10 +89,10 @@ impl<'de> de::MapAccess<'de> for Probe {
 }
 
 /// Where a part stands.
-#[derive(Clone, Copy, PartialEq)]
-struct Place {
-    container: usize,
-    index: usize,
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Place {
+    pub(super) container: usize,
+    pub(super) index: usize,
 }
 
 /// The variant that an enum takes beside the route. It changes until a variant has given a value.
@@ -103,22 +103,28 @@ struct Choice {
 }
 
 #[derive(Default)]
-struct Tracer {
-    shape: Shape,
+pub(super) struct Tracer {
+    pub(super) shape: Shape,
     /// The containers by the type of their visitor, which closes the circles of a recursive type.
     known: HashMap<(TypeId, Kind, Names, usize), usize>,
     choices: HashMap<usize, Choice>,
-    routes: VecDeque<Vec<Place>>,
+    pub(super) routes: VecDeque<Vec<Place>>,
     /// Where this run is to go.
-    route: Vec<Place>,
+    pub(super) route: Vec<Place>,
     /// Where this run is.
-    path: Vec<Place>,
+    pub(super) path: Vec<Place>,
     /// The second run on a route gives structs one field by name, to get past fields that refuse their sample.
-    is_retry: bool,
-    steps: usize,
+    pub(super) is_retry: bool,
+    pub(super) steps: usize,
     /// For each container: the path to it, and whether a retry has found it.
-    ways: Vec<(Vec<Place>, bool)>,
+    pub(super) ways: Vec<(Vec<Place>, bool)>,
     probe: Option<Probe>,
+    /// For each container, its names grouped by place. Only the trace for a layout fills this.
+    pub(super) places: Vec<Option<Vec<Vec<&'static str>>>>,
+    /// The parts that ask for any value or for a name. Postcard gives neither.
+    pub(super) asks_any: HashSet<Option<Place>>,
+    /// The containers with a part that asks for a name, as the map of a struct with `flatten` does.
+    pub(super) asks_name: HashSet<usize>,
 }
 
 impl Tracer {
@@ -141,15 +147,23 @@ impl Tracer {
         self.steps = 0;
         let mut previous = None;
         names.iter().position(|name| {
-            self.path.clear();
-            self.probe = Some(Probe { container, name, is_reached: false, selected: None });
-            ignore_panic(|| run(self));
-            self.probe.take().filter(|probe| probe.is_reached).is_none_or(
-                |Probe { selected, .. }| {
-                    std::mem::replace(&mut previous, selected) == selected && selected.is_some()
-                },
-            )
+            self.run_probe(container, name, run).is_none_or(|Probe { selected, .. }| {
+                std::mem::replace(&mut previous, selected) == selected && selected.is_some()
+            })
         })
+    }
+
+    /// Runs a probe on the current route, and returns it if it has reached the container.
+    pub(super) fn run_probe(
+        &mut self,
+        container: usize,
+        name: &'static str,
+        run: Run,
+    ) -> Option<Probe> {
+        self.path.clear();
+        self.probe = Some(Probe { container, name, is_reached: false, selected: None });
+        ignore_panic(|| run(self));
+        self.probe.take().filter(|probe| probe.is_reached)
     }
 
     /// Returns the probe, if this run has one for the container.
@@ -159,7 +173,7 @@ impl Tracer {
         Some(probe)
     }
 
-    fn part(&mut self, place: Option<Place>) -> &mut Part {
+    pub(super) fn part(&mut self, place: Option<Place>) -> &mut Part {
         match place {
             Some(place) => &mut self.shape.containers[place.container].parts[place.index],
             None => &mut self.shape.root,
@@ -255,14 +269,20 @@ impl<'de> Deserializer<'de> for &mut Tracer {
         deserialize_byte_buf: Bytes, visit_borrowed_bytes(&[1; 16]);
     }
 
-    serde::forward_to_deserialize_any!(identifier ignored_any);
+    serde::forward_to_deserialize_any!(ignored_any);
 
     fn is_human_readable(&self) -> bool {
         false
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value> {
+        self.asks_any.insert(self.path.last().copied());
         self.record_varying()
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.asks_name.extend(self.path.last().map(|place| place.container));
+        self.deserialize_any(visitor)
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -389,7 +409,11 @@ impl<'de> de::MapAccess<'de> for Parts<'_> {
     type Error = Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        match self.tracer.shape.containers[self.container].names.get(self.indices.clone()) {
+        let names = match self.tracer.places.get(self.container) {
+            Some(Some(places)) => places.get(self.indices.start).map(|aliases| &aliases[..1]),
+            _ => self.tracer.shape.containers[self.container].names.get(self.indices.clone()),
+        };
+        match names {
             Some([field]) => seed.deserialize(field.into_deserializer()).map(Some),
             _ => de::SeqAccess::next_element_seed(self, seed),
         }
